@@ -69,16 +69,21 @@ export function drawSimulationOptions(random: Random, nodes: number): Simulation
   };
 }
 
-/** Draws the settings of log maintenance. Half of the simulations have none, unless `always`. */
+/**
+ * Draws the settings of log maintenance. Half of the simulations have none, unless `always`, or
+ * unless the log must be `compacted`.
+ */
 export function drawMaintenance(
   random: Random,
   sizes: SimulationOptions,
-  always: boolean,
+  { always, compacted }: { readonly always: boolean; readonly compacted: boolean },
 ): SimulationOptions {
   const oneOf = chooser(random);
-  if (random.next() >= 0.5 && !always) return sizes;
+  if (random.next() >= 0.5 && !always && !compacted) return sizes;
   const segmentBytes = oneOf(2048, 4096, 8192);
-  const cleanupPolicy = oneOf("delete", "delete", "delete", "compact", "compact,delete");
+  const cleanupPolicy = compacted
+    ? oneOf("compact", "compact,delete")
+    : oneOf("delete", "delete", "delete", "compact", "compact,delete");
   const bytes = oneOf(undefined, segmentBytes, 3 * segmentBytes, 6 * segmentBytes);
   const ms = oneOf(undefined, undefined, 2000, 6000);
   const deletes = cleanupPolicy !== "compact";

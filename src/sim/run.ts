@@ -1,32 +1,19 @@
 import type { NodeId } from "../common/brand.ts";
-import { seededRandom } from "../common/ports.ts";
 import { judge, type Skipped, uncheckedIn, type Violation } from "./checkers/index.ts";
 import { Workload } from "./clients/workload.ts";
+import { createSimulation } from "./create-simulation.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./faults/corruption-faults.ts";
-import {
-  COMPRESSED_MIX,
-  ENCRYPTED_MIX,
-  NAMES_MIX,
-  parseFaults,
-  REMOTE_MIX,
-} from "./faults/mixes.ts";
+import { parseMix } from "./faults/mixes.ts";
 import { type FaultKind, Nemesis } from "./faults/nemesis.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
 import type { RunRecord } from "./history.ts";
 import type { SimHost } from "./host.ts";
-import {
-  drawMaintenance,
-  drawRemoteStorage,
-  drawSimulationOptions,
-  ELECTION_TIMEOUT_MS_MAX,
-  type Planted,
-  type RunOptions,
-} from "./options.ts";
+import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
 import { measureDelays, recover, repairAll, scrubAll } from "./recovery.ts";
 import { RetentionWatch } from "./retention-watch.ts";
 import { boundsOf, namesOf, readLogs, sampleBounds, sealedFiles } from "./run-record.ts";
-import { Simulation, type SimulationEvent } from "./simulation.ts";
+import type { Simulation, SimulationEvent } from "./simulation.ts";
 import { StampWatch } from "./stamp-watch.ts";
 
 /** The cluster has this time to form before the first fault, in seven of eight simulations. */
@@ -35,7 +22,6 @@ const FORMING_MS = 10_000;
 const ANSWERED_MS = 10_000;
 /** A fault may cause elections when it begins and ends, and a lossy network several. */
 const ELECTIONS_PER_FAULT = 8;
-const SPARE_HOSTS = 4;
 
 /** A process that ended itself and stayed down. */
 interface Halt {
@@ -75,8 +61,8 @@ export async function runSimulation(
   watch: (simulation: Simulation) => void = () => undefined,
 ): Promise<RunResult> {
   const { seed, nodes, faultsMs } = options;
-  const kinds = parseFaults(options.faults);
-  const simulation = createSimulation(options, kinds, planted);
+  const { kinds } = parseMix(options.faults);
+  const simulation = createSimulation(options, planted);
   const { hosts } = simulation;
   const maintenance = simulation.options.maintenance === true;
   const rareStates = new RareStates(simulation);
@@ -149,25 +135,4 @@ export async function runSimulation(
 
 function haltOf({ nodeId, halted }: SimHost): readonly Halt[] {
   return halted === undefined ? [] : [{ nodeId, kind: halted.kind, reason: halted.message }];
-}
-
-function createSimulation(
-  { seed, nodes, faults }: RunOptions,
-  kinds: readonly FaultKind[],
-  planted: Planted,
-): Simulation {
-  const sizes = drawSimulationOptions(seededRandom(seed ^ 0x0512_e5), nodes);
-  const needsMaintenance = kinds[0]?.maintenance === true;
-  const random = seededRandom(seed ^ 0x11fe_5eed);
-  const drawn =
-    faults === REMOTE_MIX
-      ? drawRemoteStorage(random, sizes)
-      : drawMaintenance(random, sizes, needsMaintenance);
-  const compression = faults === COMPRESSED_MIX ? true : undefined;
-  const encryption = faults === ENCRYPTED_MIX ? true : undefined;
-  const names = faults === NAMES_MIX ? true : undefined;
-  // Hosts for new nodes: enough for each to be replaced.
-  const spares = kinds.some(({ changesMembers }) => changesMembers === true) ? SPARE_HOSTS : 0;
-  const hosts = spares > 0 && { nodes: nodes + spares, founders: nodes };
-  return new Simulation(seed, { ...drawn, ...hosts, compression, encryption, names, ...planted });
 }

@@ -1,11 +1,5 @@
 import { describe, expect, it } from "vitest";
-import {
-  COMPRESSED_MIX,
-  ENCRYPTED_MIX,
-  FAULT_MIXES,
-  NAMES_MIX,
-  REMOTE_MIX,
-} from "../../src/sim/faults/mixes.ts";
+import { FAULT_MIXES } from "../../src/sim/faults/mixes.ts";
 import type { FaultKind } from "../../src/sim/faults/nemesis.ts";
 import {
   DEFAULT_RUN,
@@ -79,12 +73,12 @@ const OLD_BUGS: readonly {
   },
   {
     seed: 128,
-    faults: REMOTE_MIX,
+    faults: "remote",
     bug: "a read said that an object was lost, which a trim had deleted meanwhile",
   },
   {
     seed: 256,
-    faults: REMOTE_MIX,
+    faults: "remote",
     bug: "a simulated process that had ended went on deleting objects",
   },
   {
@@ -117,12 +111,12 @@ const OLD_BUGS: readonly {
   },
   {
     seed: 88,
-    faults: ENCRYPTED_MIX,
+    faults: "encrypted",
     bug: "a new log took no appends because one node had only the older key, although all had that",
   },
   {
     seed: 96,
-    faults: ENCRYPTED_MIX,
+    faults: "encrypted",
     bug: "the identity of a node was corrupted before there was a cluster that could replace it",
   },
   {
@@ -186,7 +180,9 @@ describe("a simulation of three nodes", () => {
       expect(reached["boot.fromCheckpoint"]).toBeGreaterThan(SEEDS);
       expect(Object.keys(reached).length).toBeGreaterThan(60);
       // Lasting faults are rare. test/sim/faults/nemesis.test.ts injects each of them.
-      const passing = FAULT_MIXES.default.filter(({ lasting }: FaultKind) => lasting !== true);
+      const passing = FAULT_MIXES.default.kinds.filter(
+        ({ lasting }: FaultKind) => lasting !== true,
+      );
       expect(passing.filter(({ name }) => !injected.has(name))).toEqual([]);
       const behaviours = RARE_STATE_NAMES.filter(
         (name) =>
@@ -206,11 +202,11 @@ describe("a simulation of three nodes", () => {
   it.each([
     [7, "default"],
     [8, "default"],
-    [5, COMPRESSED_MIX],
-    [5, ENCRYPTED_MIX],
-    [5, REMOTE_MIX],
+    [5, "compressed"],
+    [5, "encrypted"],
+    [5, "remote"],
     [5, "members"],
-    [5, NAMES_MIX],
+    [5, "names"],
   ])("is the same run when seed %i of the mix %s is repeated", async (seed, faults) => {
     const first = await run(seed, faults);
     const second = await run(seed, faults);
@@ -232,7 +228,7 @@ describe("a simulation of three nodes", () => {
       const violations: string[] = [];
       const counts: Record<string, number> = {};
       for (let seed = FIRST_SEED; seed < FIRST_SEED + COMPRESSED_SEEDS; seed++) {
-        const result = await run(seed, COMPRESSED_MIX);
+        const result = await run(seed, "compressed");
         violations.push(...violationsOf(result));
         for (const event of result.events) {
           const name = "event" in event ? event.event : event.world;
@@ -253,7 +249,7 @@ describe("a simulation of three nodes", () => {
       const uploaded: unknown[] = [];
       const freed: unknown[] = [];
       for (let seed = FIRST_SEED; seed < FIRST_SEED + REMOTE_SEEDS; seed++) {
-        const result = await run(seed, REMOTE_MIX);
+        const result = await run(seed, "remote");
         violations.push(...violationsOf(result));
         for (const { event, facts } of result.record.trace) {
           if (event === "segment.uploaded") uploaded.push(facts["object"]);
@@ -273,7 +269,7 @@ describe("a simulation of three nodes", () => {
       const violations: string[] = [];
       const keys: unknown[] = [];
       for (let seed = FIRST_SEED; seed < FIRST_SEED + ENCRYPTED_SEEDS; seed++) {
-        const result = await run(seed, ENCRYPTED_MIX);
+        const result = await run(seed, "encrypted");
         violations.push(...violationsOf(result));
         const changed = result.record.trace.filter(({ event }) => event === "key.changed");
         keys.push(...new Set(changed.map(({ facts }) => facts["keyId"])));
@@ -292,7 +288,7 @@ describe("a simulation of three nodes", () => {
       violations.push(
         ...violationsOf(
           // Without compactions, which would repeat nonces, too.
-          await run(seed, ENCRYPTED_MIX, {
+          await run(seed, "encrypted", {
             ports: withOneRandomValue,
             maintenance: false,
             settings: {},
@@ -325,7 +321,7 @@ describe("a simulation of three nodes", () => {
       const violations: string[] = [];
       const reached = new Set<string>();
       for (let seed = FIRST_SEED; seed < FIRST_SEED + NAMES_SEEDS; seed++) {
-        const result = await run(seed, NAMES_MIX);
+        const result = await run(seed, "names");
         violations.push(...violationsOf(result));
         for (const state of Object.keys(result.rareStates)) reached.add(state);
       }

@@ -33,8 +33,8 @@ export async function runOptions(
 ): Promise<RunOptions> {
   const { nodes, duration: faultsMs, faults } = flags;
   if (nodes < 1 || nodes > MAX_NODES) throw invalidValue("--nodes", `1 to ${MAX_NODES}`);
-  const { parseFaults } = await import("../../sim/faults/mixes.ts");
-  checked("--faults", () => parseFaults(faults));
+  const { parseMix } = await import("../../sim/faults/mixes.ts");
+  checked("--faults", () => parseMix(faults));
   return { seed, nodes, faultsMs, faults, skip: checked("--skip", () => parseSkip(skip)) };
 }
 

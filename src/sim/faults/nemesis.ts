@@ -19,7 +19,7 @@ export interface FaultKind {
   readonly maintenance?: true;
   /** Only in simulations with a remote store. */
   readonly remoteStorage?: true;
-  /** Changes the members: such simulations have hosts for more nodes than found the cluster. */
+  /** Changes the members: only in simulations with hosts for more nodes than found the cluster. */
   readonly changesMembers?: true;
   readonly inject: (injection: FaultInjection) => void;
 }
@@ -67,11 +67,12 @@ export class Nemesis {
     // Random numbers of their own, because halts must not change the schedule.
     const halts = new FaultInjection(this, "halt", seededRandom(options.seed ^ 0x0a17_5eed));
     this.#gapMsMax = [600, 1500, 4000][randomInteger(this.#schedule, 0, 2)] ?? 1500;
-    const { maintenance, remoteStorage } = simulation.options;
+    const { maintenance, remoteStorage, founders } = simulation.options;
     const possible = options.kinds.filter(
       (kind) =>
         (kind.maintenance !== true || maintenance === true) &&
-        (kind.remoteStorage !== true || remoteStorage === true),
+        (kind.remoteStorage !== true || remoteStorage === true) &&
+        (kind.changesMembers !== true || founders !== undefined),
     );
     this.#kinds = this.#chooseKinds(possible);
     simulation.watchers.push({

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { FAULT_KINDS, parseFaults } from "../../../src/sim/faults/mixes.ts";
+import { createSimulation } from "../../../src/sim/create-simulation.ts";
+import { FAULT_KINDS, parseMix } from "../../../src/sim/faults/mixes.ts";
 import { DEFAULT_RUN } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
 
@@ -25,10 +26,25 @@ describe("a mix of faults", () => {
     expect(await injectedWithout([1, 3])).toEqual(all.filter((line) => !/^[13] /.test(line)));
   });
 
+  it("draws every combination of features that a cluster can have, and often the largest", () => {
+    const drawn = Array.from({ length: 1000 }, (_, seed) => {
+      const { options } = createSimulation({ ...DEFAULT_RUN, seed, faults: "everything" });
+      const { founders, names, compression, encryption, keys, remoteStorage } = options;
+      return [founders, names, compression, encryption, keys, remoteStorage]
+        .map((feature) => (feature === undefined || feature === false ? "-" : "x"))
+        .join("");
+    });
+    // Compaction and remote storage, the last two, exclude each other.
+    expect(drawn.filter((features) => features.endsWith("xx"))).toEqual([]);
+    expect(new Set(drawn).size).toBe(2 ** 4 * 3);
+    for (const largest of ["xxxxx-", "xxxx-x"])
+      expect(drawn.filter((features) => features === largest).length).toBeGreaterThan(150);
+  });
+
   it("finds mixes and kinds by name, and lists all names when one is unknown", () => {
-    expect(parseFaults("none")).toEqual([]);
-    expect(parseFaults("kill, pause").map(({ name }) => name)).toEqual(["kill", "pause"]);
-    expect(() => parseFaults("kil")).toThrow(/no fault or mix is called "kil".*power-loss/);
+    expect(parseMix("none").kinds).toEqual([]);
+    expect(parseMix("kill, pause").kinds.map(({ name }) => name)).toEqual(["kill", "pause"]);
+    expect(() => parseMix("kil")).toThrow(/no fault or mix is called "kil".*power-loss/);
     expect(new Set(FAULT_KINDS.map(({ name }) => name)).size).toBe(FAULT_KINDS.length);
   });
 });

@@ -10,7 +10,7 @@ const TRIMMED: Planted = {
   settings: { cleanupPolicy: "delete", retentionBytes: 1024 },
 };
 
-const DEFAULT_KINDS = FAULT_MIXES.default.map(({ name }) => name);
+const DEFAULT_KINDS = FAULT_MIXES.default.kinds.map(({ name }) => name);
 
 describe("the nemesis", () => {
   it.each(DEFAULT_KINDS)("injects %s alone, and the cluster survives it", async (kind) => {

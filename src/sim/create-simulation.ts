@@ -1,0 +1,48 @@
+import { type Random, seededRandom } from "../common/ports.ts";
+import { FEATURES, type Feature, parseMix } from "./faults/mixes.ts";
+import {
+  drawMaintenance,
+  drawRemoteStorage,
+  drawSimulationOptions,
+  type Planted,
+  type RunOptions,
+} from "./options.ts";
+import { Simulation } from "./simulation.ts";
+
+/** Hosts for new nodes: enough for each founder to be replaced. */
+const SPARE_HOSTS = 4;
+/** Share of the simulations that have as many features as a cluster can have at once. */
+const ALL_FEATURES_SHARE = 1 / 3;
+
+/** The cluster of a run, with the features of its mix and sizes drawn from its seed. No node runs yet. */
+export function createSimulation(
+  { seed, nodes, faults }: RunOptions,
+  planted: Planted = {},
+): Simulation {
+  const { kinds, features = [] } = parseMix(faults);
+  const chosen = features === "drawn" ? drawFeatures(seededRandom(seed ^ 0x0fea_7e5)) : features;
+  const has = (feature: Feature): boolean => chosen.includes(feature);
+  const sizes = drawSimulationOptions(seededRandom(seed ^ 0x0512_e5), nodes);
+  const random = seededRandom(seed ^ 0x11fe_5eed);
+  const drawn = has("remote storage")
+    ? drawRemoteStorage(random, sizes)
+    : drawMaintenance(random, sizes, {
+        always: kinds[0]?.maintenance === true,
+        compacted: has("compaction"),
+      });
+  return new Simulation(seed, {
+    ...drawn,
+    ...(has("members") && { nodes: nodes + SPARE_HOSTS, founders: nodes }),
+    compression: has("compression"),
+    encryption: has("encryption"),
+    names: has("names"),
+    ...planted,
+  });
+}
+
+function drawFeatures(random: Random): readonly Feature[] {
+  const all = random.next() < ALL_FEATURES_SHARE;
+  // A log that is compacted by key stays on the nodes.
+  const excluded: Feature = random.next() < 0.5 ? "compaction" : "remote storage";
+  return FEATURES.filter((feature) => feature !== excluded && (all || random.next() < 0.6));
+}

@@ -9,8 +9,9 @@
  * - 4: `control: key`, encrypted records.
  * - 4: `control: upload`, `uploaded` and `erased`: segments in a remote store.
  * - 5: `control: open`, `position` and `forget`: named producers and groups.
+ * - 6: `control: open` with `forgets`: names do not expire.
  */
-export const CLUSTER_VERSION = 5;
+export const CLUSTER_VERSION = 6;
 
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;
@@ -23,4 +24,5 @@ export const SINCE_VERSION = {
   encryption: 4,
   remoteStorage: 4,
   names: 5,
+  lastingNames: 6,
 } as const;

@@ -102,6 +102,7 @@ export class GroupAdmission {
     // A repetition of an append must not be refused because of its own first copy.
     const answer =
       (isNamed ? this.#known(producer, recordCount) : undefined) ??
+      (isNamed ? this.#beyondEnd(producer, records) : undefined) ??
       (expect && (this.#unexpected(expect, records) ?? this.#unexpectedKey(expect, payload)));
     if (answer !== undefined) return answer;
     if (isNamed) {
@@ -120,6 +121,13 @@ export class GroupAdmission {
     if (nextAfter(name.kind, sequence, recordCount) > next)
       return () => overlapping(sequence, next);
     return () => this.#firstCopy(name.kind, id, sequence);
+  }
+
+  /** The answer to a group's append whose position follows records that the log does not have. */
+  #beyondEnd({ id, sequence }: ProducerStamp, records: number): Answer | undefined {
+    const end = this.#baseOffset + records;
+    if (sequence <= end || this.#names.get(id)?.kind !== "group") return undefined;
+    return () => commitBeyondEnd(sequence, end);
   }
 
   /** Asked when the first copy is applied. */
@@ -253,6 +261,19 @@ function notAhead(position: number): LogError {
     outcome: "unknown",
     hint: "an append that commits a position must move the group forward",
   });
+}
+
+/** The group would skip the records that get the offsets from `end` up to `position`. */
+export function commitBeyondEnd(position: number, end: number): LogError {
+  return new LogError(
+    "INVALID_ARGUMENT",
+    `the group cannot commit position ${position}: the log ends at offset ${end}`,
+    {
+      hint:
+        "the position is not of this log, which may have been restored or replaced: " +
+        "start the member again, and it continues where the group is",
+    },
+  );
 }
 
 function skipped(sequence: number): LogError {

@@ -10,7 +10,7 @@ interface Seat {
   heardMs: number;
 }
 
-/** Long before the log forgets a name. */
+/** Long before a log of cluster version 5 forgets a name. */
 const RENEW_EVERY_MS = 86_400_000;
 
 type Context = Pick<ReplicaContext, "clock" | "scheduler">;
@@ -68,7 +68,7 @@ export class Group {
     };
   }
 
-  /** The log must not forget a group that is read and gets no records. */
+  /** A group that is read and gets no records counts as used. */
   #renew(nowMs: number): void {
     if (nowMs - this.#renewedMs < RENEW_EVERY_MS) return;
     this.#renewedMs = nowMs;

@@ -5,14 +5,15 @@ import { LogError } from "../common/errors.ts";
 import { FIRST_NAMED_ID } from "../common/frame.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import {
+  hasExpired,
   MAX_NAME_BYTES,
   MAX_NAMES,
   type Name,
-  NAME_EXPIRATION_MS,
   type NameKind,
   type NameTable,
   type OpenedName,
 } from "../statemachine/names.ts";
+import { commitBeyondEnd } from "./admission.ts";
 import { Group } from "./group.ts";
 import type {
   GroupMember,
@@ -23,6 +24,7 @@ import type {
   NameStatus,
 } from "./node-api.ts";
 import type { ProposalQueue } from "./proposals.ts";
+import type { ReadGate } from "./reads.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
 /** An epoch is a u32 in the header of a frame. */
@@ -35,12 +37,15 @@ const MAX_EPOCH = 0xffff_ffff;
 export class Names implements NamesApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
+  readonly #gate: ReadGate;
   readonly #groups = new Map<string, Group>();
   #ledSinceMs = 0;
 
-  constructor(context: ReplicaContext, proposals: ProposalQueue) {
+  /** @param gate confirms that this node still leads */
+  constructor(context: ReplicaContext, proposals: ProposalQueue, gate: ReadGate) {
     this.#context = context;
     this.#proposals = proposals;
+    this.#gate = gate;
   }
 
   async open(kind: NameKind, name: string, opening: NameOpening = {}): Promise<NameOpened> {
@@ -53,7 +58,7 @@ export class Names implements NamesApi {
       const known = names.find(kind, hash);
       const { first = 0, holder = 0, resumes = false } = opening;
       if (resumes && known !== undefined && known.holder !== holder) throw taken(name);
-      if (known === undefined) this.#checkRoom(names, kind);
+      const forgets = known === undefined ? this.#makeRoom(names, kind) : [];
       if (names.lastEpoch >= MAX_EPOCH)
         throw new LogError("BACKPRESSURE", "names were opened too often in this log");
       const epoch = names.lastEpoch + 1;
@@ -61,16 +66,22 @@ export class Names implements NamesApi {
       const text = this.#textOf(name, hash);
       const next = opening.next ?? known?.next ?? first;
       opened = { kind, id, epoch, hash, holder, ...text, next };
-      return { control: "open", opened };
+      return { control: "open", opened, ...(this.#namesLast && { forgets }) };
     });
     const { id, epoch, next: continues } = opened as OpenedName;
     return { id, epoch, next: continues, term, barrier: offset };
   }
 
   async move(id: number, epoch: number, next: Offset, mayGoBack = false): Promise<void> {
+    const { log } = this.#context;
+    // A leader that was replaced and does not know it may lack records that the member has read.
+    if (!mayGoBack && next > log.tail.nextOffset) await this.#gate.pass();
     await this.#proposals.changeNames((names) => {
       const name = names.get(id);
       if (name?.epoch !== epoch) throw replaced();
+      // A seek may have put the group beyond the end.
+      if (!mayGoBack && next > Math.max(name.next, log.tail.nextOffset))
+        throw commitBeyondEnd(next, log.tail.nextOffset);
       // A commit may be late: results that were appended since have moved the group further.
       const position = mayGoBack ? next : Math.max(next, name.next);
       return { control: "position", id, epoch, next: position };
@@ -157,12 +168,29 @@ export class Names implements NamesApi {
       });
   }
 
-  #checkRoom(names: NameTable, wanted: NameKind): void {
-    const since = this.#context.log.tail.timestamp - NAME_EXPIRATION_MS;
-    const used = names.all().filter(({ kind, usedMs }) => kind === wanted && usedMs >= since);
-    if (used.length < MAX_NAMES) return;
-    throw new LogError("BACKPRESSURE", `the log knows ${MAX_NAMES} ${wanted}s already`, {
-      hint: "delete groups that nobody needs, or use fewer names: unused ones expire after 7 days",
+  get #namesLast(): boolean {
+    return this.#context.state.clusterVersion >= SINCE_VERSION.lastingNames;
+  }
+
+  /**
+   * The ids that give way to a new name: none while there is room, and never a group that lasts.
+   * @throws LogError when the table is full
+   */
+  #makeRoom(names: NameTable, kind: NameKind): readonly number[] {
+    const others = names.all().filter((name) => name.kind === kind);
+    if (others.length < MAX_NAMES) return [];
+    const full = `the log knows ${MAX_NAMES} ${kind}s already`;
+    // Waiting does not help, so the error is one that clients do not retry.
+    if (kind === "group" && this.#namesLast)
+      throw new LogError("INVALID_ARGUMENT", full, {
+        hint: "`balsa group list` shows when each was last used: `balsa group delete NAME` makes room",
+      });
+    const oldest = others.reduce((one, other) => (other.usedMs < one.usedMs ? other : one));
+    if (hasExpired(oldest, this.#context.log.tail.timestamp)) return [oldest.id];
+    throw new LogError("BACKPRESSURE", full, {
+      hint:
+        `use fewer names, or delete one with admin.forgetName("${kind}", name): ` +
+        "a name gives way only after 7 days without use",
     });
   }
 }

@@ -93,7 +93,7 @@ export class Replica {
     this.reader = new LogReader(context);
     this.keys = new KeyIndex(context, this.reader, () => this.#cleaner.wake());
     this.proposals = new ProposalQueue(context, this.reader.gate, this.keys);
-    this.names = new Names(context, this.proposals);
+    this.names = new Names(context, this.proposals, this.reader.gate);
     this.transfer = new LeadershipTransfer(context, this.proposals);
     this.messages = new PeerMessages(context);
     const pins = new TransferPins(

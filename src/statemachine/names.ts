@@ -3,7 +3,10 @@ import { FIRST_NAMED_ID, type FrameHeader } from "../common/frame.ts";
 
 /** So many named producers, and so many groups, are remembered at the same time. */
 export const MAX_NAMES = 2048;
-/** A name is forgotten when another one is opened and it was not used for so long: 7 days. */
+/**
+ * A named producer that was not used for so long gives way to a new one when the table is full: 7
+ * days. In cluster version 5 every opening forgets all names of this age, groups included.
+ */
 export const NAME_EXPIRATION_MS = 7 * 86_400_000;
 /** So many of a name's latest appends are remembered with their offsets. */
 export const REMEMBERED_APPENDS = 5;
@@ -46,7 +49,12 @@ export interface Name extends OpenedName {
 /** The entries without records that change the table. */
 export type NameControl =
   /** A program opened a named producer, or became the active member of a group. */
-  | { readonly control: "open"; readonly opened: OpenedName }
+  | {
+      readonly control: "open";
+      readonly opened: OpenedName;
+      /** The ids that give way to it. Absent in cluster version 5: all that have expired. */
+      readonly forgets?: readonly number[];
+    }
   /** The group of this id and epoch reads from offset `next` on. */
   | {
       readonly control: "position";
@@ -56,6 +64,8 @@ export type NameControl =
     }
   /** The named producer or group of this id is deleted. */
   | { readonly control: "forget"; readonly id: number };
+
+type Opening = Extract<NameControl, { control: "open" }>;
 
 /** An append of a named producer or group: its sequences, and where its first record is. */
 export interface RememberedAppend {
@@ -70,6 +80,11 @@ export interface RememberedAppend {
 /** What an append with this stamp makes of {@link OpenedName.next}. */
 export function nextAfter(kind: NameKind, sequence: number, recordCount: number): number {
   return kind === "group" ? sequence : sequence + recordCount;
+}
+
+/** Whether the name was last used more than {@link NAME_EXPIRATION_MS} before `timestamp`. */
+export function hasExpired({ usedMs }: Name, timestamp: number): boolean {
+  return usedMs + NAME_EXPIRATION_MS < timestamp;
 }
 
 /**
@@ -114,7 +129,7 @@ export class NameTable {
 
   /** Applies an entry with this timestamp. */
   apply(change: NameControl, timestamp: number): void {
-    if (change.control === "open") this.#open(change.opened, timestamp);
+    if (change.control === "open") this.#open(change, timestamp);
     else if (change.control === "forget") this.#names.delete(change.id);
     else {
       const name = this.#names.get(change.id);
@@ -123,9 +138,10 @@ export class NameTable {
     }
   }
 
-  #open(opened: OpenedName, timestamp: number): void {
-    for (const { id, usedMs } of this.#names.values())
-      if (id !== opened.id && usedMs + NAME_EXPIRATION_MS < timestamp) this.#names.delete(id);
+  #open({ forgets, opened }: Opening, timestamp: number): void {
+    const expired = () => this.all().filter((name) => hasExpired(name, timestamp));
+    for (const id of forgets ?? expired().map((name) => name.id))
+      if (id !== opened.id) this.#names.delete(id);
     this.#lastEpoch = Math.max(this.#lastEpoch, opened.epoch);
     const { latest = [] } = this.#names.get(opened.id) ?? {};
     this.#names.set(opened.id, { ...opened, usedMs: timestamp, latest });
@@ -154,18 +170,20 @@ export function isNameControl(control: { readonly control: string }): control is
 }
 
 /** The fields of an entry, with sorted keys. */
-export function nameControlFields({ opened }: Extract<NameControl, { control: "open" }>): object {
-  return { control: "open", opened: openedFields(opened) };
+export function nameControlFields({ forgets, opened }: Opening): object {
+  return { control: "open", ...(forgets && { forgets }), opened: openedFields(opened) };
 }
 
 /** Absent where the fields of an entry are none of a {@link NameControl}. */
 export function nameControlOf(fields: Record<string, unknown>): NameControl | undefined {
-  const { control, epoch, id, next } = fields;
+  const { control, epoch, forgets, id, next } = fields;
   if (control === "forget" && isCount(id)) return { control, id };
   if (control === "position" && isCount(id) && isCount(epoch) && isCount(next))
     return { control, id, epoch, next };
   const opened = control === "open" ? openedOf(fields["opened"]) : undefined;
-  return opened && { control: "open", opened };
+  if (opened === undefined || forgets === undefined) return opened && { control: "open", opened };
+  const areIds = Array.isArray(forgets) && forgets.every(isCount);
+  return areIds ? { control: "open", opened, forgets } : undefined;
 }
 
 function openedFields(opened: OpenedName): OpenedName {

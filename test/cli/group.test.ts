@@ -58,4 +58,12 @@ describe("a group", () => {
     const gone = await node.balsa(["group", "describe", "billing"]);
     expect([gone.code, gone.stderr]).toEqual([3, expect.stringContaining('no group "billing"')]);
   });
+
+  it("is warned about when it is set beyond the end of the log, and only then", async () => {
+    const seek = (to: string) => node.balsa(["group", "seek", "audit", "--to", to]);
+    const { code, stderr } = await seek("20");
+    expect(code).toBe(0);
+    expect(stderr).toContain("warning: the log ends at offset 4, so audit will skip the next 16");
+    for (const to of ["4", "end"]) expect((await seek(to)).stderr).not.toContain("warning");
+  });
 });

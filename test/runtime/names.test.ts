@@ -430,3 +430,56 @@ describe("a group", () => {
     });
   });
 });
+
+describe("a position beyond the end of the log", () => {
+  const refusal = {
+    code: "INVALID_ARGUMENT",
+    outcome: "failed",
+    message: expect.stringContaining("cannot commit position 11: the log ends at offset 10"),
+  };
+
+  async function groupOnTenRecords() {
+    const cluster = await SmallCluster.started(1, {});
+    await cluster.fill(10);
+    const leader = await cluster.leader();
+    const { id, epoch } = await cluster.result(leader.names.open("group", "billing"));
+    leader.openProducer(id, epoch);
+    const move = (next: number, mayGoBack = false) =>
+      cluster.result(leader.names.move(id, epoch, Offset(next), mayGoBack));
+    const append = (sequence: number) => cluster.result(send(leader, { id, epoch, sequence }, 2));
+    const position = () => leader.names.find("group", "billing")?.next;
+    return { cluster, leader, move, append, position };
+  }
+
+  it("is refused as a commit", async () => {
+    const { move, position } = await groupOnTenRecords();
+    await expect(move(11)).rejects.toMatchObject(refusal);
+    expect(position()).toBe(0);
+    await move(10);
+    expect(position()).toBe(10);
+  });
+
+  it("is refused with the records that carry it", async () => {
+    const { append, position } = await groupOnTenRecords();
+    expect(await append(11)).toMatchObject(refusal);
+    expect(position()).toBe(0);
+    expect(await append(10)).toMatchObject({ offset: 10 });
+  });
+
+  it("can be set by a seek, and committed again afterwards", async () => {
+    const { move, position } = await groupOnTenRecords();
+    await move(20, true);
+    await move(20);
+    await expect(move(21)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    expect(position()).toBe(20);
+  });
+
+  it("is not refused for good by a leader that was replaced and does not know it", async () => {
+    const { cluster, leader, move } = await groupOnTenRecords();
+    for (const { nodeId } of cluster.nodes.filter((node) => node !== leader)) {
+      cluster.simulation.network.cut(nodeId, leader.nodeId);
+      cluster.simulation.network.cut(leader.nodeId, nodeId);
+    }
+    await expect(move(11)).rejects.toMatchObject({ retryable: true });
+  });
+});

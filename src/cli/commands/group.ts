@@ -69,9 +69,17 @@ export const seek = defineCommand({
   ],
   async run(args) {
     const from = parseFrom("--to", args.to);
-    await withClient(args, async ({ admin }) => {
-      const nextOffset = await admin.seekGroup(args.group, from);
+    await withClient(args, async (client) => {
+      // Asked first, so that a failure does not hide a seek that has happened.
+      const { highWatermark } = await client.offsets();
+      const nextOffset = await client.admin.seekGroup(args.group, from);
       say(`${args.group} continues at offset ${nextOffset}`);
+      const isOffset = typeof from === "object" && "offset" in from;
+      if (isOffset && nextOffset > highWatermark)
+        say(
+          `warning: the log ends at offset ${highWatermark}, so ${args.group} will skip the next ` +
+            `${grouped(nextOffset - highWatermark)} records. \`--to end\` skips none of them`,
+        );
     });
   },
 });

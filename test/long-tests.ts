@@ -42,6 +42,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/raft/hostile-messages.test.ts",
   "test/raft/planted-bugs.test.ts",
   "test/raft/properties.test.ts",
+  "test/runtime/lasting-names.test.ts",
   "test/runtime/maintenance/storm.test.ts",
   "test/runtime/rescue.test.ts",
   "test/service/tail.test.ts",

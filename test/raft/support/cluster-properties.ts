@@ -14,14 +14,23 @@ function same(a: Entry | undefined, b: Entry | undefined): boolean {
   return a !== undefined && b !== undefined && a.term === b.term && a.value === b.value;
 }
 
+/** The winner of a term, and its log at that moment. */
+interface Elected {
+  readonly nodeId: NodeId;
+  readonly term: number;
+  readonly entries: readonly Entry[];
+}
+
 /**
  * The five properties of Figure 3, which no single node can see, and two that follow from
  * durability being an event: what is committed is on a majority of disks, and a read misses
  * nothing that was committed before it was asked for.
  */
 export class ClusterProperties {
-  readonly #leaderOf = new Map<number, NodeId>();
+  readonly #leaderOf = new Map<number, Elected>();
   readonly #committed: Entry[] = [];
+  /** For each term, the highest index that a node in this term has committed. */
+  readonly #committedIn = new Map<number, number>();
   readonly #applied = new Map<number, Entry>();
   readonly #readsAskedAt = new Map<string, number>();
   readonly #disks: ReadonlyMap<NodeId, TestDisk>;
@@ -52,14 +61,25 @@ export class ClusterProperties {
   }
 
   #elected({ nodeId, disk, status }: TestNode): void {
-    const { currentTerm } = status;
-    const other = this.#leaderOf.get(currentTerm) ?? nodeId;
-    assert(other === nodeId, `Election Safety: ${other} and ${nodeId} lead term ${currentTerm}`);
-    this.#leaderOf.set(currentTerm, nodeId);
-    for (const [at, entry] of this.#committed.entries())
+    const { currentTerm: term } = status;
+    const other = this.#leaderOf.get(term)?.nodeId ?? nodeId;
+    assert(other === nodeId, `Election Safety: ${other} and ${nodeId} lead term ${term}`);
+    const leader = { nodeId, term, entries: [...disk.entries] };
+    this.#leaderOf.set(term, leader);
+    for (const [committedIn, index] of this.#committedIn)
+      this.#isComplete(leader, committedIn, index);
+  }
+
+  /**
+   * A commit binds only the leaders of later terms, whether they win before or after it. A late
+   * vote can elect the leader of an earlier term, which lacks the entry and can commit nothing.
+   */
+  #isComplete({ nodeId, term, entries }: Elected, committedIn: number, index: number): void {
+    if (term <= committedIn) return;
+    for (let at = 0; at < index; at++)
       assert(
-        same(entry, disk.entries[at]),
-        `Leader Completeness: ${nodeId} leads term ${currentTerm} without entry ${at + 1}`,
+        same(this.#committed[at], entries[at]),
+        `Leader Completeness: ${nodeId} leads term ${term} without entry ${at + 1}`,
       );
   }
 
@@ -76,7 +96,7 @@ export class ClusterProperties {
     }
   }
 
-  #commits({ nodeId, disk, applied }: TestNode, index: number): void {
+  #commits({ nodeId, disk, applied, status }: TestNode, index: number): void {
     for (let at = applied; at < index; at++) {
       const entry = disk.entries[at];
       assert(entry !== undefined, `Leader Completeness: ${nodeId} commits what it does not hold`);
@@ -85,6 +105,10 @@ export class ClusterProperties {
       this.#applied.set(at, first);
       if (at === this.#committed.length) this.#isDurable(disk, at, entry);
     }
+    const { currentTerm: term } = status;
+    if (index <= (this.#committedIn.get(term) ?? 0)) return;
+    this.#committedIn.set(term, index);
+    for (const leader of this.#leaderOf.values()) this.#isComplete(leader, term, index);
   }
 
   /**

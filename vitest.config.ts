@@ -21,6 +21,7 @@ export default defineConfig({
   test: {
     pool: "forks",
     maxWorkers: 2,
+    setupFiles: ["test/setup.ts"],
     projects: [
       {
         extends: true,

@@ -31,6 +31,7 @@ export default defineConfig({
   ],
   test: {
     include: [...tests],
+    setupFiles: ["test/support/property-settings.ts"],
     runner: fileURLToPath(new URL("runner.ts", import.meta.url)),
     // One process keeps what is known about every change.
     pool: "forks",

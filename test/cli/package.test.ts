@@ -21,7 +21,14 @@ const installed = join(folder, "node_modules", "balsa");
 
 /** Installs the packed package as npm does it, with the dependencies of this checkout. */
 beforeAll(async () => {
-  const pack = ["pack", "--silent", "--ignore-scripts", "--pack-destination", folder];
+  const pack = [
+    "pack",
+    "--silent",
+    "--ignore-scripts",
+    "--no-update-notifier",
+    "--pack-destination",
+    folder,
+  ];
   const tarball = execFileSync("npm", pack, { cwd: ROOT, encoding: "utf8" }).trim();
   mkdirSync(installed, { recursive: true });
   execFileSync("tar", ["-xzf", join(folder, tarball), "--strip-components=1", "-C", installed]);

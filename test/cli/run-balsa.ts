@@ -31,15 +31,13 @@ export class RunningBalsa {
   #stderr = "";
 
   constructor(words: readonly string[], options: RunOptions = {}) {
-    const { BALSA_ENDPOINTS: _, NO_COLOR: __, ...env } = process.env;
     const program = [process.execPath, ...(options.nodeFlags ?? []), BALSA, ...words];
     const limit = `ulimit -n ${options.openFiles} && exec "$0" "$@"`;
     const [command = "", ...args] =
       options.openFiles === undefined ? program : ["sh", "-c", limit, ...program];
     this.child = spawn(command, args, {
       cwd: options.cwd,
-      // Whatever the developer has chosen on this machine.
-      env: { ...env, BALSA_CONTEXT: "local", ...options.env },
+      env: { ...process.env, ...options.env },
       stdio: "pipe",
     });
     this.child.stdout?.on("data", (chunk: Buffer) => this.#stdout.push(chunk));

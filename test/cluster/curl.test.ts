@@ -10,9 +10,12 @@ import { eventually } from "../support/until.ts";
 
 const run = promisify(execFile);
 
+/** `--disable` ignores the user's `.curlrc`, if it comes first. */
+const PLAIN = ["--disable", "--silent"];
+
 /** Runs `curl`; answers its stdout. @throws when it exits with anything but 0 */
 async function curl(...words: readonly string[]): Promise<string> {
-  const { stdout } = await run("curl", ["--silent", ...words], { maxBuffer: 64 << 20 });
+  const { stdout } = await run("curl", [...PLAIN, ...words], { maxBuffer: 64 << 20 });
   return stdout;
 }
 
@@ -34,7 +37,8 @@ it("writes each line once when curl repeats a request that broke with the leader
   const [first = "", second = ""] = cluster.nodeIds.filter((id) => id !== leader);
 
   const broken = spawn("curl", [
-    ...["--silent", "--request", "POST", "--upload-file", "-"],
+    ...PLAIN,
+    ...["--request", "POST", "--upload-file", "-"],
     `${await urlOf(leader)}?producer=import`,
   ]);
   const exit = once(broken, "exit");

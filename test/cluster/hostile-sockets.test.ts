@@ -9,10 +9,9 @@ import { iterateFrames } from "../../src/wire/frame-records.ts";
 import { eventually } from "../support/until.ts";
 import { HostileClient } from "../support/hostile-client.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
+import { rounds, SEED } from "../support/seed.ts";
 
-/** `npm run fuzz` sends more, and from another seed on. */
-const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? 50_000);
-const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
+const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? rounds(50_000));
 /** What a node is to do with, and as much again for whatever the collector has not looked at. */
 const MAX_MEMORY_KB = 400 << 10;
 

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, it } from "vitest";
 import { checkExample } from "../support/example-program.ts";
+import { USER_ENVIRONMENT } from "../support/environment.ts";
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -22,8 +23,8 @@ describe("The Go example", () => {
       await cp(`${ROOT}${FOLDER}/${name}`, join(directory, FOLDER, name));
     const cwd = join(directory, FOLDER);
     try {
-      await run("go", ["generate"], { cwd });
-      await run("go", ["build", "-o", "example"], { cwd });
+      await run("go", ["generate"], { cwd, env: USER_ENVIRONMENT });
+      await run("go", ["build", "-o", "example"], { cwd, env: USER_ENVIRONMENT });
     } catch (cause) {
       const needs = "go and protoc (on Debian: apt-get install golang protobuf-compiler)";
       throw new Error(`this test needs ${needs}`, { cause });

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, it } from "vitest";
 import { checkExample } from "../support/example-program.ts";
+import { USER_ENVIRONMENT } from "../support/environment.ts";
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -18,7 +19,9 @@ describe("The Python example", () => {
     directory = await mkdtemp(join(tmpdir(), "balsa-python-"));
     try {
       await run("python3", ["-m", "venv", directory]);
-      await run(`${directory}/bin/pip`, ["install", "--quiet", "grpcio-tools"]);
+      await run(`${directory}/bin/pip`, ["install", "--quiet", "grpcio-tools"], {
+        env: USER_ENVIRONMENT,
+      });
     } catch (cause) {
       const needs = "python3 with venv (on Debian: apt-get install python3-venv) and PyPI";
       throw new Error(`this test needs ${needs}`, { cause });

@@ -9,6 +9,7 @@ import { openRemoteStore } from "../../src/storage/node-remote-store.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
 import { eventually } from "../support/until.ts";
+import { USER_ENVIRONMENT } from "../support/environment.ts";
 
 const run = promisify(execFile);
 const BUCKET = "segments";
@@ -22,7 +23,9 @@ describe("A cluster with an S3 bucket", () => {
     directory = await mkdtemp(join(tmpdir(), "balsa-s3-"));
     try {
       await run("python3", ["-m", "venv", directory]);
-      await run(`${directory}/bin/pip`, ["install", "--quiet", "moto[server]"]);
+      await run(`${directory}/bin/pip`, ["install", "--quiet", "moto[server]"], {
+        env: USER_ENVIRONMENT,
+      });
     } catch (cause) {
       const needs = "python3 with venv (on Debian: apt-get install python3-venv) and PyPI";
       throw new Error(`this test needs ${needs}`, { cause });

@@ -1,11 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { randomInteger, seededRandom } from "../../src/common/ports.ts";
+import { rounds, SEED } from "../support/seed.ts";
 import { HostilePeer } from "./support/hostile-peer.ts";
 import { TestCluster } from "./support/test-cluster.ts";
 
-/** `npm run fuzz` sends more, and from another seed on. */
-const MESSAGES = Number(process.env["FUZZ_MESSAGES"] ?? 1_000_000);
-const FIRST_SEED = Number(process.env["FUZZ_SEED"] ?? 1);
+const MESSAGES = Number(process.env["FUZZ_MESSAGES"] ?? rounds(1_000_000));
 /** Messages for one cluster; then a new one begins, which is not in a state of the stranger yet. */
 const MESSAGES_EACH = 1000;
 
@@ -60,10 +59,10 @@ function wake(cluster: TestCluster): void {
 }
 
 describe("a core that receives invalid messages", () => {
-  it(`survives ${MESSAGES} of them from seed ${FIRST_SEED} on, and keeps its invariants`, () => {
+  it(`survives ${MESSAGES} of them from seed ${SEED} on, and keeps its invariants`, () => {
     const heapBefore = process.memoryUsage().heapUsed;
     let sent = 0;
-    for (let seed = FIRST_SEED; sent < MESSAGES; seed++) {
+    for (let seed = SEED; sent < MESSAGES; seed++) {
       try {
         sent += besiege(seed);
       } catch (thrown) {

@@ -5,6 +5,7 @@ import { seededRandom } from "../../src/common/ports.ts";
 import { type Effect, type Membership, Raft } from "../../src/raft/index.ts";
 import { isMembership } from "../../src/common/membership.ts";
 import { changeTo, endOfChange, follows } from "../../src/raft/membership.ts";
+import { rounds } from "../support/seed.ts";
 import { anyScheduleWithChanges, playSchedule } from "./support/any-schedule.ts";
 import { raftConfig } from "./support/raft-config.ts";
 import { append } from "./support/solo.ts";
@@ -109,16 +110,16 @@ describe("a node with a corrupt entry that may name other members", () => {
 
 describe("any schedule in which the members change", () => {
   it.each([
-    ["one founder", ["n1"], 150],
-    ["three founders", ["n1", "n2", "n3"], 500],
-    ["five founders", IDS, 150],
+    ["one founder", ["n1"], 40],
+    ["three founders", ["n1", "n2", "n3"], 40],
+    ["five founders", IDS, 40],
   ])(
     "keeps the properties of Figure 3, and then recovers, with %s",
     (_count, founders, numRuns) => {
       const property = fc.property(anyScheduleWithChanges, ({ moves, seed }) => {
         playSchedule(IDS, moves, { seed, founders });
       });
-      fc.assert(property, { numRuns });
+      fc.assert(property, { numRuns: rounds(numRuns) });
     },
   );
 

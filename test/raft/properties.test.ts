@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Effect, RaftEvent } from "../../src/raft/index.ts";
+import { rounds } from "../support/seed.ts";
 import {
   anyScheduleWithCorruption,
   anyScheduleWithTrims,
@@ -31,7 +32,7 @@ class Census {
 
 describe("any schedule of messages, syncs, crashes, cut links, corruption and full disks", () => {
   it.each([
-    ["three", ["n1", "n2", "n3"], 1_000],
+    ["three", ["n1", "n2", "n3"], 700],
     ["five", ["n1", "n2", "n3", "n4", "n5"], 400],
     ["two", ["n1", "n2"], 200],
     ["one", ["n1"], 100],
@@ -39,7 +40,7 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
     const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
       playSchedule(ids, moves, { seed });
     });
-    fc.assert(property, { numRuns });
+    fc.assert(property, { numRuns: rounds(numRuns) });
   });
 
   it("causes every rare event often enough", () => {
@@ -47,7 +48,8 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
     const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
       playSchedule(["n1", "n2", "n3"], moves, { seed, onStep: census.onStep });
     });
-    fc.assert(property, { numRuns: 300, seed: 1 });
+    // The counts need a known seed. It is not the common one, whose schedules ran above.
+    fc.assert(property, { numRuns: 300, seed: 2 });
     const rarest = {
       truncateSuffix: 10,
       "leader.steppedDown": 20,
@@ -72,7 +74,7 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
 
 describe("any schedule in which logs are truncated as well", () => {
   it.each([
-    ["three", ["n1", "n2", "n3"], 600],
+    ["three", ["n1", "n2", "n3"], 300],
     ["five", ["n1", "n2", "n3", "n4", "n5"], 200],
     ["two", ["n1", "n2"], 200],
     ["one", ["n1"], 100],
@@ -80,7 +82,7 @@ describe("any schedule in which logs are truncated as well", () => {
     const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
       playSchedule(ids, moves, { seed });
     });
-    fc.assert(property, { numRuns });
+    fc.assert(property, { numRuns: rounds(numRuns) });
   });
 
   it("causes every rare event often enough", () => {
@@ -88,7 +90,8 @@ describe("any schedule in which logs are truncated as well", () => {
     const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
       playSchedule(["n1", "n2", "n3"], moves, { seed, onStep: census.onStep });
     });
-    fc.assert(property, { numRuns: 300, seed: 1 });
+    // The counts need a known seed. It is not the common one, whose schedules ran above.
+    fc.assert(property, { numRuns: 300, seed: 2 });
     const least = {
       prefixTruncated: 1_000,
       sendSnapshot: 500,

@@ -1,0 +1,13 @@
+// Runs before each test file, so that a test gives the same verdict in every run and terminal.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll } from "vitest";
+import { isolate, USER_ENVIRONMENT } from "./support/environment.ts";
+import "./support/property-settings.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "balsa-user-"));
+// The PATH of the previous file in this process names a folder that is deleted.
+process.env["PATH"] = USER_ENVIRONMENT["PATH"];
+isolate(process.env, folder);
+afterAll(() => rmSync(folder, { recursive: true, force: true }));

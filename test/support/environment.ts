@@ -1,0 +1,52 @@
+import { existsSync, mkdirSync, readdirSync, symlinkSync } from "node:fs";
+import { delimiter, join, resolve } from "node:path";
+
+/** The variables as the user set them. Only for tools that download, such as pip and go. */
+export const USER_ENVIRONMENT: Readonly<NodeJS.ProcessEnv> = { ...process.env };
+
+/** Variables that change what Balsa, its libraries or Node do. */
+const DROPPED: readonly RegExp[] = [
+  /^(BALSA|AWS|GRPC|OTEL)_/,
+  /_proxy$/i,
+  /COLOR/,
+  /^(LANG|LANGUAGE|LC_.*|COLUMNS|LINES|SHELL|ZSH_NAME|DEBUG)$/,
+  /^NODE_(OPTIONS|DEBUG|NO_WARNINGS|PENDING_DEPRECATION|TLS_REJECT_UNAUTHORIZED|EXTRA_CA_CERTS)$/,
+];
+
+/** Takes the user's settings out of `environment`. `folder` is empty, and replaces the user's. */
+export function isolate(environment: NodeJS.ProcessEnv, folder: string): void {
+  for (const name of Object.keys(environment))
+    if (DROPPED.some((pattern) => pattern.test(name))) delete environment[name];
+  Object.assign(environment, {
+    PATH: pathWithoutBalsa(environment["PATH"] ?? "", folder),
+    // The contexts are here.
+    XDG_CONFIG_HOME: folder,
+    AWS_CONFIG_FILE: join(folder, "no-aws-config"),
+    AWS_SHARED_CREDENTIALS_FILE: join(folder, "no-aws-credentials"),
+    AWS_EC2_METADATA_DISABLED: "true",
+    TERM: "xterm",
+    TZ: "UTC",
+  });
+}
+
+/**
+ * A PATH that finds the Node of this process, no `balsa`, and all other commands as before. A
+ * folder with `balsa` cannot just be left out: after `npm link` it is the one with `npm`.
+ */
+function pathWithoutBalsa(path: string, folder: string): string {
+  const linksTo = (name: string, targets: readonly (readonly [string, string])[]): string => {
+    const links = join(folder, name);
+    mkdirSync(links);
+    for (const [command, target] of targets) symlinkSync(target, join(links, command));
+    return links;
+  };
+  const others = path.split(delimiter).map((entry, at) => {
+    if (!existsSync(resolve(entry, "balsa"))) return entry;
+    const commands = readdirSync(resolve(entry)).filter((command) => command !== "balsa");
+    return linksTo(
+      `path-${at}`,
+      commands.map((command) => [command, resolve(entry, command)]),
+    );
+  });
+  return [linksTo("path-node", [["node", process.execPath]]), ...others].join(delimiter);
+}

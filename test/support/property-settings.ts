@@ -1,0 +1,25 @@
+import fc from "fast-check";
+import { SEED } from "./seed.ts";
+
+/** Without a limit, shrinking a failed schedule takes many minutes. */
+export const MAX_SHRINK_RUNS = 1_000;
+
+/** Counts runs, not time: a failure gives the same counterexample on every machine. */
+const boundedShrinking: fc.Plugin<unknown> = () => {
+  let runsLeft = Number.POSITIVE_INFINITY;
+  const note = <Outcome>(outcome: Outcome): Outcome => {
+    const failed = outcome !== null && !fc.PreconditionFailure.isFailure(outcome);
+    if (failed) runsLeft = Math.min(runsLeft, MAX_SHRINK_RUNS);
+    return outcome;
+  };
+  return {
+    decorateRun: (run) => (value) => {
+      if (runsLeft-- === 0) return new fc.PreconditionFailure(true);
+      const outcome = run(value);
+      return outcome instanceof Promise ? outcome.then(note) : note(outcome);
+    },
+  };
+};
+
+fc.configureGlobal({ seed: SEED });
+fc.installGlobalPlugin(boundedShrinking);

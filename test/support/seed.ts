@@ -1,0 +1,16 @@
+/** The same in every run, so that a verdict does not vary. `npm run fuzz` draws a new one. */
+export const SEED = positive("FUZZ_SEED");
+
+const FACTOR = positive("FUZZ_FACTOR");
+
+/** The rounds of a random test that is costly: `few`, and a multiple in `npm run fuzz`. */
+export function rounds(few: number): number {
+  return few * FACTOR;
+}
+
+function positive(variable: string): number {
+  const text = process.env[variable] || "1";
+  if (!/^[1-9]\d{0,8}$/.test(text))
+    throw new Error(`${variable}: "${text}" is not a whole number from 1 to 999999999`);
+  return Number(text);
+}

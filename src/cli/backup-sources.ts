@@ -1,10 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Client } from "@grpc/grpc-js";
 import type { BackupSource } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
-import { callUnary, type NodeConnections } from "../wire/calls.ts";
+import type { Channel } from "../wire/call-port.ts";
+import type { NodeConnections } from "../wire/calls.ts";
 import type { WireNodeStatus } from "../wire/log-messages.ts";
-import { adminService } from "../wire/protos.ts";
 import { askStatus, type ClusterArguments, leaderOf, resolveEndpoints } from "./cluster-client.ts";
 import { EXIT, Failure, invalidValue } from "./failure.ts";
 
@@ -29,7 +28,7 @@ export async function findSources(
 ): Promise<Sources> {
   const deadlineMs = Date.now() + timeout;
   const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
-    new NodeFiles(nodeId, connections.get(clientAddress), timeout);
+    new NodeFiles(nodeId, connections.channel(clientAddress), timeout);
   do {
     const all = await askStatus(resolveEndpoints(endpoints), timeout);
     const names = all.map(({ nodeId }) => nodeId);
@@ -69,10 +68,10 @@ function hasSealed(segments: WireNodeStatus["segments"], firstIndex: number): bo
 /** Reads the files of a running node through its client port. */
 class NodeFiles implements BackupSource {
   readonly nodeId: string;
-  readonly #connection: Client;
+  readonly #connection: Channel;
   readonly #timeoutMs: number;
 
-  constructor(nodeId: string, connection: Client, timeoutMs: number) {
+  constructor(nodeId: string, connection: Channel, timeoutMs: number) {
     this.nodeId = nodeId;
     this.#connection = connection;
     this.#timeoutMs = timeoutMs;
@@ -80,7 +79,7 @@ class NodeFiles implements BackupSource {
 
   async segments(): ReturnType<BackupSource["segments"]> {
     const signal = AbortSignal.timeout(this.#timeoutMs);
-    const { segments } = await callUnary(this.#connection, adminService().Segments, {}, signal);
+    const { segments } = await this.#connection.unary("Segments", {}, signal);
     return segments.filter(({ state }) => state !== "compacted") as unknown as SegmentStatus[];
   }
 
@@ -89,7 +88,7 @@ class NodeFiles implements BackupSource {
   ): ReturnType<BackupSource["read"]> {
     const request = { index: 0, sha256: "", ...file, position };
     const signal = AbortSignal.timeout(this.#timeoutMs);
-    const answer = await callUnary(this.#connection, adminService().ReadFile, request, signal);
+    const answer = await this.#connection.unary("ReadFile", request, signal);
     const { totalBytes, content: bytes } = answer;
     return totalBytes === undefined ? undefined : { totalBytes, bytes };
   }

@@ -42,6 +42,8 @@ type Identity = Pick<ClientOptions, "tls" | "token">;
 
 let given: Partial<ClusterArguments> = {};
 let access: Promise<Access> | undefined;
+/** The cluster that answered at the endpoints. The addresses that it names may lead elsewhere. */
+let metClusterId: string | undefined;
 
 /** Notes the flags of the command: all its calls have the same identity. */
 export function useIdentityOf(args: Partial<ClusterArguments>): void {
@@ -86,11 +88,19 @@ function tokenIn(path: string): () => string {
   };
 }
 
-/** For calls without a client. @throws LogError INVALID_ARGUMENT for a file that is no use */
+/**
+ * For calls without a client, which only the cluster at the endpoints may serve.
+ * @throws LogError INVALID_ARGUMENT for a file that is no use
+ */
 export function clusterAccess(): Promise<Access> {
   access ??= (async () => {
     const { accessOf } = await import("../wire/calls.ts");
-    return accessOf(clientIdentity());
+    return {
+      ...(await accessOf(clientIdentity())),
+      get clusterId(): string | undefined {
+        return metClusterId;
+      },
+    };
   })();
   return access;
 }
@@ -109,7 +119,7 @@ export async function withClient<T>(
   try {
     const retry = { maxElapsedMs: args.timeout };
     await using client = await connect(
-      { endpoints, retry, ...clientIdentity() },
+      { endpoints, retry, clusterId: metClusterId, ...clientIdentity() },
       { timeoutMs: args.timeout },
     );
     return await use(client);
@@ -243,8 +253,8 @@ type Nodes = readonly WireNodeStatus[];
 export async function askStatus(endpoints: readonly string[], timeoutMs: number): Promise<Nodes> {
   const { callNode } = await import("../wire/calls.ts");
   const { logService } = await import("../wire/protos.ts");
-  const caller = await clusterAccess();
-  return new Promise((resolve, reject) => {
+  const caller = { ...(await clusterAccess()), clusterId: undefined };
+  const answer = await new Promise<Nodes>((resolve, reject) => {
     let open = endpoints.length;
     let withoutLeader: Nodes | undefined;
     let failure: unknown;
@@ -266,6 +276,8 @@ export async function askStatus(endpoints: readonly string[], timeoutMs: number)
         },
       );
   });
+  metClusterId = answer.find(({ clusterId }) => clusterId !== "")?.clusterId;
+  return answer;
 }
 
 /** Names the address, and says in plain words what grpc-js reports about a connection. */

@@ -143,4 +143,5 @@ const EXIT_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   UNAVAILABLE: EXIT.cannotConnect,
   CLOSED: EXIT.error,
   ABORTED: EXIT.error,
+  CLUSTER_MISMATCH: EXIT.cannotConnect,
 };

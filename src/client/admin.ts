@@ -13,21 +13,14 @@ import {
   type WireTransfer,
   type WireVoters,
 } from "../wire/admin-messages.ts";
-import { callUnary } from "../wire/calls.ts";
+import type { RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
 import type {
   NamesResponse,
   WireNodeStatus,
   WirePeerProgress,
   WireSegment,
 } from "../wire/log-messages.ts";
-import { adminService, logService, type Method } from "../wire/protos.ts";
-import {
-  callCluster,
-  type CallOptions,
-  type ClientContext,
-  openScope,
-  withAddress,
-} from "./calls.ts";
+import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
 import { checkFrom, type From, startOffset } from "./tail.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
@@ -186,32 +179,30 @@ export function createAdmin(context: ClientContext): Admin {
   return {
     async status(options) {
       const request = { cluster: true };
-      const { nodes } = await callCluster(context, "read", logService().Status, request, options);
+      const { nodes } = await callCluster(context, "read", "Status", request, options);
       return clusterStatus(nodes);
     },
     async settings(options = {}) {
-      const { settings } = await callMember(context, adminService().GetSettings, {}, options);
+      const { settings } = await callMember(context, "GetSettings", {}, options);
       if (settings !== null) return fromWireSettings(settings);
       throw new LogError("UNAVAILABLE", "no leader has fixed the settings of the log yet");
     },
     async changeSettings(changes, options) {
       const request = toWireChanges(changes);
-      const method = adminService().ChangeSettings;
-      const { settings } = await callCluster(context, "change", method, request, options);
+      const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
       if (settings !== null) return fromWireSettings(settings);
       throw new LogError("UNAVAILABLE", "the node answered without settings");
     },
     async trim(beforeOffset, options) {
       if (!Number.isSafeInteger(beforeOffset) || beforeOffset < 0)
         throw new LogError("INVALID_ARGUMENT", `${beforeOffset} is no offset`);
-      return callCluster(context, "change", adminService().Trim, { beforeOffset }, options);
+      return callCluster(context, "change", "Trim", { beforeOffset }, options);
     },
-    triggerSnapshot: (options) =>
-      callCluster(context, "change", adminService().TriggerSnapshot, {}, options),
-    roll: (options) => callCluster(context, "change", adminService().Roll, {}, options),
-    upgrade: (options) => callCluster(context, "change", adminService().Upgrade, {}, options),
+    triggerSnapshot: (options) => callCluster(context, "change", "TriggerSnapshot", {}, options),
+    roll: (options) => callCluster(context, "change", "Roll", {}, options),
+    upgrade: (options) => callCluster(context, "change", "Upgrade", {}, options),
     async members(options = {}) {
-      return (await callMember(context, adminService().Members, {}, options)).members;
+      return (await callMember(context, "Members", {}, options)).members;
     },
     addMember: (member, options = {}) => {
       const { autoPromote = false } = options;
@@ -227,25 +218,25 @@ export function createAdmin(context: ClientContext): Admin {
       return changeMember(context, { ...next, change: "replace", nodeId }, options);
     },
     preferLeaders: async (nodeIds, options) => {
-      await callCluster(context, "change", adminService().PreferLeaders, { nodeIds }, options);
+      await callCluster(context, "change", "PreferLeaders", { nodeIds }, options);
     },
     transferLeadership: (to = "", options = {}) =>
-      callCluster(context, "change", adminService().TransferLeadership, { to }, options),
+      callCluster(context, "change", "TransferLeadership", { to }, options),
     async names(options = {}) {
-      return namesOf(await callMember(context, logService().Names, {}, options));
+      return namesOf(await callMember(context, "Names", {}, options));
     },
     async seekGroup(group, from, options) {
       checkFrom(from);
       const nextOffset = await startOffset(context, from, options);
       const request = { group, nextOffset };
-      await callCluster(context, "change", logService().SeekGroup, request, options);
+      await callCluster(context, "change", "SeekGroup", request, options);
       return nextOffset;
     },
     async forgetName(kind, name, options) {
-      await callCluster(context, "change", logService().ForgetName, { kind, name }, options);
+      await callCluster(context, "change", "ForgetName", { kind, name }, options);
     },
-    segments: (options = {}) => callMember(context, adminService().Segments, {}, options),
-    snapshots: (options = {}) => callMember(context, adminService().Snapshots, {}, options),
+    segments: (options = {}) => callMember(context, "Segments", {}, options),
+    snapshots: (options = {}) => callMember(context, "Snapshots", {}, options),
   };
 }
 
@@ -269,8 +260,7 @@ async function changeMember(
   { dryRun = false, ...options }: MemberChangeOptions = {},
 ): Promise<MemberChange> {
   const request = { ...NO_CHANGE, ...given, dryRun };
-  const { ChangeMember } = adminService();
-  const answer = await callCluster(context, "change", ChangeMember, request, options);
+  const answer = await callCluster(context, "change", "ChangeMember", request, options);
   const { after, before } = answer;
   if (before !== null && after !== null) return { ...answer, before, after };
   throw new LogError("UNAVAILABLE", "the node answered without the members");
@@ -410,22 +400,22 @@ function memberStatus({ nodeId, role, ...rest }: WireNodeStatus): MemberStatus {
  * Asks one member, or the leader, about itself. The call is not tried again at another member.
  * @throws LogError INVALID_ARGUMENT when there is no such member, NO_QUORUM without a leader
  */
-async function callMember<Request, Response>(
+async function callMember<Name extends UnaryName>(
   context: ClientContext,
-  method: Method<Request, Response>,
-  request: Request,
+  name: Name,
+  request: RequestOf<Name>,
   { member, ...options }: MemberOptions,
-): Promise<Response> {
+): Promise<ResponseOf<Name>> {
   using scope = openScope(context, options);
   const signal = scope.signal;
-  const { Status } = logService();
-  const { nodes } = await callCluster(context, "read", Status, { cluster: true }, { signal });
+  const { nodes } = await callCluster(context, "read", "Status", { cluster: true }, { signal });
   const { leader, members } = clusterStatus(nodes);
   const address = addressOf(members, member, leader);
   try {
-    return await callUnary(context.connections.get(address), method, request, signal);
+    const channel = await context.binding.channel(address, signal);
+    return await channel.unary(name, request, signal);
   } catch (thrown) {
-    throw withAddress(LogError.from(thrown), address);
+    throw context.binding.failed(address, thrown);
   }
 }
 

@@ -1,9 +1,12 @@
-import type { ClientDuplexStream } from "@grpc/grpc-js";
 import { LogError } from "../common/errors.ts";
-import type { Cancel } from "../common/ports.ts";
+import type { Cancel, Clock } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import { systemClock, systemScheduler } from "../common/system-ports.ts";
-import { callUnary } from "../wire/calls.ts";
+import {
+  type Channel,
+  type ClientListener,
+  type ClientStream,
+  fromFailure,
+} from "../wire/call-port.ts";
 import type {
   AppendFailure,
   AppendStreamRequest,
@@ -11,15 +14,14 @@ import type {
   OpenProducer,
   ProducerOpened,
 } from "../wire/log-messages.ts";
-import { logService } from "../wire/protos.ts";
-import { type FailedCall, fromFailure, fromStatus } from "../wire/status.ts";
 import {
   type AppendBuffer,
   markWritten,
   type ProducerLimits,
   type SentBatch,
 } from "./append-buffer.ts";
-import { type ClientContext, Scope, worthRetrying } from "./calls.ts";
+import { type ClientContext, worthRetrying } from "./calls.ts";
+import { Scope } from "./scope.ts";
 
 /** Number, tags and lengths of one append in a message; generous. */
 const APPEND_ENVELOPE_BYTES = 32;
@@ -31,6 +33,7 @@ const APPEND_ENVELOPE_BYTES = 32;
 export class BatchSender {
   /** Where new appends go; undefined while older ones have to be resolved first. */
   stream: AppendStream | undefined;
+  readonly #context: ClientContext;
   readonly #limits: ProducerLimits;
   readonly #buffer: AppendBuffer;
   #scheduled = false;
@@ -39,7 +42,8 @@ export class BatchSender {
   #lingered = false;
   #cancelLinger: Cancel | undefined;
 
-  constructor(limits: ProducerLimits, buffer: AppendBuffer) {
+  constructor(context: ClientContext, limits: ProducerLimits, buffer: AppendBuffer) {
+    this.#context = context;
     this.#limits = limits;
     this.#buffer = buffer;
   }
@@ -53,7 +57,7 @@ export class BatchSender {
       this.#send();
     };
     // After all promise callbacks that are ready: the appends that they make share the batch.
-    queueMicrotask(() => process.nextTick(send));
+    this.#context.endOfTick(send);
   }
 
   /** Sends without lingering until `sent` settles. */
@@ -102,7 +106,7 @@ export class BatchSender {
     if (this.#buffer.awaitsCondition) return false;
     if (lingerMs === 0 || this.#flushing > 0 || this.#lingered || this.#buffer.batchReady)
       return true;
-    this.#cancelLinger ??= systemScheduler.after(lingerMs, () => {
+    this.#cancelLinger ??= this.#context.scheduler.after(lingerMs, () => {
       this.#cancelLinger = undefined;
       this.#lingered = true;
       this.schedule();
@@ -118,7 +122,8 @@ export class AppendStream {
   heardMs: number;
   readonly #buffer: AppendBuffer;
   readonly #sender: BatchSender;
-  readonly #call: ClientDuplexStream<AppendStreamRequest, AppendStreamResponse>;
+  readonly #clock: Clock;
+  readonly #call: ClientStream<AppendStreamRequest>;
   readonly #opened: Deferred<ProducerOpened> = deferred();
   readonly #ended: Deferred<LogError> = deferred();
   #isOpen = false;
@@ -127,27 +132,28 @@ export class AppendStream {
   #acknowledged = false;
 
   constructor(
-    { connections }: ClientContext,
+    { clock }: ClientContext,
     address: string,
+    channel: Channel,
     open: OpenProducer,
     buffer: AppendBuffer,
     sender: BatchSender,
   ) {
     this.address = address;
-    this.heardMs = systemClock.nowMs();
+    this.#clock = clock;
+    this.heardMs = clock.nowMs();
     this.#buffer = buffer;
     this.#sender = sender;
     this.#opened.promise.catch(() => undefined);
-    const { path, requestSerialize, responseDeserialize } = logService().AppendStream;
-    const client = connections.get(address);
-    this.#call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
-    this.#call.on("data", (message: AppendStreamResponse) => this.#receive(message));
-    this.#call.on("error", (failed: FailedCall) => this.#end(fromStatus(failed, true)));
-    this.#call.on("end", () => this.#end(new LogError("UNAVAILABLE", "the stream was ended")));
-    this.#call.on("drain", () => {
-      this.#writable = true;
-      sender.schedule();
-    });
+    const listener: ClientListener<AppendStreamResponse> = {
+      message: (message) => this.#receive(message),
+      drain: () => {
+        this.#writable = true;
+        sender.schedule();
+      },
+      end: (error) => this.#end(error ?? new LogError("UNAVAILABLE", "the stream was ended")),
+    };
+    this.#call = channel.duplex("AppendStream", listener, true);
     this.#call.write({ open, appends: [] });
   }
 
@@ -204,7 +210,7 @@ export class AppendStream {
 
   #receive({ opened, acks, failures }: AppendStreamResponse): void {
     if (this.#over) return;
-    this.heardMs = systemClock.nowMs();
+    this.heardMs = this.#clock.nowMs();
     if (opened !== null) {
       this.#isOpen = true;
       this.#opened.resolve(opened);
@@ -289,9 +295,9 @@ export class LeaderLivenessCheck {
   }
 
   #nextTick(): Cancel {
-    return systemScheduler.after(TICK_MS, () => {
+    return this.#context.scheduler.after(TICK_MS, () => {
       this.#cancel = this.#nextTick();
-      const nowMs = systemClock.nowMs();
+      const nowMs = this.#context.clock.nowMs();
       if (!this.#stream.owesAnswer) this.#owesSinceMs = nowMs;
       const silentMs = nowMs - Math.max(this.#owesSinceMs, this.#stream.heardMs);
       if (silentMs >= SILENCE_MS && !this.#asking) void this.#askOthers();
@@ -308,14 +314,11 @@ export class LeaderLivenessCheck {
 
   /** Never rejects: a node that does not answer leads nobody. */
   async #ask(other: string): Promise<void> {
-    using scope = new Scope().follow(this.#scope.signal).limit(SILENCE_MS);
-    const { Status } = logService();
-    const asked = callUnary(
-      this.#context.connections.get(other),
-      Status,
-      { cluster: false },
-      scope.signal,
-    );
+    const { binding, scheduler } = this.#context;
+    using scope = new Scope().follow(this.#scope.signal).limit(scheduler, SILENCE_MS);
+    const asked = binding
+      .channel(other, scope.signal)
+      .then((channel) => channel.unary("Status", { cluster: false, brief: true }, scope.signal));
     const { nodes } = await asked.catch(() => ({ nodes: [] }));
     const leader = nodes.find(({ role, term }) => role === "leader" && term > this.term);
     if (leader === undefined || this.#scope.error !== undefined) return;

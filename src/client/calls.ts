@@ -1,21 +1,37 @@
-import { type ErrorCode, LogError, type LogErrorDetails } from "../common/errors.ts";
-import type { Random } from "../common/ports.ts";
-import { deferred } from "../common/promises.ts";
-import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
-import { callUnary, type NodeConnections } from "../wire/calls.ts";
-import type { Method } from "../wire/protos.ts";
+import { LogError } from "../common/errors.ts";
+import type { Clock, Random, Scheduler } from "../common/ports.ts";
+import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
+import type { AppendSpan } from "../wire/tracing.ts";
+import { type ClusterBinding, changed } from "./binding.ts";
+import type { ClusterView } from "./cluster-view.ts";
+import { Scope, sleep } from "./scope.ts";
+
+/** All that a client gets from the world: from the machine, or from a simulation. */
+export interface ClientPorts {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  /** Its timers do not keep the process alive. */
+  readonly background: Pick<Scheduler, "after">;
+  /** Calls `run` after all promise callbacks that are ready. */
+  readonly endOfTick: (run: () => void) => void;
+  readonly random: Random;
+  readonly network: CallNetwork;
+  /** Begins the span of an append, if the program is traced. */
+  readonly startSpan?: (recordCount: number) => AppendSpan | undefined;
+}
 
 /** What every part of a client shares. */
-export interface ClientContext {
+export interface ClientContext extends Omit<ClientPorts, "network"> {
   readonly view: ClusterView;
-  readonly connections: NodeConnections;
+  /** The only way to a node. */
+  readonly binding: ClusterBinding;
   readonly policy: RetryPolicy;
   /**
    * The highest end of the log that this client knows, from acknowledgements and reads. A local
    * read with `session: true` is answered only by a node that has reached it.
    */
   seenEnd: number;
-  /** Aborted with `CLOSED` when the client closes. */
+  /** Aborted with `CLOSED` when the client closes, `CLUSTER_MISMATCH` when its cluster is gone. */
   readonly closing: AbortSignal;
 }
 
@@ -28,7 +44,7 @@ export function sawEnd(context: ClientContext, end: number): void {
 export function openScope(context: ClientContext, options: CallOptions): Scope {
   checkCallOptions(options);
   const scope = new Scope().follow(context.closing).follow(options.signal);
-  return scope.limit(options.timeoutMs ?? context.policy.maxElapsedMs);
+  return scope.limit(context.scheduler, options.timeoutMs ?? context.policy.maxElapsedMs);
 }
 
 /** A member that does not answer a read within this is given up: it may be paused. */
@@ -39,38 +55,41 @@ const READ_TIMEOUT_MS = 3000;
  * and to the next one after a failure. A change goes to the leader, where it may arrive twice; a
  * hint about the leader is followed at once.
  */
-export async function callCluster<Request, Response>(
+export async function callCluster<Name extends UnaryName>(
   context: ClientContext,
   kind: "read" | "change",
-  method: Method<Request, Response>,
-  request: Request,
+  name: Name,
+  request: RequestOf<Name>,
   options: CallOptions = {},
-): Promise<Response> {
-  const { view, connections, policy } = context;
+): Promise<ResponseOf<Name>> {
+  const { view, binding, clock, policy, scheduler } = context;
   const isChange = kind === "change";
-  const startedMs = systemClock.nowMs();
+  const startedMs = clock.nowMs();
   using scope = openScope(context, options);
-  const backoff = new Backoff(policy, systemRandom);
+  const backoff = new Backoff(policy, context.random);
   let hinted = false;
   /** An earlier attempt may have made the change. */
   let maybeDone = false;
   let last: LogError | undefined;
   for (;;) {
-    const elapsedMs = systemClock.nowMs() - startedMs;
+    const elapsedMs = clock.nowMs() - startedMs;
     if (scope.error !== undefined)
       throw withOutcome(gaveUp(scope.error, last, elapsedMs), maybeDone);
     const address = isChange ? view.leaderOrNext() : view.anyMember();
+    let isSent = false;
     try {
       using attempt = new Scope().follow(scope.signal);
       // A leader may have to seal a large segment first; one that is gone is found by pings.
-      if (!isChange) attempt.limit(READ_TIMEOUT_MS);
-      const client = connections.get(address);
-      return await callUnary(client, method, request, attempt.signal, isChange);
+      if (!isChange) attempt.limit(scheduler, READ_TIMEOUT_MS);
+      const channel = await binding.channel(address, attempt.signal);
+      isSent = true;
+      return await channel.unary(name, request, attempt.signal, isChange);
     } catch (thrown) {
       const error = LogError.from(thrown);
-      maybeDone ||= isChange && (error.outcome === "unknown" || scope.error !== undefined);
+      maybeDone ||=
+        isChange && isSent && (error.outcome === "unknown" || scope.error !== undefined);
       if (scope.error !== undefined) continue;
-      last = withAddress(error, address);
+      last = binding.failed(address, error);
       if (!isChange) view.avoid(address);
       const passing = worthRetrying(error) || ["TIMEOUT", "NOT_LEADER"].includes(error.code);
       if (!policy.enabled || !passing) throw withOutcome(last, maybeDone);
@@ -78,16 +97,8 @@ export async function callCluster<Request, Response>(
       hinted = isChange && view.leaderFailed(address, error) && !hinted;
     }
     const pauseMs = Math.max(backoff.next(), last?.retryAfterMs ?? 0);
-    if (!hinted) await sleep(pauseMs, scope.signal).catch(() => undefined);
+    if (!hinted) await sleep(scheduler, pauseMs, scope.signal).catch(() => undefined);
   }
-}
-
-/** The same error with its address, unless the message names it. */
-export function withAddress(error: LogError, address: string): LogError {
-  if (error.message.includes(address)) return error;
-  const isDown = error.code === "UNAVAILABLE";
-  const hint = error.hint ?? (isDown ? "is the cluster up at this address?" : undefined);
-  return changed(error, `${address}: ${error.message}`, { hint });
 }
 
 /**
@@ -104,75 +115,6 @@ function withOutcome(error: LogError, maybeDone: boolean): LogError {
   if (!maybeDone || error.outcome === "unknown") return error;
   const hint = "it may have been done: look before asking again";
   return changed(error, error.message, { outcome: "unknown", hint });
-}
-
-function changed(error: LogError, message: string, details: LogErrorDetails): LogError {
-  const { code, outcome, leader, term, logStartOffset, hint } = error;
-  const same = { outcome, leader, term, logStartOffset, hint, cause: error };
-  return new LogError(code, message, { ...same, ...details });
-}
-
-/**
- * Limits how long something may take: it ends with the first of several signals and timeouts. It is
- * disposed afterwards, so that no timer or listener is left.
- */
-export class Scope {
-  readonly #controller = new AbortController();
-  readonly #cleanups: (() => void)[] = [];
-
-  /** Aborted with a LogError at the end. */
-  get signal(): AbortSignal {
-    return this.#controller.signal;
-  }
-
-  /** The error of the end; undefined before it. */
-  get error(): LogError | undefined {
-    return this.signal.aborted ? LogError.from(this.signal.reason) : undefined;
-  }
-
-  end(error: LogError): void {
-    this.#controller.abort(error);
-  }
-
-  /** Ends with `signal`: a timeout as TIMEOUT, anything else as ABORTED. */
-  follow(signal: AbortSignal | undefined): this {
-    if (signal === undefined) return this;
-    const stop = () => this.end(abortError(signal.reason));
-    if (signal.aborted) stop();
-    else {
-      signal.addEventListener("abort", stop, { once: true });
-      this.#cleanups.push(() => signal.removeEventListener("abort", stop));
-    }
-    return this;
-  }
-
-  /**
-   * Ends after `timeoutMs`. A process that was paused, or got no processor, finds its timers
-   * expired before it has read the answers that arrived meanwhile. So the last quarter of the time
-   * begins only when the process has seen the end of the first three.
-   */
-  limit(timeoutMs: number): this {
-    const expire = () =>
-      this.end(new LogError("TIMEOUT", `no answer within ${Math.round(timeoutMs)} ms`));
-    const lastMs = timeoutMs / 4;
-    const cancel = systemScheduler.after(timeoutMs - lastMs, () =>
-      this.#cleanups.push(systemScheduler.after(lastMs, expire)),
-    );
-    this.#cleanups.push(cancel);
-    return this;
-  }
-
-  [Symbol.dispose](): void {
-    for (const cleanup of this.#cleanups.splice(0)) cleanup();
-  }
-}
-
-/** The error of a caller whose signal was aborted. */
-export function abortError(reason: unknown): LogError {
-  const error = LogError.from(reason);
-  if (reason instanceof LogError || error.code === "TIMEOUT" || error.code === "ABORTED")
-    return error;
-  return new LogError("ABORTED", "the call was aborted", { cause: reason });
 }
 
 /** How long the caller waits. */
@@ -247,125 +189,5 @@ export class Backoff {
 
 /** Whether another attempt, perhaps at another node, may succeed. */
 export function worthRetrying(error: LogError): boolean {
-  return error.retryable || error.code === "CLOSED" || error.code === "UNAVAILABLE";
-}
-
-/** The outcome of `promise`, unless the signal ends the wait first: then its reason is thrown. */
-export async function within<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
-  if (signal.aborted) throw LogError.from(signal.reason);
-  const ended = deferred<never>();
-  const end = () => ended.reject(LogError.from(signal.reason));
-  signal.addEventListener("abort", end, { once: true });
-  try {
-    return await Promise.race([promise, ended.promise]);
-  } finally {
-    signal.removeEventListener("abort", end);
-  }
-}
-
-/** Waits. @throws LogError ABORTED | TIMEOUT when the signal ends it first */
-export function sleep(delayMs: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    if (signal?.aborted === true) return reject(LogError.from(signal.reason));
-    const stop = () => {
-      cancel();
-      reject(LogError.from(signal?.reason));
-    };
-    const cancel = systemScheduler.after(delayMs, () => {
-      signal?.removeEventListener("abort", stop);
-      resolve();
-    });
-    signal?.addEventListener("abort", stop, { once: true });
-  });
-}
-
-/** The leader that a node named. */
-export interface LeaderInfo {
-  readonly id: string;
-  readonly term: number;
-}
-
-/** Errors that a leader answers: asking another node would only lead back to it. */
-const LEADER_ERRORS: ReadonlySet<ErrorCode> = new Set([
-  "BACKPRESSURE",
-  "STORAGE_FULL",
-  "PRODUCER_FENCED",
-]);
-
-/**
- * The members' addresses, and which of them leads. Those that members name are added, so one
- * reachable endpoint is enough to begin, and all of them may be replaced later.
- */
-export class ClusterView {
-  readonly #endpoints: readonly string[];
-  #addresses: string[];
-  readonly #listeners = new Set<(leader: LeaderInfo) => void>();
-  #next: number;
-  #leaderAddress: string | undefined;
-  #leader: LeaderInfo | undefined;
-
-  /** `first` is the endpoint to begin with: clients spread over the members. */
-  constructor(endpoints: readonly string[], first: number) {
-    this.#endpoints = endpoints;
-    this.#addresses = [...endpoints];
-    this.#next = first % endpoints.length;
-  }
-
-  get addresses(): readonly string[] {
-    return this.#addresses;
-  }
-
-  /** Replaces what was learned before by the present members, as one of them names them. */
-  learned(members: readonly string[]): void {
-    const present = this.anyMember();
-    const known = new Set([...this.#endpoints, ...members]);
-    this.#addresses = [...known];
-    this.#next = Math.max(0, this.#addresses.indexOf(present));
-  }
-
-  /** The leader's address when it is known, else the next member's. */
-  leaderOrNext(): string {
-    return this.#leaderAddress ?? this.anyMember();
-  }
-
-  /** A member to read from; stays the same until {@link avoid}. */
-  anyMember(): string {
-    return this.#addresses[this.#next] as string;
-  }
-
-  /** Moves on to the next member after a failure at `address`. */
-  avoid(address: string): void {
-    if (address === this.anyMember()) this.#next = (this.#next + 1) % this.#addresses.length;
-  }
-
-  /**
-   * Notes that a call to `address`, which was taken for the leader, failed.
-   * @returns whether the error names another leader, which may be tried at once
-   */
-  leaderFailed(address: string, error: LogError): boolean {
-    if (LEADER_ERRORS.has(error.code)) return false;
-    const { leader } = error;
-    const named = leader !== undefined && leader !== address && leader !== this.#leaderAddress;
-    this.#leaderAddress = leader === address ? undefined : leader;
-    if (leader !== undefined && !this.#addresses.includes(leader)) this.#addresses.push(leader);
-    if (leader === undefined) this.avoid(address);
-    return named;
-  }
-
-  /** Notes that the node at `address` leads. */
-  leaderFound(address: string, leader: LeaderInfo): void {
-    this.#leaderAddress = address;
-    const known = this.#leader;
-    if (known !== undefined && (known.term > leader.term || sameLeader(known, leader))) return;
-    this.#leader = leader;
-    for (const listener of this.#listeners) listener(leader);
-  }
-
-  onLeader(listener: (leader: LeaderInfo) => void): void {
-    this.#listeners.add(listener);
-  }
-}
-
-function sameLeader(a: LeaderInfo, b: LeaderInfo): boolean {
-  return a.id === b.id && a.term === b.term;
+  return error.retryable || ["CLOSED", "UNAVAILABLE", "CLUSTER_MISMATCH"].includes(error.code);
 }

@@ -1,30 +1,16 @@
-import type { Client, ClientDuplexStream } from "@grpc/grpc-js";
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { type Deferred, deferred, Sequencer } from "../common/promises.ts";
-import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
-import { callUnary } from "../wire/calls.ts";
+import type { Channel, ClientListener, ClientStream } from "../wire/call-port.ts";
 import type {
   GroupOpened,
   JoinGroup,
   JoinGroupRequest,
   JoinGroupResponse,
 } from "../wire/log-messages.ts";
-import { logService } from "../wire/protos.ts";
-import { type FailedCall, fromStatus } from "../wire/status.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import { LeaderLivenessCheck } from "./append-stream.ts";
-import {
-  Backoff,
-  type CallOptions,
-  type ClientContext,
-  openScope,
-  sawEnd,
-  Scope,
-  sleep,
-  within,
-  withAddress,
-} from "./calls.ts";
+import { Backoff, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
 import {
   type AppendInput,
   type Codec,
@@ -32,6 +18,7 @@ import {
   type LogRecord,
   plainValues,
 } from "./record.ts";
+import { Scope, sleep, within } from "./scope.ts";
 import { checkFrom, type From, LogTail, startOffset } from "./tail.ts";
 
 export interface GroupOptions<V = Uint8Array> {
@@ -267,16 +254,16 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
   /** Keeps this consumer a member at the leader until it closes. Never rejects. */
   async #run(): Promise<void> {
-    const { policy, view } = this.#context;
-    const backoff = new Backoff(policy, systemRandom);
+    const { binding, clock, closing, policy, random, scheduler, view } = this.#context;
+    const backoff = new Backoff(policy, random);
     let lostMs: number | undefined;
     let hinted = false;
     while (this.#closing.error === undefined) {
       const address = view.leaderOrNext();
-      const startedMs = systemClock.nowMs();
+      const startedMs = clock.nowMs();
       const served = await this.#serve(address).catch((thrown: unknown) => LogError.from(thrown));
-      const reason = withAddress(served, address);
-      const nowMs = systemClock.nowMs();
+      const reason = binding.failed(address, served);
+      const nowMs = clock.nowMs();
       if (this.#isActive || nowMs - startedMs > SETTLED_MS) {
         lostMs = undefined;
         backoff.reset();
@@ -287,14 +274,20 @@ export class LogGroup<V> implements GroupConsumer<V> {
       if (isReplaced) this.#endTurn();
       lostMs ??= nowMs;
       const isTooLong = nowMs - lostMs >= policy.maxElapsedMs;
-      if (FINAL.has(reason.code) || isTooLong || !(policy.enabled || isReplaced)) {
+      if (
+        FINAL.has(reason.code) ||
+        isTooLong ||
+        closing.aborted ||
+        !(policy.enabled || isReplaced)
+      ) {
         this.#activation.reject(reason);
         this.#activation = newActivation();
         break;
       }
       // A named leader is asked at once, but two nodes that name each other are not asked in turn.
       hinted = view.leaderFailed(address, reason) && !hinted;
-      if (!hinted) await sleep(backoff.next(), this.#closing.signal).catch(() => undefined);
+      if (!hinted)
+        await sleep(scheduler, backoff.next(), this.#closing.signal).catch(() => undefined);
     }
     this.#running = false;
   }
@@ -304,13 +297,14 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { signal } = this.#closing;
     const { from = "start", leaseMs = DEFAULT_LEASE_MS } = this.#options;
     this.#first ??= await startOffset(this.#context, from, { signal });
+    const channel = await this.#context.binding.channel(address, signal);
     const join = {
       group: this.#name,
       leaseMs,
       epoch: this.#turn === undefined ? 0 : this.#epoch,
       firstOffset: this.#first,
     };
-    const stream = new MemberStream(this.#context, address, join, (opened) => {
+    const stream = new MemberStream(this.#context, address, channel, join, (opened) => {
       liveness.term = opened.term;
       this.#activated(stream, opened);
     });
@@ -352,7 +346,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { autoCommit = true } = this.#options;
     if (autoCommit === false || this.#cancelCommit !== undefined) return;
     const everyMs = autoCommit === true ? COMMIT_EVERY_MS : autoCommit.everyMs;
-    this.#cancelCommit = systemScheduler.after(everyMs, () => {
+    this.#cancelCommit = this.#context.scheduler.after(everyMs, () => {
       void this.#commitFinished().then(() => {
         this.#cancelCommit = undefined;
         if (this.#closing.error === undefined) this.#commitLater();
@@ -396,7 +390,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     signal: AbortSignal,
   ): Promise<AppendAck> {
     if (next <= turn.appended) throw committedTwice(next - 1);
-    const backoff = new Backoff(this.#context.policy, systemRandom);
+    const backoff = new Backoff(this.#context.policy, this.#context.random);
     let maybeWritten = false;
     try {
       for (;;) {
@@ -411,7 +405,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
           maybeWritten ||= signal.aborted || LogError.from(thrown).outcome === "unknown";
           throwIfFinal(thrown, signal);
         }
-        await sleep(backoff.next(), signal);
+        await sleep(this.#context.scheduler, backoff.next(), signal);
       }
     } catch (thrown) {
       const { code, hint, message, outcome } = LogError.from(thrown);
@@ -456,9 +450,10 @@ function committedTwice(offset: number): LogError {
 class MemberStream {
   readonly address: string;
   /** When the last message came, or the call was made. */
-  heardMs = systemClock.nowMs();
-  readonly #client: Client;
-  readonly #call: ClientDuplexStream<JoinGroupRequest, JoinGroupResponse>;
+  heardMs: number;
+  readonly #context: ClientContext;
+  readonly #channel: Channel;
+  readonly #call: ClientStream<JoinGroupRequest>;
   readonly #ended: Deferred<LogError> = deferred();
   readonly #activated: (opened: GroupOpened) => void;
   #opened: GroupOpened | undefined;
@@ -469,19 +464,22 @@ class MemberStream {
   #cancelSign: Cancel | undefined;
 
   constructor(
-    { connections }: ClientContext,
+    context: ClientContext,
     address: string,
+    channel: Channel,
     join: JoinGroup,
     activated: (opened: GroupOpened) => void,
   ) {
     this.address = address;
     this.#activated = activated;
-    const { path, requestSerialize, responseDeserialize } = logService().JoinGroup;
-    this.#client = connections.get(address);
-    this.#call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
-    this.#call.on("data", (message: JoinGroupResponse) => this.#receive(message));
-    this.#call.on("error", (failed: FailedCall) => this.#end(fromStatus(failed, false)));
-    this.#call.on("end", () => this.#end(new LogError("UNAVAILABLE", "the stream was ended")));
+    this.heardMs = context.clock.nowMs();
+    this.#context = context;
+    this.#channel = channel;
+    const listener: ClientListener<JoinGroupResponse> = {
+      message: (message) => this.#receive(message),
+      end: (error) => this.#end(error ?? new LogError("UNAVAILABLE", "the stream was ended")),
+    };
+    this.#call = channel.duplex("JoinGroup", listener, false);
     this.#call.write({ join });
     this.#live(join.leaseMs / 3);
   }
@@ -517,7 +515,7 @@ class MemberStream {
     void this.#ended.promise.then((reason) => scope.end(reason));
     this.#appends++;
     try {
-      return await callUnary(this.#client, logService().Append, request, scope.signal, true);
+      return await this.#channel.unary("Append", request, scope.signal, true);
     } finally {
       this.#appends--;
     }
@@ -536,7 +534,7 @@ class MemberStream {
 
   /** The leader gives the place to another member when it hears nothing. */
   #live(everyMs: number): void {
-    this.#cancelSign = systemScheduler.after(everyMs, () => {
+    this.#cancelSign = this.#context.scheduler.after(everyMs, () => {
       this.#call.write({ join: null });
       this.#live(everyMs);
     });
@@ -544,7 +542,7 @@ class MemberStream {
 
   #receive({ active, committed }: JoinGroupResponse): void {
     if (this.#over !== undefined) return;
-    this.heardMs = systemClock.nowMs();
+    this.heardMs = this.#context.clock.nowMs();
     if (active !== null) {
       this.#opened = active;
       this.#activated(active);

@@ -19,8 +19,9 @@ export type {
   SnapshotTransfer,
 } from "./admin.ts";
 export type { AppendAck, AppendExpectation, ProducerOptions } from "./append-buffer.ts";
-export type { LeaderInfo } from "./calls.ts";
-export { type Client, type ClientOptions, connect, type LogOffsets } from "./client.ts";
+export type { LeaderInfo } from "./cluster-view.ts";
+export type { Client, LogOffsets } from "./log-client.ts";
+export { type ClientOptions, connect } from "./client.ts";
 export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./group.ts";
 export type { AppendOptions, Producer } from "./producer.ts";
 export { type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";

@@ -1,15 +1,14 @@
 import { LogError } from "../common/errors.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { FrameHeader } from "../common/frame.ts";
-import { randomInteger } from "../common/ports.ts";
-import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
-import { callStream, callUnary } from "../wire/calls.ts";
+import { type Random, randomInteger } from "../common/ports.ts";
+import type { Channel } from "../wire/call-port.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import type { FoundAppend, OpenProducer, ProducerOpened } from "../wire/log-messages.ts";
-import { logService } from "../wire/protos.ts";
 import { type AppendBuffer, markWritten } from "./append-buffer.ts";
 import { AppendStream, type BatchSender, isFinal, LeaderLivenessCheck } from "./append-stream.ts";
-import { Backoff, type ClientContext, Scope, sleep, withAddress } from "./calls.ts";
+import { Backoff, type ClientContext } from "./calls.ts";
+import { Scope, sleep } from "./scope.ts";
 
 /** A node that does not open the name or the stream within this is given up: it may be paused. */
 const OPEN_TIMEOUT_MS = 3000;
@@ -37,7 +36,7 @@ export class ProducerSession {
   readonly #sender: BatchSender;
   readonly #name: string | undefined;
   /** A random number, which a named producer proves itself with when it opens its name again. */
-  readonly #holder = randomProducerId();
+  readonly #holder: number;
   /** Of a named producer: 0 until the log has given it one. */
   #producerId: number;
   readonly #backoff: Backoff;
@@ -68,8 +67,9 @@ export class ProducerSession {
     this.#buffer = buffer;
     this.#sender = sender;
     this.#name = name;
+    this.#holder = randomProducerId(context.random);
     this.#producerId = name === undefined ? this.#holder : 0;
-    this.#backoff = new Backoff(context.policy, systemRandom);
+    this.#backoff = new Backoff(context.policy, context.random);
   }
 
   /** Why the last attempt failed; undefined once a stream is ready. */
@@ -105,17 +105,19 @@ export class ProducerSession {
 
   /** Never rejects. */
   async #run(): Promise<void> {
-    const { view, policy } = this.#context;
+    const { binding, closing, policy, view } = this.#context;
     let hinted = false;
     while (this.#isNeeded && !this.#closing.signal.aborted) {
       const address = view.leaderOrNext();
       const served = await this.#serve(address).catch((thrown: unknown) => LogError.from(thrown));
-      const reason = withAddress(served, address);
+      const reason = binding.failed(address, served);
       const named = view.leaderFailed(address, reason);
       this.#buffer.dropAbandoned();
       if (!this.#isNeeded) break;
       if (this.#name !== undefined && reason.code === "SEQUENCE_CONFLICT") this.#end(reason);
-      if (!policy.enabled || isFinal(reason) || this.#ended !== undefined) this.#rejectAll(reason);
+      if (closing.aborted) this.#end(LogError.from(closing.reason));
+      if (!policy.enabled || isFinal(reason) || this.#ended !== undefined)
+        this.#rejectAll(this.#ended ?? reason);
       this.#lastFailure = reason;
       // A named leader is asked at once, but two nodes that name each other are not asked in turn.
       hinted = named && !hinted;
@@ -134,16 +136,27 @@ export class ProducerSession {
   }
 
   async #pause({ retryAfterMs = 0 }: LogError): Promise<void> {
-    this.#failingSinceMs ??= systemClock.nowMs();
-    const electing = systemClock.nowMs() - this.#failingSinceMs < ELECTION_MS;
+    const { clock, scheduler } = this.#context;
+    this.#failingSinceMs ??= clock.nowMs();
+    const electing = clock.nowMs() - this.#failingSinceMs < ELECTION_MS;
     const pauseMs = this.#backoff.next(electing ? ELECTION_PAUSE_MS : undefined);
-    await sleep(Math.max(pauseMs, retryAfterMs), this.#closing.signal).catch(() => undefined);
+    await sleep(scheduler, Math.max(pauseMs, retryAfterMs), this.#closing.signal).catch(
+      () => undefined,
+    );
   }
 
   /** One stream from its opening to its end; resolves with the reason of the end. */
   async #serve(address: string): Promise<LogError> {
-    const open = await this.#nextEpoch(address);
-    const stream = new AppendStream(this.#context, address, open, this.#buffer, this.#sender);
+    const channel = await this.#context.binding.channel(address, this.#closing.signal);
+    const open = await this.#nextEpoch(channel);
+    const stream = new AppendStream(
+      this.#context,
+      address,
+      channel,
+      open,
+      this.#buffer,
+      this.#sender,
+    );
     using liveness = new LeaderLivenessCheck(this.#context, stream, this.#term);
     using scope = new Scope().follow(this.#closing.signal);
     void stream.ended.then((reason) => scope.end(reason));
@@ -151,7 +164,7 @@ export class ProducerSession {
       const opened = await this.#opened(stream);
       liveness.term = opened.term;
       this.#context.view.leaderFound(address, { id: opened.leaderId, term: opened.term });
-      await this.#resolveUnknown(address, opened.barrier, scope.signal);
+      await this.#resolveUnknown(channel, opened.barrier, scope.signal);
       this.#barrier = opened.barrier;
       this.#term = opened.term;
       this.#resend(stream);
@@ -171,9 +184,9 @@ export class ProducerSession {
     }
   }
 
-  async #nextEpoch(address: string): Promise<OpenProducer> {
+  async #nextEpoch(channel: Channel): Promise<OpenProducer> {
     if (this.#name === undefined) this.#epoch++;
-    else await this.#openName(address, this.#name);
+    else await this.#openName(channel, this.#name);
     return { producerId: this.#producerId, producerEpoch: this.#epoch };
   }
 
@@ -181,11 +194,12 @@ export class ProducerSession {
    * Opens the name at the leader, under a new epoch. A program that had it and lost it to another
    * one never takes it back: both would write.
    */
-  async #openName(address: string, name: string): Promise<void> {
-    using scope = new Scope().follow(this.#closing.signal).limit(OPEN_TIMEOUT_MS);
-    const client = this.#context.connections.get(address);
+  async #openName(channel: Channel, name: string): Promise<void> {
+    using scope = new Scope()
+      .follow(this.#closing.signal)
+      .limit(this.#context.scheduler, OPEN_TIMEOUT_MS);
     const request = { name, holder: this.#holder, resumes: this.#producerId !== 0 };
-    const opening = callUnary(client, logService().OpenName, request, scope.signal, true);
+    const opening = channel.unary("OpenName", request, scope.signal, true);
     const opened = await opening.catch((thrown: unknown) => {
       const { code, hint, leader, message, term } = LogError.from(thrown);
       // A name may be opened twice, so it does not matter whether this opening is in the log.
@@ -205,7 +219,7 @@ export class ProducerSession {
   }
 
   async #opened(stream: AppendStream): Promise<ProducerOpened> {
-    const cancel = systemScheduler.after(OPEN_TIMEOUT_MS, () =>
+    const cancel = this.#context.scheduler.after(OPEN_TIMEOUT_MS, () =>
       stream.cancel(new LogError("UNAVAILABLE", `no answer within ${OPEN_TIMEOUT_MS} ms`)),
     );
     const opened = await stream.opened.finally(cancel);
@@ -223,11 +237,11 @@ export class ProducerSession {
    * Reads which of the unacknowledged batches are in the log. Those that are missing below the
    * barrier never will be. Throws when that cannot be read at this node.
    */
-  async #resolveUnknown(address: string, barrier: number, signal: AbortSignal): Promise<void> {
+  async #resolveUnknown(channel: Channel, barrier: number, signal: AbortSignal): Promise<void> {
     if (![...this.#buffer.sent()].some(({ maybeWritten }) => maybeWritten)) return;
     const from = Math.max(this.#buffer.acknowledgedEnd, this.#barrier);
     try {
-      for await (const found of this.#committedAppends(address, from, barrier, signal))
+      for await (const found of this.#committedAppends(channel, from, barrier, signal))
         this.#buffer.acknowledge(found.sequence, found.offset, found.term, found.index);
     } catch (thrown) {
       const error = LogError.from(thrown);
@@ -249,34 +263,33 @@ export class ProducerSession {
 
   /** This producer's committed appends from `from` up to the barrier. */
   async *#committedAppends(
-    address: string,
+    channel: Channel,
     from: number,
     barrier: number,
     signal: AbortSignal,
   ): AsyncGenerator<FoundAppend, void, void> {
     try {
-      for await (const header of this.#committedHeaders(address, from, barrier, signal)) {
+      for await (const header of this.#committedHeaders(channel, from, barrier, signal)) {
         const { producer, baseOffset: offset, term, index } = header;
         if (producer?.id === this.#producerId)
           yield { sequence: producer.sequence, offset, term, index };
       }
     } catch (thrown) {
       if (LogError.from(thrown).code !== "PERMISSION_DENIED") throw thrown;
-      yield* this.#foundAppends(address, from, barrier, signal);
+      yield* this.#foundAppends(channel, from, barrier, signal);
     }
   }
 
   /** The same for a client that may append and not read: the node looks for it. */
   async *#foundAppends(
-    address: string,
+    channel: Channel,
     from: number,
     barrier: number,
     signal: AbortSignal,
   ): AsyncGenerator<FoundAppend, void, void> {
-    const client = this.#context.connections.get(address);
     for (let fromOffset = from; fromOffset < barrier; ) {
       const request = { producerId: this.#producerId, fromOffset };
-      const found = await callUnary(client, logService().FindAppends, request, signal);
+      const found = await channel.unary("FindAppends", request, signal);
       if (found.compactedTo > from) throw compacted(from, found.compactedTo);
       yield* found.appends;
       fromOffset = found.nextOffset;
@@ -288,7 +301,7 @@ export class ProducerSession {
    * watermark has reached the barrier: an entry is known to be missing only when all are committed.
    */
   async *#committedHeaders(
-    address: string,
+    channel: Channel,
     from: number,
     barrier: number,
     signal: AbortSignal,
@@ -300,8 +313,7 @@ export class ProducerSession {
       rawFrames: true,
       maxBytes: 0,
     } as const;
-    const client = this.#context.connections.get(address);
-    for await (const message of callStream(client, logService().Tail, request, signal)) {
+    for await (const message of channel.serverStream("Tail", request, signal)) {
       const { frames, compactedTo } = message;
       if (compactedTo > from) throw compacted(from, compactedTo);
       for (const { header } of iterateFrames(frames)) {
@@ -339,8 +351,8 @@ function compacted(from: number, logStartOffset: number): LogError {
 }
 
 /** Random bits, never 0: two producers do not meet. The highest numbers belong to names. */
-function randomProducerId(): number {
-  const high = randomInteger(systemRandom, 0, 0x1f_fffe);
-  const low = randomInteger(systemRandom, 1, 0xffff_ffff);
+function randomProducerId(random: Random): number {
+  const high = randomInteger(random, 0, 0x1f_fffe);
+  const low = randomInteger(random, 1, 0xffff_ffff);
   return high * 0x1_0000_0000 + low;
 }

@@ -1,7 +1,5 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
-import { systemClock, systemScheduler } from "../common/system-ports.ts";
-import { startAppend } from "../wire/tracing.ts";
 import {
   type AppendAck,
   type AppendExpectation,
@@ -13,17 +11,16 @@ import {
 } from "./append-buffer.ts";
 import { BatchSender } from "./append-stream.ts";
 import {
-  abortError,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
   gaveUp,
   openScope,
   sawEnd,
-  within,
 } from "./calls.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type AppendInput, type Codec, encodeInputs, plainValues } from "./record.ts";
+import { abortError, within } from "./scope.ts";
 
 export interface AppendOptions extends CallOptions {
   /**
@@ -99,7 +96,7 @@ export class LogProducer<V> implements Producer<V> {
     this.#codec = options.codec ?? (plainValues as unknown as Codec<V>);
     this.#limits = producerLimits(options);
     this.#buffer = new AppendBuffer(this.#limits);
-    this.#sender = new BatchSender(this.#limits, this.#buffer);
+    this.#sender = new BatchSender(context, this.#limits, this.#buffer);
     this.#name = options.name;
     this.#session = new ProducerSession(context, this.#buffer, this.#sender, options.name);
   }
@@ -180,12 +177,12 @@ export class LogProducer<V> implements Producer<V> {
     this.#checkRoom(bytes);
     this.#checkSequence(sequence, recordCount);
     const { signal, timeoutMs = this.#context.policy.maxElapsedMs } = options;
-    const span = startAppend(recordCount);
+    const span = this.#context.startSpan?.(recordCount);
     const append: PendingAppend = {
       payload,
       recordCount,
       bytes,
-      deadlineMs: systemClock.nowMs() + timeoutMs,
+      deadlineMs: this.#context.clock.nowMs() + timeoutMs,
       sequence,
       expect,
       resolve: (offset, term, index, duplicate) => {
@@ -309,12 +306,12 @@ export class LogProducer<V> implements Producer<V> {
     if (deadlineMs >= this.#timerMs) return;
     this.#cancelTimer?.();
     this.#timerMs = deadlineMs;
-    const delayMs = Math.max(0, deadlineMs - systemClock.nowMs());
-    this.#cancelTimer = systemScheduler.after(delayMs, () => this.#endOverdue());
+    const delayMs = Math.max(0, deadlineMs - this.#context.clock.nowMs());
+    this.#cancelTimer = this.#context.scheduler.after(delayMs, () => this.#endOverdue());
   }
 
   #endOverdue(): void {
-    const nowMs = systemClock.nowMs();
+    const nowMs = this.#context.clock.nowMs();
     const error = new LogError("TIMEOUT", "no acknowledgement came in the time allowed");
     let next = Number.POSITIVE_INFINITY;
     for (const append of this.#buffer.unsettled())

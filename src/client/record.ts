@@ -1,4 +1,3 @@
-import { isUtf8 } from "node:buffer";
 import { LogError } from "../common/errors.ts";
 import type { Frame, ProducerStamp } from "../common/frame.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../common/limits.ts";
@@ -158,7 +157,9 @@ function advance(producer: ProducerStamp, by: number): ProducerStamp {
 }
 
 function readKey(key: Uint8Array): string | Uint8Array {
-  return isUtf8(key) ? utf8(key) : key;
+  const text = utf8(key);
+  // Invalid bytes become U+FFFD, which is also a valid character.
+  return text.includes("\uFFFD") && Buffer.compare(Buffer.from(text), key) !== 0 ? key : text;
 }
 
 function readHeaders(headers: readonly RecordHeader[]): ReadonlyMap<string, string> {

@@ -1,7 +1,5 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_BATCH_BYTES } from "../common/limits.ts";
-import { systemClock, systemRandom } from "../common/system-ports.ts";
-import { callStream } from "../wire/calls.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import type {
   OffsetsResponse,
@@ -9,7 +7,6 @@ import type {
   TailResponse,
   WireConsistency,
 } from "../wire/log-messages.ts";
-import { logService } from "../wire/protos.ts";
 import {
   Backoff,
   callCluster,
@@ -18,12 +15,10 @@ import {
   type ClientContext,
   gaveUp,
   sawEnd,
-  Scope,
-  sleep,
-  withAddress,
   worthRetrying,
 } from "./calls.ts";
 import { addRecords, type Codec, codecs, type LogRecord } from "./record.ts";
+import { Scope, sleep } from "./scope.ts";
 
 /**
  * Where a tail begins. `last`: so many records before the end; `timestamp`: milliseconds or a Date.
@@ -172,7 +167,7 @@ export class LogTail<V> implements Tail<V> {
     const { signal, timeoutMs } = this.#options;
     using scope = new Scope().follow(this.#context.closing);
     scope.follow(this.#closing.signal).follow(signal);
-    if (timeoutMs !== undefined) scope.limit(timeoutMs);
+    if (timeoutMs !== undefined) scope.limit(this.#context.scheduler, timeoutMs);
     try {
       yield* this.#resuming(scope.signal);
     } catch (thrown) {
@@ -185,16 +180,18 @@ export class LogTail<V> implements Tail<V> {
 
   /** Reads one stream after the other; each begins where the last one broke. */
   async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord<V>[], void, void> {
-    const { view, policy } = this.#context;
-    const backoff = new Backoff(policy, systemRandom);
+    const { binding, clock, policy, random, scheduler, view } = this.#context;
+    const backoff = new Backoff(policy, random);
     let lostMs: number | undefined;
+    const served = (): void => {
+      lostMs = undefined;
+      backoff.reset();
+    };
     await this.#lookUp({ signal });
     while (!this.#done) {
       const address = view.anyMember();
       try {
-        for await (const batch of this.#stream(address, signal)) {
-          lostMs = undefined;
-          backoff.reset();
+        for await (const batch of this.#stream(address, signal, served)) {
           if (batch.length > 0) yield batch;
           if (this.#done) return;
         }
@@ -203,12 +200,12 @@ export class LogTail<V> implements Tail<V> {
         const error = this.#naming(LogError.from(thrown));
         if (signal.aborted) throw error;
         if (this.#skip(error)) continue;
-        const nowMs = systemClock.nowMs();
+        const nowMs = clock.nowMs();
         lostMs ??= nowMs;
-        this.#checkPatience(withAddress(error, address), nowMs - lostMs);
+        this.#checkPatience(binding.failed(address, error), nowMs - lostMs);
         view.avoid(address);
       }
-      await sleep(backoff.next(), signal);
+      await sleep(scheduler, backoff.next(), signal);
     }
   }
 
@@ -247,7 +244,12 @@ export class LogTail<V> implements Tail<V> {
     return true;
   }
 
-  async *#stream(address: string, signal: AbortSignal): AsyncGenerator<LogRecord<V>[], void, void> {
+  /** Calls `served` when the node moves the tail on, or has nothing more for it. */
+  async *#stream(
+    address: string,
+    signal: AbortSignal,
+    served: () => void,
+  ): AsyncGenerator<LogRecord<V>[], void, void> {
     const { keyPrefix, maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
     const request: TailRequest = {
       fromOffset: this.#position ?? 0,
@@ -258,12 +260,15 @@ export class LogTail<V> implements Tail<V> {
       keyPrefix: keyPrefix === undefined ? undefined : Buffer.from(keyPrefix),
       newestOnly,
     };
-    const client = this.#context.connections.get(address);
+    const channel = await this.#context.binding.channel(address, signal);
     // A connection to a paused node is not refused, and no ping tests it before it is ready.
-    using beginning = new Scope().limit(BEGIN_TIMEOUT_MS);
+    using beginning = new Scope().limit(this.#context.scheduler, BEGIN_TIMEOUT_MS);
     using stream = new Scope().follow(signal).follow(beginning.signal);
-    for await (const message of callStream(client, logService().Tail, request, stream.signal)) {
+    for await (const message of channel.serverStream("Tail", request, stream.signal)) {
       beginning[Symbol.dispose]();
+      // Not the empty first message of a node that then fails to read.
+      if (message.nextOffset > request.fromOffset || message.nextOffset >= message.highWatermark)
+        served();
       this.#heard(message.highWatermark);
       if (this.#end !== undefined) this.#end = Math.max(this.#end, message.supersededTo ?? 0);
       this.#begun = true;
@@ -314,7 +319,7 @@ export class LogTail<V> implements Tail<V> {
   async #offsets(options: CallOptions, atTimestamp?: number): Promise<OffsetsResponse> {
     const minHighWatermark = this.#bound;
     const request = { consistency: this.#consistency, atTimestamp, minHighWatermark };
-    const answer = await callCluster(this.#context, "read", logService().Offsets, request, options);
+    const answer = await callCluster(this.#context, "read", "Offsets", request, options);
     this.#heard(answer.highWatermark);
     return answer;
   }
@@ -345,7 +350,7 @@ export function startOffset(
 ): Promise<number> {
   return offsetOf(from, (atTimestamp) => {
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", atTimestamp } as const;
-    return callCluster(context, "read", logService().Offsets, request, options);
+    return callCluster(context, "read", "Offsets", request, options);
   });
 }
 

@@ -1,10 +1,10 @@
 import { LogError } from "../common/errors.ts";
 import type { GetResponse } from "../wire/log-messages.ts";
-import { logService } from "../wire/protos.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import { abortError, callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
+import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
+import { abortError } from "./scope.ts";
 import { type KeySelection, LogTail, type TailOptions } from "./tail.ts";
 
 export interface ViewOptions<V = Uint8Array> {
@@ -135,7 +135,7 @@ export class LogView<V> implements View<V> {
   }: ScanOptions = {}): AsyncGenerator<[key: string, value: V, offset: number], void, void> {
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const context = this.#context;
-    const ends = await callCluster(context, "read", logService().Offsets, request, options);
+    const ends = await callCluster(context, "read", "Offsets", request, options);
     const { highWatermark, logStartOffset } = ends;
     sawEnd(context, highWatermark);
     this.#position = highWatermark;
@@ -186,7 +186,7 @@ export class LogView<V> implements View<V> {
       key: Buffer.from(key),
       consistency: consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE",
     } as const;
-    const answer = await callCluster(this.#context, "read", logService().Get, request, options);
+    const answer = await callCluster(this.#context, "read", "Get", request, options);
     sawEnd(this.#context, answer.highWatermark);
     return answer;
   }

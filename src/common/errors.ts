@@ -17,9 +17,14 @@ export const ERROR_CODES = [
   "UNAVAILABLE",
   "CLOSED",
   "ABORTED",
+  "CLUSTER_MISMATCH",
 ] as const;
 
 export type ErrorCode = (typeof ERROR_CODES)[number];
+
+export function isErrorCode(text: string): text is ErrorCode {
+  return (ERROR_CODES as readonly string[]).includes(text);
+}
 
 /** `failed`: the append was not written and never will be. `unknown`: it may have been written. */
 export type Outcome = "failed" | "unknown";
@@ -96,6 +101,9 @@ export class LogError extends Error {
     return new LogError("UNAVAILABLE", message, { cause: thrown });
   }
 }
+
+/** In the message of every connection that failed because of TLS, and was not just closed. */
+export const NO_TLS = "no TLS connection";
 
 /** Why a node stops, with the exit code of its process. */
 const FATAL_EXIT_CODES = {

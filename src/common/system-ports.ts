@@ -20,6 +20,14 @@ export const systemScheduler: Scheduler = {
   },
 };
 
+/** Timers that do not keep the process alive. */
+export const backgroundScheduler: Pick<Scheduler, "after"> = {
+  after(delayMs, run) {
+    const timer = setTimeout(run, Math.min(delayMs, MAX_DELAY_MS)).unref();
+    return () => clearTimeout(timer);
+  },
+};
+
 /** Drawn in advance: a follower draws an election timeout for every message of its leader. */
 const words = new Uint32Array(1024);
 let used = words.length;

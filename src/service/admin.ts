@@ -1,4 +1,3 @@
-import type { Server } from "@grpc/grpc-js";
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { settingText } from "../runtime/config/quantity.ts";
@@ -11,40 +10,15 @@ import {
   UNLIMITED_SETTINGS,
   type WireLogSettings,
 } from "../wire/admin-messages.ts";
-import { adminService } from "../wire/protos.ts";
-import { type ServiceContext, unary } from "./context.ts";
-import { metricsText } from "./http.ts";
-import { changeMember, members, preferLeaders } from "./members.ts";
+import type { ServiceContext } from "./context.ts";
+import { metricsText } from "./metrics-text.ts";
 
-/** `balsa.admin.v1.Admin` on the clients' port. */
-export function addAdminService(server: Server, context: ServiceContext): void {
-  server.addService(
-    { ...adminService() },
-    {
-      GetSettings: unary(context, getSettings),
-      ChangeSettings: unary(context, changeSettings),
-      Trim: unary(context, trim),
-      TriggerSnapshot: unary(context, triggerSnapshot),
-      Roll: unary(context, roll),
-      Upgrade: unary(context, upgrade),
-      Members: unary(context, members),
-      ChangeMember: unary(context, changeMember),
-      PreferLeaders: unary(context, preferLeaders),
-      TransferLeadership: unary(context, transferLeadership),
-      Segments: unary(context, segments),
-      Snapshots: unary(context, snapshots),
-      ReadFile: unary(context, readFile),
-      Diagnostics: unary(context, diagnostics),
-    },
-  );
-}
-
-function getSettings({ node }: ServiceContext): Promise<admin.GetSettingsResponse> {
+export function getSettings({ node }: ServiceContext): Promise<admin.GetSettingsResponse> {
   const settings = node.lifecycle.settings();
   return Promise.resolve({ settings: settings === undefined ? null : toWireSettings(settings) });
 }
 
-async function changeSettings(
+export async function changeSettings(
   { node }: ServiceContext,
   request: admin.ChangeSettingsRequest,
 ): Promise<admin.GetSettingsResponse> {
@@ -52,36 +26,38 @@ async function changeSettings(
   return { settings: toWireSettings(changed) };
 }
 
-async function trim(
+export async function trim(
   { node }: ServiceContext,
   { beforeOffset }: admin.TrimRequest,
 ): Promise<admin.TrimResponse> {
   return { logStartOffset: await node.lifecycle.trim(beforeOffset as Offset) };
 }
 
-async function triggerSnapshot({ node }: ServiceContext): Promise<admin.TriggerSnapshotResponse> {
+export async function triggerSnapshot({
+  node,
+}: ServiceContext): Promise<admin.TriggerSnapshotResponse> {
   const index = await node.lifecycle.triggerSnapshot();
   const ends = node.lifecycle.outlook().find(({ segment }) => segment.lastIndex === index);
   // A segment that is deleted by now ended at the log start.
   return { index, offset: ends?.segment.nextOffset ?? node.status().logStartOffset };
 }
 
-async function roll({ node }: ServiceContext): Promise<admin.RollResponse> {
+export async function roll({ node }: ServiceContext): Promise<admin.RollResponse> {
   return { firstIndex: await node.lifecycle.roll() };
 }
 
-async function upgrade({ node }: ServiceContext): Promise<admin.UpgradeResponse> {
+export async function upgrade({ node }: ServiceContext): Promise<admin.UpgradeResponse> {
   return { clusterVersion: await node.lifecycle.upgrade() };
 }
 
-function transferLeadership(
+export function transferLeadership(
   { node }: ServiceContext,
   { to }: admin.TransferLeadershipRequest,
 ): Promise<admin.TransferLeadershipResponse> {
   return node.transferLeadership(to === "" ? undefined : to);
 }
 
-function segments({ node }: ServiceContext): Promise<admin.SegmentsResponse> {
+export function segments({ node }: ServiceContext): Promise<admin.SegmentsResponse> {
   const { logStartOffset, highWatermark } = node.status();
   const outlook = node.lifecycle.outlook();
   return Promise.resolve({
@@ -100,7 +76,7 @@ function segments({ node }: ServiceContext): Promise<admin.SegmentsResponse> {
   });
 }
 
-function snapshots({ node }: ServiceContext): Promise<admin.SnapshotsResponse> {
+export function snapshots({ node }: ServiceContext): Promise<admin.SnapshotsResponse> {
   const { index, checkpoints, damaged, transfers } = node.lifecycle.snapshots();
   return Promise.resolve({
     nodeId: node.nodeId,
@@ -111,7 +87,7 @@ function snapshots({ node }: ServiceContext): Promise<admin.SnapshotsResponse> {
   });
 }
 
-async function readFile(
+export async function readFile(
   { node }: ServiceContext,
   request: admin.ReadFileRequest,
 ): Promise<admin.ReadFileResponse> {
@@ -122,7 +98,10 @@ async function readFile(
 }
 
 /** Never reads the disk: it answers also when that hangs. */
-function diagnostics({ node, configuration }: ServiceContext): Promise<admin.DiagnosticsResponse> {
+export function diagnostics({
+  node,
+  configuration,
+}: ServiceContext): Promise<admin.DiagnosticsResponse> {
   return Promise.resolve({
     nodeId: node.nodeId,
     metrics: metricsText(node.metrics()),

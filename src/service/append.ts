@@ -1,8 +1,8 @@
-import type { handleBidiStreamingCall, ServerDuplexStream } from "@grpc/grpc-js";
 import type { Offset, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import type { AppendAck, Expectation, NodeApi } from "../runtime/node-api.ts";
+import { accept, type ServerDuplex } from "../wire/call-port.ts";
 import type {
   AppendFailure,
   AppendRequest,
@@ -12,10 +12,9 @@ import type {
   OpenProducer,
   StreamedAppend,
 } from "../wire/log-messages.ts";
-import { accept, type Received } from "../wire/protos.ts";
+import type { Received } from "../wire/protos.ts";
 import { countRecords } from "../wire/record-batch.ts";
-import { toStatus } from "../wire/status.ts";
-import { type AppendSpan, continueAppend } from "../wire/tracing.ts";
+import type { AppendSpan } from "../wire/tracing.ts";
 import type { ServiceContext } from "./context.ts";
 
 /** Bytes of appends of one stream that wait for their answer; above it the stream is not read. */
@@ -42,7 +41,7 @@ export async function append(
 }
 
 async function submit(
-  { node, metrics }: ServiceContext,
+  { node, metrics, continueSpan }: ServiceContext,
   pending: PendingAppends,
   request: AppendRequest,
 ): Promise<AppendAck | LogError> {
@@ -60,7 +59,7 @@ async function submit(
       : { id: producerId, epoch: producerEpoch, sequence: producerSequence };
   const bytes = batch.length + APPEND_OVERHEAD_BYTES;
   pending.add(bytes);
-  const span = continueAppend("balsa.append", request.traceparent, node.nodeId);
+  const span = continueSpan?.(request.traceparent);
   const result = await new Promise<AppendAck | LogError>((resolve) => {
     node.append({ payload: batch, recordCount, producer, expect, span }, resolve);
   });
@@ -70,16 +69,13 @@ async function submit(
   return result;
 }
 
-type Call = ServerDuplexStream<Received<AppendStreamRequest>, AppendStreamResponse>;
+type Call = ServerDuplex<AppendStreamRequest, AppendStreamResponse>;
 
 /**
  * `AppendStream`: one producer's appends in order; a message holds many appends, or many answers.
  */
-export function appendStream(
-  context: ServiceContext,
-  pending: PendingAppends,
-): handleBidiStreamingCall<Received<AppendStreamRequest>, AppendStreamResponse> {
-  return (call) => new AppendStream(context, pending, call).start();
+export function appendStream(context: ServiceContext, pending: PendingAppends, call: Call): void {
+  new AppendStream(context, pending, call).start();
 }
 
 interface Opened extends OpenProducer {
@@ -125,15 +121,16 @@ class AppendStream {
 
   start(): void {
     const call = this.#call;
-    readOneAhead(call);
-    call.on("data", (received: Received<AppendStreamRequest>) => this.#receive(received));
-    call.on("end", () => {
-      this.#inputEnded = true;
-      this.#endIfDone();
-    });
-    call.on("drain", () => {
-      this.#writesBlocked = false;
-      this.#proceed();
+    call.listen({
+      message: (received) => this.#receive(received),
+      end: () => {
+        this.#inputEnded = true;
+        this.#endIfDone();
+      },
+      drain: () => {
+        this.#writesBlocked = false;
+        this.#proceed();
+      },
     });
     const { calls, node } = this.#context;
     const unsubscribe = node.onChange(() => this.#checkLeadership());
@@ -200,7 +197,7 @@ class AppendStream {
     this.#allPending.add(bytes);
     const { node } = this.#context;
     const producer = { id: producerId, epoch: producerEpoch, sequence };
-    const span = continueAppend("balsa.append", traceparent, node.nodeId);
+    const span = this.#context.continueSpan?.(traceparent);
     const expect = expectationOf(append);
     const waiting = { sequence, recordCount, bytes: length, span };
     node.append({ payload: batch, recordCount, producer, expect, span }, (result) =>
@@ -254,10 +251,7 @@ class AppendStream {
     if (this.#ending === undefined && !this.#inputEnded) return;
     this.#acks.flush();
     this.#leave();
-    if (this.#ending === undefined) this.#call.end();
-    else this.#call.emit("error", toStatus(this.#ending));
-    // Later messages are read and dropped, so that they do not block the connection.
-    this.#call.resume();
+    this.#call.end(this.#ending);
   }
 
   #leave(): void {
@@ -283,19 +277,8 @@ class AppendStream {
 
   readonly #proceed = (): void => {
     if (this.#ended || this.#writesBlocked || this.#full) return;
-    if (this.#call.isPaused()) this.#call.resume();
+    this.#call.resume();
   };
-}
-
-/**
- * Makes grpc-js read 1 message ahead of a paused stream instead of 16, each of up to 5 MiB. The
- * port limits the memory of all messages that wait there.
- */
-function readOneAhead(call: Call): void {
-  const { _readableState: state } = call as unknown as {
-    readonly _readableState: { highWaterMark: number };
-  };
-  state.highWaterMark = 1;
 }
 
 /**

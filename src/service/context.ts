@@ -1,14 +1,12 @@
-import type { handleUnaryCall } from "@grpc/grpc-js";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../runtime/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import { callUnary, NodeConnections } from "../wire/calls.ts";
+import type { CallNetwork, ServerCall } from "../wire/call-port.ts";
 import type { WireNodeStatus } from "../wire/log-messages.ts";
-import { accept, logService, type Received } from "../wire/protos.ts";
-import { respond } from "../wire/status.ts";
-import type { TlsCredentials } from "../wire/tls.ts";
+import type { AppendSpan } from "../wire/tracing.ts";
 
 /** What all handlers share. */
 export interface ServiceContext {
@@ -20,6 +18,10 @@ export interface ServiceContext {
   readonly members: MemberStatus;
   readonly calls: OpenCalls;
   readonly metrics: ServiceMetrics;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  /** Continues the trace of an append, if it has one. Absent: nothing is traced. */
+  readonly continueSpan?: ((traceparent: string | undefined) => AppendSpan | undefined) | undefined;
   /** `host:port` of this node's HTTP port, once it is open. */
   httpAddress?: string;
 }
@@ -85,12 +87,6 @@ export const CLOSE_GRACE_MS = 500;
 /** HTTP/2 window of a stream: large enough that a client on a LAN need not wait. */
 export const FLOW_CONTROL_WINDOW_BYTES = 1 << 20;
 
-/** The part of a grpc-js server call that reports its end. */
-interface CancellableCall {
-  readonly cancelled: boolean;
-  on(event: "cancelled", listener: () => void): unknown;
-}
-
 const STREAM_KINDS = ["append", "tail"] as const;
 
 /** A tail, and the offset that it sends next. */
@@ -126,15 +122,14 @@ export class OpenCalls {
   }
 
   /** The signal of a new call. `stream`: its kind, if it is counted as a stream. */
-  track(call: CancellableCall, stream?: StreamKind): AbortSignal {
+  track(call: ServerCall, stream?: StreamKind): AbortSignal {
     const controller = new AbortController();
     if (this.#closed !== undefined) controller.abort(this.#closed);
     else if (call.cancelled) controller.abort(callerGone());
     else {
       this.#controllers.set(controller.signal, controller);
       if (stream !== undefined) this.#streams.set(controller.signal, stream);
-      // grpc-js emits "cancelled" at the end of every call, however it ended.
-      call.on("cancelled", () => {
+      call.onClose(() => {
         this.#controllers.delete(controller.signal);
         this.#streams.delete(controller.signal);
         this.#needLeader.delete(controller.signal);
@@ -185,63 +180,70 @@ function callerGone(): LogError {
 
 /** Asks the other members for their status. */
 export class MemberStatus {
-  readonly #connections: NodeConnections;
+  readonly #network: CallNetwork;
+  readonly #scheduler: Scheduler;
 
-  constructor(tls?: TlsCredentials) {
-    this.#connections = new NodeConnections({ tls, toNodes: true });
+  constructor(network: CallNetwork, scheduler: Scheduler) {
+    this.#network = network;
+    this.#scheduler = scheduler;
   }
 
   /** The status of all members but `node`. One that does not answer is `down`, with the reason. */
   others(node: NodeApi): Promise<WireNodeStatus[]> {
-    const { clientAddresses } = node.status();
+    const { clientAddresses, clusterId } = node.status();
     const others = [...clientAddresses].filter(([nodeId]) => nodeId !== node.nodeId);
-    return Promise.all(others.map(([nodeId, address]) => this.ask(nodeId, address)));
+    return Promise.all(others.map(([nodeId, address]) => this.ask(nodeId, address, clusterId)));
   }
 
-  close(): void {
-    this.#connections.close();
-  }
-
-  /** The status of another member. */
-  async ask(nodeId: NodeId, address: string | undefined): Promise<WireNodeStatus> {
+  /** The status of another member of the cluster. */
+  async ask(
+    nodeId: NodeId,
+    address: string | undefined,
+    clusterId: string | undefined,
+  ): Promise<WireNodeStatus> {
     if (address === undefined) return downStatus(nodeId, "", "has not answered any member yet");
-    const client = this.#connections.get(address);
-    const signal = AbortSignal.timeout(MEMBER_STATUS_TIMEOUT_MS);
+    const channel = this.#network.channel(address, clusterId);
+    const limit = new AbortController();
+    const cancel = this.#scheduler.after(MEMBER_STATUS_TIMEOUT_MS, () =>
+      limit.abort(new LogError("TIMEOUT", `no answer within ${MEMBER_STATUS_TIMEOUT_MS} ms`)),
+    );
     try {
-      const { nodes } = await callUnary(client, logService().Status, { cluster: false }, signal);
+      const { nodes } = await channel.unary("Status", { cluster: false }, limit.signal);
       return nodes[0] ?? downStatus(nodeId, address, "answered without a status");
     } catch (thrown) {
-      const { code, message } = LogError.from(thrown);
-      const silent = `no answer within ${MEMBER_STATUS_TIMEOUT_MS} ms`;
-      return downStatus(nodeId, address, code === "TIMEOUT" ? silent : message);
+      return downStatus(nodeId, address, LogError.from(thrown).message);
+    } finally {
+      cancel();
     }
   }
 }
 
 /** The status of a member that did not answer. */
 function downStatus(nodeId: NodeId, clientAddress: string, error: string): WireNodeStatus {
-  // A message without content has the default of every field.
-  const { nodes } = logService().Status.responseDeserialize(ONE_EMPTY_STATUS);
-  return { ...(nodes[0] as WireNodeStatus), nodeId, clientAddress, role: "down", error };
-}
-
-/** A `StatusResponse` with one `NodeStatus`. */
-const ONE_EMPTY_STATUS = Buffer.from([0x0a, 0]);
-
-/** Serves a call with one answer. It may throw anything; the caller gets a status. */
-type UnaryHandler<Request, Response> = (
-  context: ServiceContext,
-  request: Request,
-  signal: AbortSignal,
-) => Promise<Response>;
-
-/** Makes a gRPC handler, which must not throw, of one that may. */
-export function unary<Request, Response>(
-  context: ServiceContext,
-  handler: UnaryHandler<Request, Response>,
-): handleUnaryCall<Received<Request>, Response> {
-  return (call, callback) => {
-    const signal = context.calls.track(call);
-    respond(callback, async () => handler(context, accept(call.request), signal));
+  return {
+    nodeId,
+    clusterId: "",
+    role: "down",
+    term: 0,
+    leaderId: "",
+    lastIndex: 0,
+    durableIndex: 0,
+    commitIndex: 0,
+    appliedIndex: 0,
+    peers: [],
+    logStartOffset: 0,
+    highWatermark: 0,
+    nextOffset: 0,
+    segments: [],
+    uptimeMs: 0,
+    waiting: "",
+    clientAddress,
+    httpAddress: "",
+    version: "",
+    clusterVersion: 0,
+    supportedVersion: 0,
+    error,
+    snapshotIndex: 0,
+    transfers: [],
   };
 }

@@ -6,6 +6,7 @@ import { type ErrorCode, LogError, type Outcome } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { Consistency, LogOffsets, NameOpened } from "../runtime/node-api.ts";
+import { type ServerCall, visibleError } from "../wire/call-port.ts";
 import type { GuardedCall } from "../wire/grpc-port.ts";
 import type { LogRecord } from "../wire/log-messages.ts";
 import type { Connection } from "../wire/port.ts";
@@ -19,7 +20,6 @@ import {
   recordJson,
   batchRecordOf,
 } from "../wire/record-lines.ts";
-import { visibleError } from "../wire/status.ts";
 import type { Access } from "./access.ts";
 import { append, type PendingAppends } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
@@ -79,6 +79,7 @@ const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   UNAVAILABLE: 503,
   CLOSED: 503,
   ABORTED: 503,
+  CLUSTER_MISMATCH: 421,
 };
 
 /** The status when the same request could write records twice. */
@@ -271,10 +272,11 @@ export class HttpRecords {
   /** The same request at the leader; undefined if this node does not know where that is. */
   async #leaderUrl({ url = "" }: IncomingMessage): Promise<string | undefined> {
     const { context, scheme } = this.#options;
-    const { raft, clientAddresses } = context.node.status();
+    const { raft, clientAddresses, clusterId } = context.node.status();
     const { leaderId } = raft ?? {};
     if (leaderId === undefined || leaderId === context.node.nodeId) return undefined;
-    const { httpAddress } = await context.members.ask(leaderId, clientAddresses.get(leaderId));
+    const address = clientAddresses.get(leaderId);
+    const { httpAddress } = await context.members.ask(leaderId, address, clusterId);
     return httpAddress === "" ? undefined : `${scheme}://${httpAddress}${url}`;
   }
 
@@ -488,9 +490,9 @@ function printed(record: LogRecord) {
 }
 
 /** An answer as {@link OpenCalls} follows it. */
-function cancellable(response: ServerResponse) {
+function cancellable(response: ServerResponse): ServerCall {
   return {
     cancelled: response.destroyed,
-    on: (_event: "cancelled", ended: () => void) => response.once("close", ended),
+    onClose: (ended) => void response.once("close", ended),
   };
 }

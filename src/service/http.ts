@@ -3,12 +3,12 @@ import type { Socket } from "node:net";
 import { FIRST_CALL_TIMEOUT_MS } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { systemScheduler } from "../common/system-ports.ts";
-import type { MetricFamily, MetricSample } from "../runtime/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import { portLimits } from "../wire/grpc-port.ts";
 import { type Connection, type ConnectionLimits, Connections, Port } from "../wire/port.ts";
 import { type TlsCredentials, TlsServer } from "../wire/tls.ts";
 import { HttpRecords, type LogHandlers } from "./http-records.ts";
+import { METRICS_CONTENT_TYPE, metricsText } from "./metrics-text.ts";
 
 interface HttpOptions {
   /** Default: as many connections as a node takes at most. */
@@ -159,33 +159,4 @@ function ready(node: NodeApi): Page {
 
 function text(status: number, line: string): Page {
   return { status, contentType: "text/plain; charset=utf-8", body: `${line}\n` };
-}
-
-/** Prometheus' text exposition format, version 0.0.4. */
-const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
-
-export function metricsText(families: readonly MetricFamily[]): string {
-  return families.map(familyText).join("");
-}
-
-function familyText({ name, help, kind, samples }: MetricFamily): string {
-  const lines = samples.map(sampleText).join("");
-  return `# HELP ${name} ${escaped(help, /[\\\n]/g)}\n# TYPE ${name} ${kind}\n${lines}`;
-}
-
-function sampleText({ name, labels, value }: MetricSample): string {
-  const pairs = Object.entries(labels).map(
-    ([label, of]) => `${label}="${escaped(of, /[\\\n"]/g)}"`,
-  );
-  return `${name}${pairs.length === 0 ? "" : `{${pairs.join(",")}}`} ${numberText(value)}\n`;
-}
-
-function escaped(text: string, special: RegExp): string {
-  return text.replace(special, (character) => (character === "\n" ? "\\n" : `\\${character}`));
-}
-
-function numberText(value: number): string {
-  if (Number.isNaN(value)) return "NaN";
-  if (Number.isFinite(value)) return String(value);
-  return value > 0 ? "+Inf" : "-Inf";
 }

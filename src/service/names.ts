@@ -1,7 +1,7 @@
-import type { handleBidiStreamingCall, ServerDuplexStream } from "@grpc/grpc-js";
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import type { GroupPlace, NameOpened } from "../runtime/node-api.ts";
+import { accept, type ServerDuplex } from "../wire/call-port.ts";
 import type {
   ForgetNameRequest,
   JoinGroupRequest,
@@ -11,8 +11,7 @@ import type {
   OpenNameResponse,
   SeekGroupRequest,
 } from "../wire/log-messages.ts";
-import { accept, type Received } from "../wire/protos.ts";
-import { toStatus } from "../wire/status.ts";
+import type { Received } from "../wire/protos.ts";
 import type { ServiceContext } from "./context.ts";
 
 const DEFAULT_LEASE_MS = 800;
@@ -63,13 +62,11 @@ export async function forgetName(
   return {};
 }
 
-type Call = ServerDuplexStream<Received<JoinGroupRequest>, JoinGroupResponse>;
+type Call = ServerDuplex<JoinGroupRequest, JoinGroupResponse>;
 
 /** `JoinGroup`: one member for as long as the stream is open. */
-export function joinGroup(
-  context: ServiceContext,
-): handleBidiStreamingCall<Received<JoinGroupRequest>, JoinGroupResponse> {
-  return (call) => new GroupStream(context, call).start();
+export function joinGroup(context: ServiceContext, call: Call): void {
+  new GroupStream(context, call).start();
 }
 
 class GroupStream {
@@ -89,9 +86,11 @@ class GroupStream {
 
   start(): void {
     const { calls } = this.#context;
-    this.#call.on("data", (received: Received<JoinGroupRequest>) => this.#receive(received));
-    this.#call.on("end", () => this.#end(undefined));
-    this.#call.on("drain", () => this.#call.resume());
+    this.#call.listen({
+      message: (received) => this.#receive(received),
+      end: () => this.#end(undefined),
+      drain: () => this.#call.resume(),
+    });
     const signal = calls.track(this.#call);
     const stop = () => this.#end(this.#call.cancelled ? undefined : LogError.from(signal.reason));
     if (signal.aborted) stop();
@@ -162,9 +161,6 @@ class GroupStream {
     if (this.#ended) return;
     this.#ended = true;
     this.#place?.leave();
-    if (reason === undefined) this.#call.end();
-    else this.#call.emit("error", toStatus(reason));
-    // Later messages are read and dropped, so that they do not block the connection.
-    this.#call.resume();
+    this.#call.end(reason);
   }
 }

@@ -1,34 +1,21 @@
 import { Server } from "@grpc/grpc-js";
-import { LogError } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
-import type { Cancel, Scheduler } from "../common/ports.ts";
-import { systemScheduler } from "../common/system-ports.ts";
+import type { Scheduler } from "../common/ports.ts";
+import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import { NodeMetrics } from "../runtime/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
+import { NodeConnections } from "../wire/calls.ts";
 import { GrpcPort, type GrpcPortLimits, portLimits } from "../wire/grpc-port.ts";
 import { logService } from "../wire/protos.ts";
 import type { TlsCredentials } from "../wire/tls.ts";
+import { continueAppend } from "../wire/tracing.ts";
 import type { Access } from "./access.ts";
-import { addAdminService } from "./admin.ts";
-import { append, appendStream, PendingAppends } from "./append.ts";
-import {
-  CLOSE_GRACE_MS,
-  FLOW_CONTROL_WINDOW_BYTES,
-  LEADERLESS_PATIENCE_MS,
-  MAX_CONCURRENT_STREAMS,
-  MemberStatus,
-  OpenCalls,
-  ServiceMetrics,
-  unary,
-} from "./context.ts";
-import { getKey } from "./keys.ts";
-import { forgetName, joinGroup, names, openName, seekGroup } from "./names.ts";
-import { entry, findAppends, locate, offsets, read } from "./read.ts";
+import { CLOSE_GRACE_MS, FLOW_CONTROL_WINDOW_BYTES, MAX_CONCURRENT_STREAMS } from "./context.ts";
+import { addHandlers } from "./grpc-calls.ts";
+import { NodeService } from "./handlers.ts";
 import type { LogHandlers } from "./http-records.ts";
 import { serveHealth, serveReflection } from "./standard-services.ts";
-import { status, trace, watch } from "./status.ts";
-import { tail } from "./tail.ts";
 
 interface ServiceOptions {
   readonly node: NodeApi;
@@ -87,21 +74,24 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     tls: options.tls,
     guard: options.access,
   });
-  const calls = new OpenCalls();
-  const members = new MemberStatus(options.tls);
+  const service = new NodeService({
+    node,
+    version,
+    configuration,
+    metrics: options.metrics ?? new NodeMetrics(),
+    clock: systemClock,
+    scheduler,
+    network: new NodeConnections({ tls: options.tls, toNodes: true }),
+    continueSpan: (traceparent) => continueAppend("balsa.append", traceparent, node.nodeId),
+  });
+  const log = { context: service.context, pending: service.pending, access: options.access };
   const server = new Server(SERVER_OPTIONS);
   const endHealth = serveHealth(server, node);
-  const endWatch = watchLeader(node, scheduler, calls);
-  const metrics = new ServiceMetrics(options.metrics ?? new NodeMetrics(), calls);
-  const context = { node, version, configuration, members, calls, metrics };
-  const log = { context, pending: new PendingAppends(), access: options.access };
-  addLogService(server, log, scheduler);
-  addAdminService(server, context);
+  addHandlers(server, service);
   serveReflection(server);
   const stop = () => {
     endHealth();
-    endWatch();
-    members.close();
+    service.close();
   };
   const address = await port.open(server).catch((thrown: unknown) => {
     stop();
@@ -113,70 +103,8 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     log,
     async close() {
       stop();
-      calls.close();
       await port.drain(CLOSE_GRACE_MS);
       await new Promise<void>((resolve) => server.tryShutdown(() => resolve()));
     },
-  };
-}
-
-function addLogService(
-  server: Server,
-  { context, pending }: LogHandlers,
-  scheduler: Scheduler,
-): void {
-  server.addService(
-    { ...logService() },
-    {
-      Append: unary(context, (_, request) => append(context, pending, request)),
-      AppendStream: appendStream(context, pending),
-      OpenName: unary(context, openName),
-      JoinGroup: joinGroup(context),
-      Names: unary(context, names),
-      SeekGroup: unary(context, seekGroup),
-      ForgetName: unary(context, forgetName),
-      Read: unary(context, read),
-      Tail: tail(context),
-      Get: unary(context, getKey),
-      FindAppends: unary(context, findAppends),
-      Offsets: unary(context, offsets),
-      Trace: unary(context, trace),
-      Locate: unary(context, locate),
-      Entry: unary(context, entry),
-      Status: unary(context, status),
-      Watch: watch(context, scheduler),
-    },
-  );
-}
-
-/**
- * Ends calls that need a leader when this node has known none for longer than an election takes. A
- * tail on a node that is cut off would not get the records that the other nodes commit.
- * @returns how to stop
- */
-function watchLeader(node: NodeApi, scheduler: Scheduler, calls: OpenCalls): () => void {
-  let cancel: Cancel | undefined;
-  const check = (): void => {
-    if (node.healthy) {
-      cancel?.();
-      cancel = undefined;
-      return;
-    }
-    cancel ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
-      cancel = undefined;
-      calls.leaderLost(
-        new LogError("NO_QUORUM", `${node.nodeId} has no contact with a leader`, {
-          hint: "tail from another node, or with consistency local",
-        }),
-      );
-      // Later tails get the same time.
-      check();
-    });
-  };
-  const unsubscribe = node.onChange(check);
-  check();
-  return () => {
-    unsubscribe();
-    cancel?.();
   };
 }

@@ -1,10 +1,9 @@
-import type { handleServerStreamingCall } from "@grpc/grpc-js";
 import { hostOf, isLoopback, portOf } from "../common/address.ts";
 import { CLUSTER_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
-import type { Cancel, Scheduler } from "../common/ports.ts";
-import { systemClock } from "../common/system-ports.ts";
+import type { Cancel } from "../common/ports.ts";
 import type { NodeApi, NodeStatus } from "../runtime/node-api.ts";
+import type { ServerStream } from "../wire/call-port.ts";
 import type {
   StatusRequest,
   StatusResponse,
@@ -16,7 +15,6 @@ import type {
   WireTraceEvent,
 } from "../wire/log-messages.ts";
 import type { Received } from "../wire/protos.ts";
-import { endStream } from "../wire/status.ts";
 import type { ServiceContext } from "./context.ts";
 
 /** `Status`: of this node, or of all members, in the order of their names. */
@@ -25,6 +23,7 @@ export async function status(
   request: StatusRequest,
 ): Promise<StatusResponse> {
   const own = ownStatus(context, context.node.status());
+  if (request.brief === true) return { nodes: [{ ...own, segments: [] }] };
   if (!request.cluster) return { nodes: [own] };
   const others = await context.members.others(context.node);
   const nodes = [own, ...others].toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
@@ -89,35 +88,34 @@ const WATCH_EVERY_MS = 100;
 /** `Watch`: the status of this node again and again, with all that a picture of it needs. */
 export function watch(
   context: ServiceContext,
-  scheduler: Scheduler,
-): handleServerStreamingCall<Received<WatchRequest>, WireNodeStatus> {
-  return (call) => {
-    const signal = context.calls.track(call);
-    const end = (thrown: unknown) => {
-      if (!call.cancelled) endStream(call, thrown);
-    };
-    if (call.request instanceof LogError) return end(call.request);
-    let { afterSeq } = call.request;
-    let isWriting = false;
-    let cancel: Cancel = () => undefined;
-    const tell = () => {
-      cancel = scheduler.after(WATCH_EVERY_MS, tell);
-      // A slow reader gets fewer pictures, and costs no memory.
-      if (isWriting) return;
-      isWriting = true;
-      const status = context.node.status();
-      const view = viewOf(context, status, afterSeq);
-      afterSeq = view.events.at(-1)?.seq ?? afterSeq;
-      const { lifecycle } = context.node;
-      const segments = lifecycle.outlook().map(({ segment, reason }) => ({ ...segment, reason }));
-      call.write({ ...ownStatus(context, status), segments, view }, () => (isWriting = false));
-    };
-    signal.addEventListener("abort", () => {
-      cancel();
-      end(signal.reason);
-    });
-    if (!signal.aborted) tell();
+  request: Received<WatchRequest>,
+  call: ServerStream<WireNodeStatus>,
+): void {
+  const signal = context.calls.track(call);
+  const end = (thrown: unknown) => {
+    if (!call.cancelled) call.end(thrown);
   };
+  if (request instanceof LogError) return end(request);
+  let { afterSeq } = request;
+  let isWriting = false;
+  let cancel: Cancel = () => undefined;
+  const tell = () => {
+    cancel = context.scheduler.after(WATCH_EVERY_MS, tell);
+    // A slow reader gets fewer pictures, and costs no memory.
+    if (isWriting) return;
+    isWriting = true;
+    const status = context.node.status();
+    const view = viewOf(context, status, afterSeq);
+    afterSeq = view.events.at(-1)?.seq ?? afterSeq;
+    const { lifecycle } = context.node;
+    const segments = lifecycle.outlook().map(({ segment, reason }) => ({ ...segment, reason }));
+    call.write({ ...ownStatus(context, status), segments, view }, () => (isWriting = false));
+  };
+  signal.addEventListener("abort", () => {
+    cancel();
+    end(signal.reason);
+  });
+  if (!signal.aborted) tell();
 }
 
 /** More runs of terms than a page can draw are not worth their bytes. */
@@ -125,7 +123,7 @@ const MAX_TERM_RUNS = 1000;
 
 /** What a page draws beside the rest of the status. */
 function viewOf(
-  { node, calls }: ServiceContext,
+  { node, calls, clock }: ServiceContext,
   { raft }: NodeStatus,
   afterSeq: number,
 ): WireNodeView {
@@ -137,7 +135,7 @@ function viewOf(
     return { firstIndex, term };
   });
   return {
-    nowUs: microseconds(systemClock.nowMs()),
+    nowUs: microseconds(clock.nowMs()),
     votedFor: raft?.votedFor ?? "",
     ready: raft?.ready ?? false,
     firstIndex: raft?.firstIndex ?? 0,
@@ -173,8 +171,11 @@ function eventsAfter(node: NodeApi, seq: number): readonly WireTraceEvent[] {
 }
 
 /** `Trace`: the newest trace events of this node. */
-export function trace({ node }: ServiceContext, request: TraceRequest): Promise<TraceResponse> {
+export function trace(
+  { node, clock }: ServiceContext,
+  request: TraceRequest,
+): Promise<TraceResponse> {
   const events = eventsAfter(node, request.afterSeq);
-  const clockZeroUs = Math.round((systemClock.wallMs() - systemClock.nowMs()) * 1000);
+  const clockZeroUs = Math.round((clock.wallMs() - clock.nowMs()) * 1000);
   return Promise.resolve({ nodeId: node.nodeId, events, clockZeroUs });
 }

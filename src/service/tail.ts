@@ -1,11 +1,10 @@
-import type { handleServerStreamingCall, ServerWritableStream } from "@grpc/grpc-js";
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { ReadAnswer } from "../runtime/node-api.ts";
+import { accept, type ServerStream } from "../wire/call-port.ts";
 import type { TailRequest, TailResponse } from "../wire/log-messages.ts";
-import { accept, type Received } from "../wire/protos.ts";
-import { endStream } from "../wire/status.ts";
+import type { Received } from "../wire/protos.ts";
 import { MAX_TAIL_PENDING_BYTES, type ServiceContext } from "./context.ts";
 import { selectionOf } from "./keys.ts";
 import {
@@ -18,7 +17,7 @@ import {
   recordPages,
 } from "./read.ts";
 
-type TailCall = ServerWritableStream<Received<TailRequest>, TailResponse>;
+type TailCall = ServerStream<TailResponse>;
 
 /**
  * `Tail`: all records from an offset on, as they are committed. The first message has no records,
@@ -27,21 +26,26 @@ type TailCall = ServerWritableStream<Received<TailRequest>, TailResponse>;
  */
 export function tail(
   context: ServiceContext,
-): handleServerStreamingCall<Received<TailRequest>, TailResponse> {
-  return (call) => {
-    const signal = context.calls.track(call, "tail");
-    pump(context, call, signal).catch((thrown: unknown) => {
-      if (!call.cancelled) endStream(call, thrown);
-    });
-  };
+  request: Received<TailRequest>,
+  call: TailCall,
+): void {
+  const signal = context.calls.track(call, "tail");
+  pump(context, request, call, signal).catch((thrown: unknown) => {
+    if (!call.cancelled) call.end(thrown);
+  });
 }
 
 /** So much is searched for keys at once: it takes a few milliseconds at most. */
 const MAX_SELECTED_BYTES = 128 << 10;
 
-async function pump(context: ServiceContext, call: TailCall, signal: AbortSignal): Promise<void> {
+async function pump(
+  context: ServiceContext,
+  request: Received<TailRequest>,
+  call: TailCall,
+  signal: AbortSignal,
+): Promise<void> {
   const writer = new BoundedWriter(call, MAX_TAIL_PENDING_BYTES, signal);
-  for await (const { message, bytes } of tailMessages(context, accept(call.request), signal))
+  for await (const { message, bytes } of tailMessages(context, accept(request), signal))
     await writer.write(message, bytes);
 }
 

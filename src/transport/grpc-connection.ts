@@ -1,10 +1,11 @@
 import type { Socket } from "node:net";
 import { type ChannelOptions, Client, connectivityState, type Metadata } from "@grpc/grpc-js";
 import type { NodeId } from "../common/brand.ts";
+import { NO_TLS } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { credentialsOf } from "../wire/calls.ts";
-import { NO_TLS, secure, type TlsCredentials } from "../wire/tls.ts";
+import { secure, type TlsCredentials } from "../wire/tls.ts";
 import { readIdentity, writeIdentity } from "./call-codec.ts";
 import type { PeerHandler } from "./peer-transport.ts";
 

@@ -12,7 +12,8 @@ import type { Cancel, Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { AppendEntriesResult, ReadIndexResult, RequestVoteResult } from "../raft/messages.ts";
 import type { Connections } from "../wire/port.ts";
-import { accept, type Received } from "../wire/protos.ts";
+import { accept } from "../wire/call-port.ts";
+import type { Received } from "../wire/protos.ts";
 import type {
   AppendEntriesRequest,
   AppendEntriesResponse,

@@ -9,9 +9,8 @@ import type { PictureChanges } from "../common/scene-changes.ts";
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import type { TraceFacts } from "../common/trace.ts";
-import { type Access, callStream, callUnary, NodeConnections } from "../wire/calls.ts";
+import { type Access, NodeConnections } from "../wire/calls.ts";
 import type { WireNodeStatus, WireNodeView } from "../wire/log-messages.ts";
-import { logService } from "../wire/protos.ts";
 import { TraceScene } from "./trace-scene.ts";
 
 /** How often the processes are looked at, and a node is asked that does not answer. */
@@ -187,10 +186,9 @@ class WatchedNode {
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
-    const client = this.#connections.get(this.node.address);
-    const { Watch, Status } = logService();
+    const channel = this.#connections.channel(this.node.address);
     try {
-      for await (const status of callStream(client, Watch, { afterSeq: this.#seq }, signal)) {
+      for await (const status of channel.serverStream("Watch", { afterSeq: this.#seq }, signal)) {
         const isNewRun = status.uptimeMs < this.#uptimeMs;
         this.#uptimeMs = status.uptimeMs;
         // Each run counts its events from 1: ask again for all of them.
@@ -203,7 +201,7 @@ class WatchedNode {
     } catch (thrown) {
       // An older node has no such call.
       if (LogError.from(thrown).code !== "INVALID_ARGUMENT") throw thrown;
-      const { nodes } = await callUnary(client, Status, { cluster: false }, signal);
+      const { nodes } = await channel.unary("Status", { cluster: false }, signal);
       if (nodes[0] !== undefined) this.#answered(nodes[0]);
     }
   }

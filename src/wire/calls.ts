@@ -7,13 +7,24 @@ import {
   credentials,
   InterceptingCall,
   type Interceptor,
+  Metadata,
 } from "@grpc/grpc-js";
 import { isLoopback } from "../common/address.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
-import type { Method } from "./protos.ts";
+import type { CallName, CallNetwork, Channel, MethodOf } from "./call-port.ts";
+import { adminService, logService, type Method } from "./protos.ts";
 import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } from "./status.ts";
 import { secure, TlsCredentials, type TlsFiles } from "./tls.ts";
+
+/** Metadata of a call that only nodes of this cluster may serve. */
+export const CLUSTER_ID_KEY = "balsa-cluster-id";
+
+function boundTo(clusterId: string | undefined): Metadata {
+  const metadata = new Metadata();
+  if (clusterId !== undefined) metadata.set(CLUSTER_ID_KEY, clusterId);
+  return metadata;
+}
 
 /**
  * Makes a call with one answer. Rejects with LogError only. `mayHaveEffect`: when no answer came,
@@ -25,6 +36,7 @@ export function callUnary<Request, Response>(
   request: Request,
   signal: AbortSignal,
   mayHaveEffect = false,
+  clusterId?: string,
 ): Promise<Response> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) return reject(LogError.from(signal.reason));
@@ -34,6 +46,7 @@ export function callUnary<Request, Response>(
       requestSerialize,
       responseDeserialize,
       request,
+      boundTo(clusterId),
       (failed, response) => {
         signal.removeEventListener("abort", stop);
         if (signal.aborted) reject(LogError.from(signal.reason));
@@ -57,6 +70,7 @@ export async function* callStream<Request, Response>(
   method: Method<Request, Response>,
   request: Request,
   signal: AbortSignal,
+  clusterId?: string,
 ): AsyncGenerator<Response, void, void> {
   if (signal.aborted) throw LogError.from(signal.reason);
   const { path, requestSerialize, responseDeserialize } = method;
@@ -65,7 +79,7 @@ export async function* callStream<Request, Response>(
     requestSerialize,
     responseDeserialize,
     request,
-    requestErrorInTrailers(),
+    requestErrorInTrailers(boundTo(clusterId)),
   );
   const stop = () => call.cancel();
   signal.addEventListener("abort", stop, { once: true });
@@ -85,6 +99,31 @@ export async function* callStream<Request, Response>(
     signal.removeEventListener("abort", stop);
     call.cancel();
   }
+}
+
+/** The operators' schema is parsed only when one of its calls is made. */
+function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
+  const service = name in logService() ? logService() : adminService();
+  return (service as unknown as Record<Name, MethodOf<Name>>)[name];
+}
+
+function grpcChannel(client: Client, clusterId: string | undefined): Channel {
+  return {
+    unary: (name, request, signal, mayHaveEffect) =>
+      callUnary(client, methodOf(name), request, signal, mayHaveEffect, clusterId),
+    serverStream: (name, request, signal) =>
+      callStream(client, methodOf(name), request, signal, clusterId),
+    duplex(name, listener, mayHaveEffect) {
+      const { path, requestSerialize, responseDeserialize } = methodOf(name);
+      const metadata = boundTo(clusterId);
+      return client
+        .makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
+        .on("data", (message) => listener.message(message))
+        .on("drain", () => listener.drain?.())
+        .on("error", (failed) => listener.end(fromStatus(failed as FailedCall, mayHaveEffect)))
+        .on("end", () => listener.end(undefined));
+    },
+  };
 }
 
 const OPTIONS: ClientOptions = {
@@ -110,6 +149,8 @@ export interface Access {
   readonly token?: (() => string) | undefined;
   /** Accept every certificate of a node, whatever its addresses are. */
   readonly toNodes?: boolean;
+  /** The cluster that the nodes must belong to; absent: any. */
+  readonly clusterId?: string | undefined;
 }
 
 /** What a program gives to identify itself. */
@@ -129,12 +170,16 @@ export async function accessOf({ tls, token }: Identity): Promise<Access> {
 }
 
 /** Connections to nodes, each made when it is first used. */
-export class NodeConnections {
+export class NodeConnections implements CallNetwork {
   readonly #clients = new Map<string, Client>();
   readonly #access: Access;
 
   constructor(access: Access = {}) {
     this.#access = access;
+  }
+
+  channel(address: string, clusterId = this.#access.clusterId): Channel {
+    return grpcChannel(this.get(address), clusterId);
   }
 
   /** @throws LogError INVALID_ARGUMENT when a token would be sent in plain text */
@@ -203,7 +248,8 @@ export async function callNode<Request, Response>(
   const connections = new NodeConnections(access);
   try {
     const signal = AbortSignal.timeout(timeoutMs);
-    return await callUnary(connections.get(address), method, request, signal);
+    const client = connections.get(address);
+    return await callUnary(client, method, request, signal, false, access?.clusterId);
   } finally {
     connections.close();
   }

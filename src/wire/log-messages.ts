@@ -264,6 +264,8 @@ export interface EntryResponse {
 
 export interface StatusRequest {
   readonly cluster: boolean;
+  /** Only this node, and without its segments. */
+  readonly brief?: boolean;
 }
 
 export interface WatchRequest {

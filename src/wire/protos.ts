@@ -191,12 +191,6 @@ const NOT_COUNTED: ReadonlySet<string> = new Set([
  */
 export type Received<T> = T | LogError;
 
-/** Returns a valid message. @throws LogError INVALID_ARGUMENT */
-export function accept<T>(received: Received<T>): T {
-  if (received instanceof LogError) throw received;
-  return received;
-}
-
 /** Makes a deserialiser, which must not throw, of one that may. */
 function receiving<T>(decode: (bytes: Buffer) => T): (bytes: Buffer) => Received<T> {
   return (bytes) => {

@@ -1,8 +1,7 @@
 import { Metadata, status as grpcStatus } from "@grpc/grpc-js";
-import { ERROR_CODES, type ErrorCode, LogError, type Outcome } from "../common/errors.ts";
+import { type ErrorCode, isErrorCode, LogError, NO_TLS, type Outcome } from "../common/errors.ts";
+import { isOwnError, noOffset, visibleError } from "./call-port.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./error-info.ts";
-import type { AppendFailure } from "./log-messages.ts";
-import { NO_TLS } from "./tls.ts";
 
 /** The status with which grpc-js ends a failed call. */
 interface CallStatus {
@@ -30,14 +29,11 @@ export const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   UNAVAILABLE: grpcStatus.UNAVAILABLE,
   CLOSED: grpcStatus.UNAVAILABLE,
   ABORTED: grpcStatus.CANCELLED,
+  CLUSTER_MISMATCH: grpcStatus.FAILED_PRECONDITION,
 };
-
-const CODES: ReadonlySet<string> = new Set(ERROR_CODES);
 
 /** HTTP/2 limits the size of trailers: a longer message could get them lost. */
 const MAX_TEXT_CHARACTERS = 1024;
-
-const INTERNAL_MESSAGE = "the call failed inside the node; its log says why";
 
 /** Answers a call with what `answer` returns, or with the status of what it throws. */
 export function respond<Response>(
@@ -53,10 +49,10 @@ export function respond<Response>(
 /** The status of a call that failed with `thrown`. Only a LogError keeps its message. */
 export function toStatus(thrown: unknown): CallStatus {
   const metadata = new Metadata();
-  if (!(thrown instanceof LogError) || wrapsForeignMessage(thrown)) {
+  if (!isOwnError(thrown)) {
     metadata.set("balsa-code", "UNAVAILABLE");
     metadata.set("balsa-outcome", "unknown");
-    return { code: grpcStatus.INTERNAL, details: INTERNAL_MESSAGE, metadata };
+    return { code: grpcStatus.INTERNAL, details: visibleError(thrown).message, metadata };
   }
   metadata.set("balsa-code", thrown.code);
   metadata.set("balsa-outcome", thrown.outcome);
@@ -77,12 +73,6 @@ export function toStatus(thrown: unknown): CallStatus {
   return { code, details: message, metadata };
 }
 
-/** The error as its caller may see it: the reason of a foreign exception is for the log only. */
-export function visibleError(thrown: unknown): LogError {
-  if (thrown instanceof LogError && !wrapsForeignMessage(thrown)) return thrown;
-  return new LogError("UNAVAILABLE", INTERNAL_MESSAGE, { outcome: "unknown" });
-}
-
 /** Metadata of a request whose caller reads the error of a stream from the trailers. */
 const ERROR_IN_TRAILERS = "balsa-error-in-trailers";
 
@@ -91,8 +81,7 @@ const ERROR_IN_TRAILERS = "balsa-error-in-trailers";
  * than OK, it drops the messages that wait for the reader; before an OK it delivers them. So our
  * client asks for an OK with the error in the trailers. Other clients get the plain status.
  */
-export function requestErrorInTrailers(): Metadata {
-  const metadata = new Metadata();
+export function requestErrorInTrailers(metadata = new Metadata()): Metadata {
   metadata.set(ERROR_IN_TRAILERS, "1");
   return metadata;
 }
@@ -120,14 +109,6 @@ export function errorInTrailers(status: FailedCall): LogError | undefined {
   const { metadata } = status;
   const message = metadata instanceof Metadata ? text(metadata, "balsa-message") : undefined;
   return readError(status, message ?? "");
-}
-
-/**
- * Whether `LogError.from` made the error of another exception, whose message is for the log only.
- */
-function wrapsForeignMessage(error: LogError): boolean {
-  const { cause } = error;
-  return cause instanceof Error && !(cause instanceof LogError) && cause.message === error.message;
 }
 
 /** grpc-js percent-encodes the message, and throws on half a surrogate pair. */
@@ -168,28 +149,13 @@ export function fromStatus(failed: FailedCall, mayHaveEffect: boolean): LogError
   return new LogError(bare.code, bare.message, { outcome, hint: bare.hint, cause: failed });
 }
 
-/** The error of one append on a stream. A code of a later version is read as `UNAVAILABLE`. */
-export function fromFailure(failure: AppendFailure): LogError {
-  const { actualOffset, code, message, unknown, leader } = failure;
-  return new LogError(CODES.has(code) ? (code as ErrorCode) : "UNAVAILABLE", message, {
-    outcome: unknown ? "unknown" : "failed",
-    actualOffset: actualOffset ?? noOffset(code),
-    leader: leader === "" ? undefined : leader,
-  });
-}
-
-/** Where a condition failed, a missing offset says that the log has none. */
-function noOffset(code: string): null | undefined {
-  return code === "EXPECTATION_FAILED" ? null : undefined;
-}
-
 /** The error that a Balsa node wrote into the metadata; undefined when there is none. */
 function readError(failed: FailedCall, message: string): LogError | undefined {
   const { metadata } = failed;
   if (!(metadata instanceof Metadata)) return undefined;
   const code = text(metadata, "balsa-code");
-  if (code === undefined || !CODES.has(code)) return undefined;
-  return new LogError(code as ErrorCode, message === "" ? code : message, {
+  if (code === undefined || !isErrorCode(code)) return undefined;
+  return new LogError(code, message === "" ? code : message, {
     outcome: text(metadata, "balsa-outcome") === "failed" ? "failed" : "unknown",
     leader: text(metadata, "balsa-leader"),
     term: integer(metadata, "balsa-term"),

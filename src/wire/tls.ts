@@ -10,7 +10,7 @@ import {
   type TLSSocket,
 } from "node:tls";
 import { hostOf } from "../common/address.ts";
-import { LogError } from "../common/errors.ts";
+import { LogError, NO_TLS } from "../common/errors.ts";
 import { systemClock } from "../common/system-ports.ts";
 
 /** Paths of PEM files. They are read again for new connections, so they can be replaced. */
@@ -347,9 +347,6 @@ function endsOf({ remoteAddress, remotePort, localAddress, localPort }: Socket):
 export type ExpectedServer =
   | { readonly address: string }
   | { readonly address: string; readonly node: string | undefined };
-
-/** In the message of every connection that failed because of TLS, and was not just closed. */
-export const NO_TLS = "no TLS connection";
 
 /** Opens TLS on a connected socket. @throws Error with the address and the reason, in words */
 export function secure(

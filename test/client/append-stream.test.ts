@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type AppendStream, LeaderLivenessCheck } from "../../src/client/append-stream.ts";
 import type { ClientContext } from "../../src/client/calls.ts";
+import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { type Client, codecs, connect, type Producer } from "../../src/index.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import type { FakeNode } from "../support/fake-node.ts";
@@ -75,14 +76,15 @@ describe("LeaderLivenessCheck", () => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());
     let asked = 0;
-    const client = { makeUnaryRequest: () => ({ cancel: () => undefined }) };
     const context = {
       view: { addresses: ["here", "there"] },
-      connections: {
-        get(address: string) {
+      clock: systemClock,
+      scheduler: systemScheduler,
+      binding: {
+        channel(address: string) {
           expect(address).toBe("there");
           asked++;
-          return client;
+          return new Promise(() => undefined);
         },
       },
       closing: new AbortController().signal,

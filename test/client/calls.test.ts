@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { Backoff, ClusterView, retryPolicy } from "../../src/client/calls.ts";
+import { Backoff, retryPolicy } from "../../src/client/calls.ts";
+import { ClusterView } from "../../src/client/cluster-view.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 

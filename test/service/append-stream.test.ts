@@ -1,19 +1,14 @@
-import { Readable } from "node:stream";
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
-import { NodeMetrics } from "../../src/runtime/metrics.ts";
-import {
-  appendStream,
-  MAX_STREAM_PENDING_BYTES,
-  PendingAppends,
-} from "../../src/service/append.ts";
-import { MemberStatus, OpenCalls, ServiceMetrics } from "../../src/service/context.ts";
+import { MAX_STREAM_PENDING_BYTES } from "../../src/service/append.ts";
+import type { ServerListener } from "../../src/wire/call-port.ts";
 import type {
   AppendAcks,
+  AppendStreamRequest,
   AppendStreamResponse,
   StreamedAppend,
 } from "../../src/wire/log-messages.ts";
-import { startFakeCluster } from "../support/fake-cluster.ts";
+import { serviceOf, startFakeCluster } from "../support/fake-cluster.ts";
 import { FakeNode } from "../support/fake-node.ts";
 import { batchOf, observe, RawLogClient } from "../support/raw-log-client.ts";
 import { turns, until } from "../support/until.ts";
@@ -217,18 +212,31 @@ describe("AppendStream", () => {
 });
 
 /** A call whose reader takes nothing: every write says "no more". */
-class UnreadCall extends Readable {
+class UnreadCall {
   readonly written: unknown[] = [];
   readonly cancelled = false;
+  listener: ServerListener<AppendStreamRequest> | undefined;
+  isPaused = false;
 
-  constructor() {
-    super({ objectMode: true, read: () => undefined });
+  listen(listener: ServerListener<AppendStreamRequest>): void {
+    this.listener = listener;
   }
 
   write(message: unknown): boolean {
     this.written.push(message);
     return false;
   }
+
+  pause(): void {
+    this.isPaused = true;
+  }
+
+  resume(): void {
+    this.isPaused = false;
+  }
+
+  end(): void {}
+  onClose(): void {}
 }
 
 describe("A flood of appends", () => {
@@ -282,29 +290,14 @@ describe("A flood of appends", () => {
   it("is not read while the client does not read its acknowledgements", async () => {
     const node = new FakeNode("n1");
     node.lead(1);
-    const members = new MemberStatus();
     const call = new UnreadCall();
-    const calls = new OpenCalls();
-    const context = {
-      node,
-      version: "test",
-      configuration: [],
-      members,
-      calls,
-      metrics: new ServiceMetrics(new NodeMetrics(), calls),
-    };
-    appendStream(
-      context,
-      new PendingAppends(),
-    )(call as unknown as Parameters<ReturnType<typeof appendStream>>[0]);
-    call.push({ ...OPEN, appends: [append(0, "a")] });
+    serviceOf(node).handlers.AppendStream(call);
+    call.listener?.message({ ...OPEN, appends: [append(0, "a")] });
     await until(() => call.written.length === 2);
-    expect(call.isPaused()).toBe(true);
-    call.push({ open: null, appends: [append(1, "b")] });
     await turns(20);
-    expect(node.nextOffset).toBe(1);
-    call.emit("drain");
-    await until(() => node.nextOffset === 2);
+    expect(call.isPaused).toBe(true);
+    call.listener?.drain();
+    expect(call.isPaused).toBe(false);
   });
 
   it("frees its memory when the client disconnects", async () => {

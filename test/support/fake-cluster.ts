@@ -1,6 +1,10 @@
 import type { NodeId } from "../../src/common/brand.ts";
+import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
+import { NodeMetrics } from "../../src/runtime/metrics.ts";
 import type { Access } from "../../src/service/access.ts";
+import { NodeService } from "../../src/service/handlers.ts";
 import { type Service, startService } from "../../src/service/server.ts";
+import { NodeConnections } from "../../src/wire/calls.ts";
 import { FakeNode } from "./fake-node.ts";
 
 /** Fake nodes behind real gRPC services on loopback. */
@@ -10,6 +14,19 @@ export interface FakeCluster extends AsyncDisposable {
   readonly services: readonly Service[];
   node(nodeId: NodeId): FakeNode;
   addressOf(nodeId: NodeId): string;
+}
+
+/** The handlers of a fake node, without a port. */
+export function serviceOf(node: FakeNode): NodeService {
+  return new NodeService({
+    node,
+    version: "test",
+    configuration: [],
+    metrics: new NodeMetrics(),
+    clock: systemClock,
+    scheduler: systemScheduler,
+    network: new NodeConnections(),
+  });
 }
 
 /** Starts `count` nodes; the first leads term 1. */

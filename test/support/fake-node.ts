@@ -55,6 +55,7 @@ export class FakeNode implements NodeApi {
   /** Below it {@link frames} may have holes. */
   compactedTo: Offset | undefined;
   healthy = true;
+  clusterId: string | undefined = "c0ffee";
   membership: Membership;
   /** What the leader knows of its learners, and who does not answer it. */
   progress: readonly LearnerProgress[] = [];

@@ -8,7 +8,7 @@ export function fakeStatus(node: FakeNode): NodeStatus {
   const commit = LogIndex(node.committed);
   const leads = node.leaderId === node.nodeId;
   return {
-    clusterId: "c0ffee",
+    clusterId: node.clusterId,
     clusterVersion: 2,
     raft: {
       nodeId: node.nodeId,

@@ -8,7 +8,8 @@ import {
   encodeAppendEntries,
   fromAppendEntriesRequest,
 } from "../../src/transport/append-entries-codec.ts";
-import { accept, raftService } from "../../src/wire/protos.ts";
+import { accept } from "../../src/wire/call-port.ts";
+import { raftService } from "../../src/wire/protos.ts";
 
 const safeInteger = fc.nat({ max: MAX_RECEIVED_NUMBER });
 const chunks = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 4 });

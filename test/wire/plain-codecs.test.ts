@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
 import type { AppendStreamRequest, AppendStreamResponse } from "../../src/wire/log-messages.ts";
 import type { AppendEntriesResponse } from "../../src/wire/raft-messages.ts";
+import { accept } from "../../src/wire/call-port.ts";
 import {
-  accept,
   checkNumbers,
   decodePlainEntries,
   decodePlainRequest,

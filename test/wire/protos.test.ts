@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
 import type * as log from "../../src/wire/log-messages.ts";
+import { accept } from "../../src/wire/call-port.ts";
 import {
-  accept,
   ADMIN_PROTO,
   adminService,
   checkNumbers,
@@ -357,7 +357,7 @@ const logMessages: Record<string, object> = {
     position: 6,
     length: 7,
   } satisfies log.LocateResponse,
-  StatusRequest: { cluster: true } satisfies log.StatusRequest,
+  StatusRequest: { cluster: true, brief: true } satisfies log.StatusRequest,
   WatchRequest: { afterSeq: 1 } satisfies log.WatchRequest,
   NodeView: view,
   TermRun: view.terms[0] ?? {},

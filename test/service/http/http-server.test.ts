@@ -3,12 +3,10 @@ import { get } from "node:https";
 import { connect, type Socket } from "node:net";
 import { describe, expect, it } from "vitest";
 import { FatalError } from "../../../src/common/errors.ts";
-import { NodeMetrics } from "../../../src/runtime/metrics.ts";
-import { PendingAppends } from "../../../src/service/append.ts";
-import { MemberStatus, OpenCalls, ServiceMetrics } from "../../../src/service/context.ts";
 import { type HttpService, startHttp } from "../../../src/service/http.ts";
 import type { LogHandlers } from "../../../src/service/http-records.ts";
 import { TestAuthority } from "../../support/certificates.ts";
+import { serviceOf } from "../../support/fake-cluster.ts";
 import { FakeNode } from "../../support/fake-node.ts";
 import { until } from "../../support/until.ts";
 import { ManualScheduler } from "../../transport/manual-scheduler.ts";
@@ -23,16 +21,8 @@ interface Served extends AsyncDisposable {
 
 /** What the service shares with the HTTP port. */
 function handlersOf(node: FakeNode): LogHandlers {
-  const calls = new OpenCalls();
-  const context = {
-    node,
-    version: "test",
-    configuration: [],
-    members: new MemberStatus(undefined),
-    calls,
-    metrics: new ServiceMetrics(new NodeMetrics(), calls),
-  };
-  return { context, pending: new PendingAppends(), access: undefined };
+  const { context, pending } = serviceOf(node);
+  return { context, pending, access: undefined };
 }
 
 async function serve(listen = FREE): Promise<Served> {

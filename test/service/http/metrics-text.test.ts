@@ -9,7 +9,7 @@ import {
 } from "../../../src/runtime/node-metrics.ts";
 import { addSystemMetrics } from "../../../src/runtime/system-metrics.ts";
 import { OpenCalls, ServiceMetrics } from "../../../src/service/context.ts";
-import { metricsText } from "../../../src/service/http.ts";
+import { metricsText } from "../../../src/service/metrics-text.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { FakeNode } from "../../support/fake-node.ts";
 import { faultsOf } from "./exposition-check.ts";

@@ -1,0 +1,245 @@
+import { LogError, NO_TLS } from "../common/errors.ts";
+import { randomInteger } from "../common/ports.ts";
+import { type Admin, createAdmin } from "./admin.ts";
+import type { ProducerOptions } from "./append-buffer.ts";
+import { ClusterBinding } from "./binding.ts";
+import {
+  callCluster,
+  type CallOptions,
+  checkCallOptions,
+  type ClientContext,
+  type ClientPorts,
+  type RetryOptions,
+  retryPolicy,
+  sawEnd,
+} from "./calls.ts";
+import { ClusterView, type LeaderInfo } from "./cluster-view.ts";
+import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
+import { LogProducer, type Producer } from "./producer.ts";
+import { Scope, sleep } from "./scope.ts";
+import { LogTail, type Tail, type TailOptions } from "./tail.ts";
+import { LogView, type View, type ViewOptions } from "./view.ts";
+
+/** How a client behaves, whatever carries its calls. */
+export interface ClientSettings {
+  /**
+   * The cluster that the client may talk to: a program that stores offsets stores `clusterId` with
+   * them. Default: the one that answers first.
+   */
+  readonly clusterId?: string | undefined;
+  /** False: every call is tried once, and appends on a stream that breaks fail. */
+  readonly retry?: RetryOptions | false | undefined;
+}
+
+export interface LogOffsets {
+  /** First offset that may be read. */
+  readonly logStartOffset: number;
+  /** Offset after the last committed record. */
+  readonly highWatermark: number;
+}
+
+/** A connection to a cluster. */
+export interface Client extends AsyncDisposable {
+  /**
+   * All calls go to this cluster and to no other. A restored or rescued cluster has a new id.
+   * Undefined until the nodes have formed a cluster.
+   */
+  readonly clusterId: string | undefined;
+  producer<V = string | Uint8Array>(options?: ProducerOptions<V>): Producer<V>;
+  tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
+  /** The log as a map, where it is compacted by key. */
+  view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
+  /** Reads for a group, whose position is in the log. */
+  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V>;
+  /** Where the log begins and ends, as a majority confirms it. */
+  offsets(options?: CallOptions): Promise<LogOffsets>;
+  readonly admin: Admin;
+  /** Calls `listener` whenever a producer finds another leader or a newer term. */
+  on(event: "leader", listener: (leader: LeaderInfo) => void): Client;
+  /** Flushes and closes all producers, leaves all groups, ends all tails and connections. */
+  close(): Promise<void>;
+}
+
+/** `connect` on the given ports. The client closes their network. */
+export async function openClient(
+  { network, ...ports }: ClientPorts,
+  endpoints: readonly string[],
+  { clusterId, retry }: ClientSettings,
+  call: CallOptions = {},
+  closing: AbortController = new AbortController(),
+): Promise<Client> {
+  const policy = retryPolicy(retry);
+  const { random, scheduler } = ports;
+  const view = new ClusterView(endpoints, randomInteger(random, 0, endpoints.length - 1));
+  const end = (error: LogError): void => {
+    closing.abort(error);
+    network.close();
+  };
+  const binding = new ClusterBinding({ network, scheduler, view, clusterId, end });
+  const context = { ...ports, view, binding, policy, seenEnd: 0, closing: closing.signal };
+  try {
+    await firstContact(context, call);
+  } catch (thrown) {
+    network.close();
+    throw thrown;
+  }
+  void followMembers(context);
+  return new LogClient(context, end);
+}
+
+class LogClient implements Client {
+  readonly admin: Admin;
+  readonly #context: ClientContext;
+  readonly #end: (error: LogError) => void;
+  /** Producers and groups. */
+  readonly #open = new Set<{ close(): Promise<void> }>();
+  #closed: Promise<void> | undefined;
+
+  constructor(context: ClientContext, end: (error: LogError) => void) {
+    this.#context = context;
+    this.#end = end;
+    this.admin = createAdmin(context);
+  }
+
+  get clusterId(): string | undefined {
+    return this.#context.binding.clusterId;
+  }
+
+  producer<V = string | Uint8Array>(options: ProducerOptions<V> = {}): Producer<V> {
+    this.#checkOpen();
+    const producer = new LogProducer<V>(this.#context, options, () => {
+      this.#open.delete(producer);
+    });
+    this.#open.add(producer);
+    return producer;
+  }
+
+  group<V = Uint8Array>(name: string, options: GroupOptions<V> = {}): GroupConsumer<V> {
+    this.#checkOpen();
+    const group = new LogGroup<V>(this.#context, name, options, () => this.#open.delete(group));
+    this.#open.add(group);
+    return group;
+  }
+
+  tail<V = Uint8Array>(options: TailOptions<V> = {}): Tail<V> {
+    this.#checkOpen();
+    return new LogTail<V>(this.#context, options);
+  }
+
+  view<V = Uint8Array>(options: ViewOptions<V> = {}): View<V> {
+    this.#checkOpen();
+    return new LogView<V>(this.#context, options, (codec) => this.producer({ codec }));
+  }
+
+  async offsets(options: CallOptions = {}): Promise<LogOffsets> {
+    this.#checkOpen();
+    const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+    const answer = await callCluster(this.#context, "read", "Offsets", request, options);
+    sawEnd(this.#context, answer.highWatermark);
+    return { logStartOffset: answer.logStartOffset, highWatermark: answer.highWatermark };
+  }
+
+  on(_event: "leader", listener: (leader: LeaderInfo) => void): this {
+    this.#context.view.onLeader(listener);
+    return this;
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #close(): Promise<void> {
+    await Promise.all([...this.#open].map((one) => one.close()));
+    this.#end(new LogError("CLOSED", "the client is closed"));
+  }
+
+  #checkOpen(): void {
+    if (this.#closed !== undefined) throw new LogError("CLOSED", "the client is closed");
+  }
+}
+
+/** How long the first answer may take. */
+const CONNECT_TIMEOUT_MS = 5000;
+
+/** Asks every endpoint once and waits for the first answer. @throws LogError UNAVAILABLE */
+async function firstContact(context: ClientContext, options: CallOptions): Promise<void> {
+  checkCallOptions(options);
+  const { view, binding, scheduler } = context;
+  using scope = new Scope()
+    .follow(options.signal)
+    .limit(scheduler, options.timeoutMs ?? CONNECT_TIMEOUT_MS);
+  const ask = (address: string): Promise<void> =>
+    binding.check(address, scope.signal).catch((thrown: unknown) => {
+      throw binding.failed(address, thrown);
+    });
+  try {
+    await Promise.any(view.addresses.map(ask));
+  } catch (thrown) {
+    const errors = (thrown as AggregateError).errors.map((each) => LogError.from(each));
+    const ended = scope.error;
+    if (ended?.code === "ABORTED") throw ended;
+    throw noAnswer(view.addresses, errors);
+  }
+}
+
+/** How often a client asks who the members are, and how long each may take to answer. */
+const MEMBERS_EVERY_MS = 10_000;
+const MEMBERS_TIMEOUT_MS = 1000;
+/** A node that only says that it listens everywhere. */
+const ANY_ADDRESS = /^(0\.0\.0\.0|\[::\]):/;
+/** Many clients make one call, and close. */
+const FIRST_MEMBERS_MS = 500;
+
+/**
+ * Keeps the members' addresses up to date until the client closes: one day all those that it was
+ * given may have been replaced.
+ */
+async function followMembers(context: ClientContext): Promise<void> {
+  const { binding, closing, scheduler, view } = context;
+  let delayMs = FIRST_MEMBERS_MS;
+  while (await isOpenAfter(delayMs, context)) {
+    delayMs = MEMBERS_EVERY_MS;
+    const next = view.anyMember();
+    for (const address of [next, ...view.addresses.filter((other) => other !== next)]) {
+      using scope = new Scope().follow(closing).limit(scheduler, MEMBERS_TIMEOUT_MS);
+      const asked = binding
+        .channel(address, scope.signal)
+        .then((channel) => channel.unary("Members", {}, scope.signal));
+      // An older node does not know the call; one that is down may be replaced by now.
+      const answer = await asked.catch(() => undefined);
+      if (closing.aborted) return;
+      if (answer === undefined) continue;
+      const addresses = answer.members.map(({ clientAddress }) => clientAddress);
+      view.learned(addresses.filter((one) => one !== "" && !ANY_ADDRESS.test(one)));
+      break;
+    }
+  }
+}
+
+/** Does not keep the process alive. */
+async function isOpenAfter(
+  delayMs: number,
+  { background, closing }: ClientContext,
+): Promise<boolean> {
+  await sleep(background, delayMs, closing).catch(() => undefined);
+  return !closing.aborted;
+}
+
+function noAnswer(addresses: readonly string[], errors: readonly LogError[]): LogError {
+  const mismatch = errors.findLast(({ code }) => code === "CLUSTER_MISMATCH");
+  if (mismatch !== undefined) return mismatch;
+  const [first] = errors;
+  const final = ["INVALID_ARGUMENT", "PERMISSION_DENIED"];
+  const isCertain = ({ code, message }: LogError) =>
+    final.includes(code) || message.includes(NO_TLS);
+  if (first !== undefined && errors.every(isCertain)) return first;
+  return new LogError("UNAVAILABLE", `no member answers at ${addresses.join(", ")}`, {
+    hint: "is the cluster up? `balsa cluster up` starts one; --endpoints names another",
+    cause: first,
+  });
+}

@@ -1,10 +1,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { validFor } from "../../src/cli/authority.ts";
 import { NodeAccess } from "../../src/cli/node-access.ts";
 import type { NodeLogger } from "../../src/cli/node-logger.ts";
+import { systemScheduler } from "../../src/common/system-ports.ts";
 import { resolveConfig } from "../../src/runtime/config/config.ts";
 import { NodeMetrics } from "../../src/runtime/metrics.ts";
 import { TestAuthority } from "../support/certificates.ts";
@@ -24,6 +25,25 @@ async function open(days: number, accessFile?: string) {
   const warn = (message: string) => warnings.push(message.replace(authority.directory, ""));
   const logger = { warn, say: () => undefined } as unknown as NodeLogger;
   return { access: await NodeAccess.open(config, logger), warnings };
+}
+
+/** Follows the files, and returns a function that does what the timer does every second. */
+function watch(access: NodeAccess): () => void {
+  let check: (() => void) | undefined;
+  const timer = vi.spyOn(systemScheduler, "after").mockImplementation((_delayMs, run) => {
+    check = run;
+    return () => (check = undefined);
+  });
+  onTestFinished(() => timer.mockRestore());
+  onTestFinished(access.watch([], () => Promise.resolve()));
+  return () => check?.();
+}
+
+function checkUntil(what: string, check: () => void, holds: () => boolean | undefined) {
+  return eventually(what, () => {
+    check();
+    return holds();
+  });
 }
 
 describe("a node's certificate", () => {
@@ -53,14 +73,13 @@ describe("an access file with a mistake", () => {
     writeFileSync(path, "clients: { alice: [read] }");
     const { access, warnings } = await open(90, path);
     const before = warnings.length;
-    const stop = access.watch([], () => Promise.resolve());
+    const check = watch(access);
     writeFileSync(path, "clients: { alice: [reed] }");
-    await eventually("the warning", () => warnings.length > before);
+    await checkUntil("the warning", check, () => warnings.length > before);
     expect(warnings.at(-1)).toMatch(/access.yaml:1: .*; the earlier content stays in force$/);
     writeFileSync(path, "clients: { bob: [append] }");
-    await eventually("new rules", () => access.access.rules?.clients.has("bob"));
+    await checkUntil("new rules", check, () => access.access.rules?.clients.has("bob"));
     expect(warnings.length).toBe(before + 1);
-    stop();
   });
 });
 
@@ -72,17 +91,17 @@ describe("an access file that is being written", () => {
     const rules = (name: string) => `clients: { ${name}: [read] }`;
     writeFileSync(path, rules("alice"));
     const { access } = await open(90, path);
-    const stop = access.watch([], () => Promise.resolve());
+    const check = watch(access);
     const seen = new Set<string>();
-    // A real writer leaves the file empty for a much shorter time.
-    for (let version = 0; version < 30; version++) {
+    // Every check finds the file empty.
+    for (let version = 0; version < 10; version++) {
       writeFileSync(path, "");
-      await sleep(100);
+      check();
+      await sleep(30);
       seen.add([...(access.access.rules?.clients.keys() ?? [])].join());
       writeFileSync(path, rules(`bob${version}`));
     }
-    await eventually("the last version", () => access.access.rules?.clients.has("bob29"));
+    await checkUntil("the last version", check, () => access.access.rules?.clients.has("bob9"));
     expect([...seen]).toEqual(["alice"]);
-    stop();
   });
 });

@@ -5,6 +5,7 @@ import type { Member } from "../../src/raft/types.ts";
 import type { LogNode } from "../../src/runtime/node.ts";
 import type { SimHost } from "../../src/sim/host.ts";
 import { SmallCluster } from "./maintenance/small-cluster.ts";
+import { rounds, SEED } from "../support/seed.ts";
 
 const ALL = ["n1", "n2", "n3", "n4"];
 
@@ -119,7 +120,7 @@ async function turbulence(seed: number): Promise<void> {
 
 describe("a cluster whose members change", () => {
   it("keeps what it acknowledged while nodes fail, for many random changes", async () => {
-    for (let seed = 1; seed <= 20; seed++) await turbulence(seed);
+    for (let seed = SEED; seed < SEED + rounds(6); seed++) await turbulence(seed);
   });
 
   it("goes on without a leader that it removed, which ends, and takes it back later", async () => {

@@ -3,16 +3,12 @@ import fc from "fast-check";
 import { loadProto, LOG_PROTO, logService } from "../../src/wire/protos.ts";
 import type { BatchRecord } from "../../src/wire/record-batch.ts";
 
-const publicAppend = (): MethodDefinition<object, object> => {
-  const service = loadProto(LOG_PROTO)["balsa.log.v1.Log"];
-  return (service as Record<string, MethodDefinition<object, object>>)[
-    "Append"
-  ] as MethodDefinition<object, object>;
-};
+const publicLog = loadProto(LOG_PROTO)["balsa.log.v1.Log"] as Record<string, unknown>;
+const publicAppend = publicLog["Append"] as MethodDefinition<object, object>;
 
 /** The batch as a stock client encodes it: protobufjs and the public file. */
 export function encodeAsStockClient(records: readonly BatchRecord[]): Uint8Array {
-  const request = publicAppend().requestSerialize({ batch: { records } });
+  const request = publicAppend.requestSerialize({ batch: { records } });
   const received = logService().Append.requestDeserialize(request);
   if (received instanceof Error) throw received;
   return received.batch;
@@ -27,7 +23,7 @@ export function decodeAsStockClient(batch: Uint8Array): BatchRecord[] {
     producerEpoch: 0,
     producerSequence: 0,
   });
-  const decoded = publicAppend().requestDeserialize(request) as {
+  const decoded = publicAppend.requestDeserialize(request) as {
     batch: { records: { key?: Buffer; value?: Buffer; headers: BatchRecord["headers"] }[] };
   };
   return decoded.batch.records.map(({ key, value, headers }) => ({ key, value, headers }));

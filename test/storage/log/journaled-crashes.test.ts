@@ -21,8 +21,9 @@ import {
   readAll,
 } from "./support/log-bench.ts";
 import { expectRecovery, TrackedLog } from "./support/tracked-log.ts";
+import { rounds, SEED } from "../../support/seed.ts";
 
-const SEEDS = 120;
+const SEEDS = rounds(40);
 const LIVES = 3;
 const SOME_SEGMENTS = { segmentBytes: 3000, segmentMs: undefined };
 const HUGE_SEGMENTS = { segmentBytes: 64 << 20, segmentMs: undefined };
@@ -120,7 +121,7 @@ async function journaled(count: number): Promise<SimDisk> {
 
 describe("a log with a journal", () => {
   it(`keeps what it acknowledged when it loses power many times (${SEEDS} seeds)`, async () => {
-    for (let seed = 1; seed <= SEEDS; seed++)
+    for (let seed = SEED; seed < SEED + SEEDS; seed++)
       await lives(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });

@@ -16,6 +16,7 @@ import {
   openLog,
 } from "./support/log-bench.ts";
 import { emptyTail, nextTail, stampFrames } from "../../support/log-frames.ts";
+import { turns } from "../../support/until.ts";
 
 const SEED = 3;
 const LIMIT = 60_000;
@@ -138,7 +139,7 @@ describe("the cache of recent frames", () => {
     for (let seed = 1; seed <= 5; seed++) {
       const random = seededRandom(seed);
       // An operation takes a few turns of the event loop.
-      const after = (delayMs: number, run: () => void) => void setTimeout(run, delayMs);
+      const after = (delayMs: number, run: () => void) => void turns(1 + delayMs).then(run);
       const disk = await newDisk({ random, after });
       const opened = await openLog(disk.mount(), new Heard(), undefined, 1500);
       const { log, heard } = opened;

@@ -132,7 +132,8 @@ export async function newDisk(timing?: Timing): Promise<SimDisk> {
 
 /** What the leader stamps: `records` records of `bytes` bytes in all, drawn from `seed`. */
 export function data(seed: number, records = 1, bytes = 40): StampInput {
-  const payload = Uint8Array.from({ length: bytes }, (_, at) => (seed * 31 + at * 7) & 0xff);
+  const payload = new Uint8Array(bytes);
+  for (let at = 0; at < bytes; at++) payload[at] = seed * 31 + at * 7;
   return { type: "data", payload, recordCount: records, producer: undefined };
 }
 

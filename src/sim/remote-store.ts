@@ -1,6 +1,8 @@
 import { type Random, randomInteger } from "../common/ports.ts";
+import { deferred } from "../common/promises.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
 import type { BoundarySide, OperationRecord } from "./disk/index.ts";
+import type { SimProcess } from "./host.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** How a call may go wrong. */
@@ -17,9 +19,10 @@ type StoreFault = (typeof STORE_FAULTS)[number];
 /** Longer than a node waits. */
 const SLOW_MS = 15_000;
 
-/** The process of this node ends at its next call. */
+type Process = Pick<SimProcess, "alive">;
+
+/** A process ends at its next call. */
 interface Stop {
-  readonly nodeId: string;
   readonly side: BoundarySide;
   readonly reached: (operation: OperationRecord) => void;
 }
@@ -35,7 +38,9 @@ export class SimRemoteStore {
   deleting: (nodeId: string, object: string) => void = () => undefined;
   readonly #time: VirtualTime;
   readonly #random: Random;
-  #stop: Stop | undefined;
+  readonly #stops = new Map<Process, Stop>();
+  /** Resolved when all faults end: calls that are slow or hang wait for it. */
+  #cleared = deferred<void>();
   #calls = 0;
 
   constructor(time: VirtualTime, random: Random) {
@@ -46,9 +51,9 @@ export class SimRemoteStore {
   /**
    * The store as `nodeId` uses it. A process that has ended gets no answer, and goes no further.
    */
-  of(nodeId: string, process = { alive: true }): RemoteStore {
+  of(nodeId: string, process: Process = { alive: true }): RemoteStore {
     const call = async <T>(label: string, run: () => T, fault = this.#draw()): Promise<T> => {
-      const answered = this.#call(nodeId, label, run, fault);
+      const answered = this.#call(process, label, run, fault);
       await answered.catch(() => undefined);
       if (!process.alive) await new Promise(() => undefined);
       return answered;
@@ -85,9 +90,17 @@ export class SimRemoteStore {
     };
   }
 
-  /** Resolves just before or after the next call of a node, which gets no answer. */
-  stopAtCall(nodeId: string, side: BoundarySide): Promise<OperationRecord> {
-    return new Promise((reached) => (this.#stop = { nodeId, side, reached }));
+  /** Resolves just before or after the next call of a process, which gets no answer. */
+  stopAtCall(process: Process, side: BoundarySide): Promise<OperationRecord> {
+    return new Promise((reached) => this.#stops.set(process, { side, reached }));
+  }
+
+  /** No later call goes wrong or ends its process. Slow calls go on at once, and hanging ones fail. */
+  clearFaults(): void {
+    this.faultRate = 0;
+    this.#stops.clear();
+    this.#cleared.resolve();
+    this.#cleared = deferred();
   }
 
   #draw(): StoreFault | undefined {
@@ -99,26 +112,29 @@ export class SimRemoteStore {
 
   /** Carries out `run` after a while, and answers after another. */
   async #call<T>(
-    nodeId: string,
+    process: Process,
     label: string,
     run: () => T,
     fault: StoreFault | undefined,
   ): Promise<T> {
-    await this.#pass(fault === "slow" ? SLOW_MS : randomInteger(this.#random, 1, 50));
+    const cleared = this.#cleared.promise;
+    if (fault === "slow") await Promise.race([this.#pass(SLOW_MS), cleared]);
+    else await this.#pass(randomInteger(this.#random, 1, 50));
     if (fault === "fails") throw new Error("503 Slow Down");
-    await this.#boundary(nodeId, label, "before");
+    await this.#boundary(process, label, "before");
     const answer = run();
-    await this.#boundary(nodeId, label, "after");
+    await this.#boundary(process, label, "after");
     await this.#pass(randomInteger(this.#random, 1, 50));
-    if (fault === "loses the answer") throw new Error("socket hang up");
-    if (fault === "never answers") await new Promise(() => undefined);
+    if (fault === "never answers") await cleared;
+    if (fault === "loses the answer" || fault === "never answers")
+      throw new Error("socket hang up");
     return answer;
   }
 
-  async #boundary(nodeId: string, label: string, side: BoundarySide): Promise<void> {
-    const stop = this.#stop;
-    if (stop?.nodeId !== nodeId || stop.side !== side) return;
-    this.#stop = undefined;
+  async #boundary(process: Process, label: string, side: BoundarySide): Promise<void> {
+    const stop = this.#stops.get(process);
+    if (stop?.side !== side) return;
+    this.#stops.delete(process);
     stop.reached({ number: ++this.#calls, label: `${label} in the remote store` });
     await new Promise(() => undefined);
   }

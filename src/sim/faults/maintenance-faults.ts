@@ -29,7 +29,7 @@ function crashAtStore(injection: FaultInjection): void {
   const host = injection.victim();
   const store = injection.simulation.remoteStore;
   if (host === undefined || store === undefined) return injection.skip();
-  injection.crashAt(host, (side) => store.stopAtCall(host.nodeId, side));
+  injection.crashAt(host, (side) => store.stopAtCall(host.process, side));
 }
 
 /** Longer than a leader keeps segments for a follower. */

@@ -80,7 +80,10 @@ export class Nemesis {
         if (how !== "halt") return;
         halts.noteDown(host);
         // After any other halt the node stays down, for the checkers to judge.
-        if (this.mayHalt(host)) halts.restartSoon(host);
+        if (!this.mayHalt(host)) return;
+        // An operation that failed just before the faults ended reports its error after that.
+        if (this.stopped) simulation.time.plan(1, () => this.restart(host));
+        else halts.restartSoon(host);
       },
       started: (host) => {
         for (const end of this.endWithStart.get(host) ?? []) end();
@@ -96,6 +99,7 @@ export class Nemesis {
     this.stopped = true;
     for (const end of [...this.active]) end();
     this.simulation.network.restoreAll();
+    this.simulation.remoteStore?.clearFaults();
     for (const host of this.simulation.hosts) {
       host.disk.clearFaults();
       this.restart(host);
@@ -150,7 +154,7 @@ export class Nemesis {
   /** A lasting fault could prevent the cluster from forming, so it begins after that. */
   #injectOnce(): void {
     this.simulation.time.plan(randomInteger(this.#schedule, 1, 500), () => {
-      if (!this.simulation.hosts.every(({ node }) => node?.healthy === true))
+      if (!this.simulation.members.every(({ node }) => node?.healthy === true))
         return this.#injectOnce();
       this.injections++;
       if (!this.stopped) this.#inject(1);

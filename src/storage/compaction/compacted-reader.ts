@@ -43,6 +43,11 @@ interface Place {
   readonly prevChain: number;
 }
 
+/** The place where a read ended, and the index of the entry before it. */
+interface Cursor extends Place {
+  readonly after: LogIndex;
+}
+
 export interface FoundFrames {
   readonly run: FrameRun;
   readonly nextOffset: Offset;
@@ -71,7 +76,7 @@ export interface IndexedFile {
 /** Finds and reads frames of files with index entries, and verifies them. */
 export class CompactedLogReader {
   readonly indexEntries = new IndexEntryLookup();
-  readonly #cursors = new Map<string, Place>();
+  readonly #cursors = new Map<string, Cursor>();
 
   /**
    * Reads frames of `file` from offset `from` on; absent: it has none there.
@@ -85,15 +90,13 @@ export class CompactedLogReader {
     maxBytes: number,
     next?: LogIndex,
   ): Promise<FoundFrames | undefined> {
-    const cursor = this.#cursors.get(`${file.name} ${from}`);
-    const start =
-      cursor ?? (await this.indexEntries.floor(opened, file, "offset", from)) ?? firstIn(file);
+    const start = await this.#placeBefore(opened, file, from, next);
     const isWanted = (view: DataView, at: number) =>
       next === undefined
         ? headerBaseOffsetAt(view, at) + headerRecordCountAt(view, at) > from
         : headerIndexAt(view, at) >= next;
     const found = await readFrames(opened, file, start, maxBytes, isWanted);
-    if (found !== undefined) this.#remember(file, found.nextOffset, found.end);
+    if (found !== undefined) this.#remember(file, found);
     return found;
   }
 
@@ -116,9 +119,22 @@ export class CompactedLogReader {
       if (key.startsWith(`${name} `)) this.#cursors.delete(key);
   }
 
-  #remember(file: IndexedFile, offset: Offset, place: Place): void {
-    if (place.position >= file.frameBytes) return;
-    this.#cursors.set(`${file.name} ${offset}`, place);
+  /** Entries without records share an offset, so a place at `from` may lie after entry `next`. */
+  async #placeBefore(
+    opened: ReadableFile,
+    file: IndexedFile,
+    from: Offset,
+    next: LogIndex | undefined,
+  ): Promise<Place> {
+    const cursor = this.#cursors.get(`${file.name} ${from}`);
+    if (cursor !== undefined && (next === undefined || cursor.after < next)) return cursor;
+    const atMost = next === undefined ? from : from - 1;
+    return (await this.indexEntries.floor(opened, file, "offset", atMost)) ?? firstIn(file);
+  }
+
+  #remember(file: IndexedFile, { end, nextOffset, run }: FoundFrames): void {
+    if (end.position >= file.frameBytes) return;
+    this.#cursors.set(`${file.name} ${nextOffset}`, { ...end, after: run.last.index });
     const oldest = this.#cursors.keys().next();
     if (this.#cursors.size > MAX_CURSORS && oldest.done !== true)
       this.#cursors.delete(oldest.value);

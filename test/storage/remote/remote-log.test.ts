@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
+import { headerIndexAt, viewOf } from "../../../src/common/frame.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { deferred } from "../../../src/common/promises.ts";
 import type { RemoteSegment } from "../../../src/common/remote-segment.ts";
@@ -37,7 +38,7 @@ const CHECKPOINT = encodeCheckpoint({
 });
 
 /** Two segments, the first of several blocks, in a folder; and a log that reads them there. */
-async function stored(cacheBytes = 1 << 30) {
+async function stored(cacheBytes = 1 << 30, idleEntries = 0) {
   const disk = new SimDisk();
   const fileSystem = disk.mount();
   await fileSystem.makeDirectory("share");
@@ -52,6 +53,7 @@ async function stored(cacheBytes = 1 << 30) {
       source.entry({ key: undefined, value });
       if (at % 50 === 0) source.entry();
     }
+    for (let at = 0; at < idleEntries; at++) source.entry();
     segments.push(source.seal(disk));
   }
   const remote: RemoteSegment[] = [];
@@ -103,6 +105,17 @@ describe("a segment in the remote store", () => {
       );
       expect(found[0]?.value).toBe(String(from));
     }
+  });
+
+  it("gives each entry without records, whatever was read before", async () => {
+    const { log, source } = await stored(1 << 30, 400);
+    const last = source.segments[0]?.lastIndex ?? 0;
+    // They all have the offset 300, over several index entries.
+    const indexes = Array.from({ length: 400 }, (_, at) => (last - at) as LogIndex);
+    const found: number[] = [];
+    for (const index of [...indexes, ...indexes.toReversed()])
+      found.push(headerIndexAt(viewOf(await log.frameOf(index, 300 as Offset)), 0));
+    expect(found).toEqual([...indexes, ...indexes.toReversed()]);
   });
 
   it("is found by time with the end of the object and one more block", async () => {

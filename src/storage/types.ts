@@ -83,6 +83,7 @@ export interface LogEnd {
 export interface LogTail extends LogEnd {
   readonly segmentBytes: number;
   readonly segmentFirstTimestamp: number;
+  readonly segmentHasRecords: boolean;
   /** The last entry is `control: roll`: the next one starts a segment. */
   readonly rollRequested: boolean;
 }

@@ -24,6 +24,7 @@ export function nextTail(
     segmentFirstIndex: header.segmentFirstIndex,
     segmentBytes: starts ? frameBytes : tail.segmentBytes + frameBytes,
     segmentFirstTimestamp: starts ? header.timestamp : tail.segmentFirstTimestamp,
+    segmentHasRecords: header.recordCount > 0 || (!starts && tail.segmentHasRecords),
     rollRequested,
   };
 }

@@ -379,6 +379,7 @@ function tailOf(segment: OpenSegment): LogTail {
     segmentFirstIndex: segment.firstIndex,
     segmentBytes: indexEntries.frameBytes,
     segmentFirstTimestamp: segment.firstTimestamp,
+    segmentHasRecords: indexEntries.nextOffset > segment.baseOffset,
     rollRequested: segment.rollRequested,
   };
 }

@@ -36,6 +36,7 @@ export function tailBehind(start: LogStart): LogTail {
     segmentFirstIndex: 0 as LogIndex,
     segmentBytes: 0,
     segmentFirstTimestamp: 0,
+    segmentHasRecords: false,
     rollRequested: false,
   };
 }
@@ -51,6 +52,13 @@ export function startBehind({ last, nextOffset, chain }: LogStart): SegmentStart
 }
 
 /**
+ * A segment of entries without records takes more of them up to this size, however small
+ * `segment.bytes` is. Uploading and deleting a segment writes about 1 KiB of such entries: if they
+ * ended another segment, maintenance would never come to rest.
+ */
+const MIN_BYTES_WITHOUT_RECORDS = 4096;
+
+/**
  * Whether the leader starts a new segment with an entry of `frameBytes` stamped at `timestamp`.
  * Only the stamping leader asks; followers obey the frame's `segmentFirstIndex`.
  */
@@ -59,9 +67,13 @@ function startsSegment(
   settings: RollSettings,
   frameBytes: number,
   timestamp: number,
+  hasRecords: boolean,
 ): boolean {
   if (tail.segmentBytes === 0 || tail.rollRequested) return true;
-  if (tail.segmentBytes + frameBytes > settings.segmentBytes) return true;
+  const bytes = tail.segmentBytes + frameBytes;
+  if (!hasRecords && !tail.segmentHasRecords)
+    return bytes > Math.max(settings.segmentBytes, MIN_BYTES_WITHOUT_RECORDS);
+  if (bytes > settings.segmentBytes) return true;
   if (settings.segmentMs === undefined) return false;
   return timestamp - tail.segmentFirstTimestamp >= settings.segmentMs;
 }
@@ -96,9 +108,10 @@ export function stampBlock(
     const length = encodedLength(payload, sealerOf(type));
     const startsPeriod = isTimePeriod(type, payload);
     if (startsPeriod) stamp.timestamp = nowWallMs;
-    if (startsPeriod || startsSegment(end, settings, length, stamp.timestamp)) {
+    if (startsPeriod || startsSegment(end, settings, length, stamp.timestamp, recordCount > 0)) {
       stamp.segmentFirstIndex = stamp.index;
       end.segmentBytes = 0;
+      end.segmentHasRecords = false;
       end.segmentFirstTimestamp = stamp.timestamp;
     }
     stamp.type = type;
@@ -106,6 +119,7 @@ export function stampBlock(
     stamp.producer = producer;
     end.chain = encodeFrameInto(bytes, view, at, stamp, payload, end.chain, sealerOf(type));
     end.segmentBytes += length;
+    end.segmentHasRecords ||= recordCount > 0;
     end.rollRequested = isRollRequest(type, payload);
     starts.push(at);
     at += length;

@@ -103,7 +103,8 @@ describe("a log with remote storage", () => {
     const before = cluster.nodes.map((node) => node.status().segments.length);
     await cluster.fill(60);
     const [node] = cluster.nodes as [LogNode];
-    const old = cluster.result(node.read(Offset(0), 100, "local"));
+    // Not in the first object, which a store that gives old objects would get right.
+    const old = cluster.result(node.read(Offset(15), 100, "local"));
     await expect(old).rejects.toMatchObject({ code: "UNAVAILABLE" });
     const newest = await cluster.result(node.read(Offset(119), 100, "local"));
     expect(newest.run.byteLength).toBeGreaterThan(100);

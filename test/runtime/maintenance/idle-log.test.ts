@@ -1,0 +1,46 @@
+import { describe, expect, it } from "vitest";
+import type { LogSettings } from "../../../src/statemachine/settings.ts";
+import { SmallCluster } from "./small-cluster.ts";
+
+const REMOTE = { remoteStorageEnable: true, localRetentionBytes: 1 };
+
+const CASES: readonly (readonly [segmentBytes: number, settings: Partial<LogSettings>])[] = [
+  [1024, REMOTE],
+  [256, REMOTE],
+  [256, { ...REMOTE, retentionBytes: 1024 }],
+  [8192, { ...REMOTE, segmentMs: 10 }],
+  [8192, { remoteStorageEnable: true, segmentMs: 1000, localRetentionMs: 2000 }],
+  [8192, { segmentMs: 1000, retentionMs: 2000 }],
+  [256, { segmentMs: 1, retentionBytes: 256 }],
+  [
+    256,
+    {
+      cleanupPolicy: "compact,delete",
+      segmentMs: 1,
+      retentionMs: 1000,
+      snapshotMaxIntervalMs: 1000,
+    },
+  ],
+];
+
+async function filled(segmentBytes: number, settings: Partial<LogSettings>) {
+  const remoteStorage = settings.remoteStorageEnable;
+  const cluster = await SmallCluster.started(1, settings, {
+    nodes: 1,
+    segmentBytes,
+    remoteStorage,
+  });
+  await cluster.fill(10);
+  const leader = await cluster.leader();
+  return { simulation: cluster.simulation, lastIndex: () => leader.status().raft?.lastIndex ?? 0 };
+}
+
+describe("a log without appends", () => {
+  it.each(CASES)("comes to rest with segments of %i bytes and %j", async (bytes, settings) => {
+    const { simulation, lastIndex } = await filled(bytes, settings);
+    await simulation.runFor(20_000);
+    const before = lastIndex();
+    await simulation.runFor(20_000);
+    expect(lastIndex()).toBe(before);
+  });
+});

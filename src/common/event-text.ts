@@ -61,6 +61,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     `CORRUPT: entry ${text(index)}, ${text(file)} at byte ${text(position)}; ` +
     "asks the others for it",
   "entry.repaired": ({ index, from }) => `entry ${text(index)} is repaired, from ${text(from)}`,
+  "entry.unrepaired": ({ reason, fix }) => `CORRUPT: ${text(reason)}; ${text(fix)}`,
   "entry.discarded": ({ index }) =>
     `gave up corrupt entry ${text(index)}: a majority does not have it, so it was never committed`,
   "segment.rebuilt": ({ file, what }) => `rebuilt ${text(file)}: ${text(what)}`,

@@ -59,6 +59,7 @@ export const TRACE_EVENT_NAMES = [
   "append.rejected",
   "entry.damaged",
   "entry.repaired",
+  "entry.unrepaired",
   "entry.discarded",
   "segment.rebuilt",
   "scrub.passed",

@@ -161,7 +161,7 @@ export const fetchRequest = schemaOf<FetchRequest>({ index, term, chain: whole }
 export const fetchAnswer: z.ZodType<FetchAnswer> = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("have"), frame: base64 }),
   z.object({ kind: z.literal("dontHave"), term }),
-  z.object({ kind: z.literal("haveFaulty") }),
+  z.object({ kind: z.literal("haveFaulty"), isHeld: z.literal(true).optional() }),
 ]);
 
 export const pieceRequest = schemaOf<PieceRequest>({

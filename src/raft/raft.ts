@@ -392,7 +392,7 @@ function hearsFromQuorum(state: RaftState, leader: LeaderState): boolean {
  */
 function repairsTooLong(state: RaftState, leader: LeaderState): boolean {
   const { commitIndex, config, log, nowMs } = state;
-  if (log.firstFaulty === undefined) return false;
+  if (log.firstFaulty === undefined || state.peers.size === 0) return false;
   if (nowMs - leader.faultySinceMs <= config.electionTimeoutMsMax) return false;
   if (leader.repair !== undefined || log.firstFaulty > commitIndex) return true;
   return [...leader.followers].some(

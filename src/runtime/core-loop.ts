@@ -197,11 +197,11 @@ export class Effects {
   }
 
   #truncateSuffix({ from }: EffectOf<"truncateSuffix">): void {
-    const { core, log, tracer } = this.#context;
+    const { core, log, tracer, unrepaired } = this.#context;
     tracer.trace("log.truncated", { from, lastIndex: log.tail.last.index });
     log.truncateSuffix(from);
     this.#applier.truncated(from);
-    core.post({ type: "faultyChanged", first: log.faulty[0]?.index });
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
   }
 
   #membersChanged({ index, membership }: EffectOf<"membersChanged">): void {

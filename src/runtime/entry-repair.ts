@@ -12,8 +12,12 @@ import type { ReplicaContext } from "./replica-context.ts";
 /** How long a peer may take to look for an entry, and how soon all are asked again. */
 const ASK_TIMEOUT_MS = 1000;
 const ASK_EVERY_MS = 100;
+/** The same while every corrupt entry has been asked for in vain, and the log goes on. */
+const ASK_RARELY_MS = 1000;
 /** Each may be as large as a batch. The lowest come first, because all others wait for them. */
 const MAX_ENTRIES_AT_ONCE = 16;
+
+const REMOTE_STORE = "the remote storage";
 
 /**
  * Replaces corrupt entries by those of other nodes, and reports to the core the entries that a peer
@@ -26,18 +30,31 @@ export class EntryRepair {
   readonly #writing = new Set<LogIndex>();
   /** Entries that are being fetched from the remote store. */
   readonly #fetching = new Set<LogIndex>();
+  /** Entries that are corrupt in the remote store, too. */
+  readonly #corruptInStore = new WeakSet<FaultyEntry>();
+  /** The round in which each entry was last asked for. */
+  readonly #askedIn = new WeakMap<FaultyEntry, number>();
+  readonly #changed: () => void;
+  #round = 0;
   #running = false;
   #endPause: (() => void) | undefined;
   #stopped = false;
 
-  constructor(context: ReplicaContext, applier: Pick<Applier, "repaired" | "resume">) {
+  /** @param changed called when more may be known about what cannot be repaired */
+  constructor(
+    context: ReplicaContext,
+    applier: Pick<Applier, "repaired" | "resume">,
+    changed: () => void,
+  ) {
     this.#context = context;
     this.#applier = applier;
+    this.#changed = changed;
   }
 
   /** Repairs what is corrupt in the log. To be called when corruption is found. */
   start(): void {
     this.#reportFaulty();
+    this.askAgain();
     if (this.#running || this.#stopped || this.#context.log.faulty.length === 0) return;
     this.#running = true;
     this.#run().catch(this.#context.fail);
@@ -49,7 +66,9 @@ export class EntryRepair {
     // Read first: what an older leader could still have sent is refused from this term on.
     const term = directory.hardState.current.currentTerm;
     const possession = await log.possession(request);
-    return possession.kind === "dontHave" ? { ...possession, term } : possession;
+    if (possession.kind === "dontHave") return { ...possession, term };
+    const isHeld = possession.kind === "haveFaulty" && request.index > log.start.last.index;
+    return isHeld ? { kind: "haveFaulty", isHeld } : possession;
   }
 
   /** Asks again at once: for a new leader, answers from before its term do not count. */
@@ -65,15 +84,29 @@ export class EntryRepair {
   async #run(): Promise<void> {
     const { log } = this.#context;
     while (!this.#stopped) {
-      const entries = log.faulty.slice(0, MAX_ENTRIES_AT_ONCE);
+      const entries = this.#nextEntries();
       await Promise.all(entries.map((entry) => this.#repair(entry)));
+      if (this.#stopped) break;
       this.#reportFaulty();
       // The log may also have written back an entry that it had in memory.
       this.#applier.resume();
       if (log.faulty.length === 0) break;
-      if (log.faulty[0]?.index === entries[0]?.index) await this.#pause();
+      const isInVain = entries.every((entry) => log.faulty.includes(entry));
+      if (isInVain && log.faulty.every((entry) => this.#askedIn.has(entry))) await this.#pause();
     }
     this.#running = false;
+  }
+
+  /** The entry that the log waits for, and those that were not asked for the longest. */
+  #nextEntries(): readonly FaultyEntry[] {
+    const { log, unrepaired } = this.#context;
+    const { firstFaulty } = unrepaired;
+    const rank = (entry: FaultyEntry) =>
+      entry === firstFaulty ? -1 : (this.#askedIn.get(entry) ?? 0);
+    const entries = log.faulty.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_ENTRIES_AT_ONCE);
+    this.#round++;
+    for (const entry of entries) this.#askedIn.set(entry, this.#round);
+    return entries;
   }
 
   /**
@@ -92,11 +125,34 @@ export class EntryRepair {
       // A peer that cannot be reached has not answered.
       const answer = await transport.fetch(peer, request, ASK_TIMEOUT_MS).catch(() => undefined);
       if (answer !== undefined && (await this.#use(entry, peer, answer))) resolve();
+      return [peer, answer] as const;
     });
-    Promise.all(asked).then(() => resolve(), fail);
+    Promise.all(asked)
+      .then((answers) => this.#noteSearch(entry, answers))
+      .then(() => resolve(), fail);
     // It may take long, and the peers are asked again meanwhile.
     this.#repairFromStore(entry).then((isRepaired) => isRepaired && resolve(), fail);
     return promise;
+  }
+
+  async #noteSearch(
+    entry: FaultyEntry,
+    answers: readonly (readonly [NodeId, FetchAnswer | undefined])[],
+  ): Promise<void> {
+    const { log, remote, unrepaired } = this.#context;
+    if (this.#stopped || !log.faulty.includes(entry)) return;
+    const unanswered: string[] = [];
+    const corruptAt: NodeId[] = [];
+    for (const [peer, answer] of answers) {
+      if (answer === undefined) unanswered.push(peer);
+      else if (answer.kind === "haveFaulty" && answer.isHeld === true) corruptAt.push(peer);
+      // The peer has sent the entry, or has a snapshot in its place.
+      else if (answer.kind !== "dontHave") return unrepaired.searched(entry, undefined);
+    }
+    if (remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry))
+      unanswered.push(REMOTE_STORE);
+    const records = await log.locateEntry(entry.index).catch(unlessLogError);
+    unrepaired.searched(entry, records && { unanswered, corruptAt, records });
   }
 
   /** The entry may be in an old segment, of which the remote store has a copy. */
@@ -109,10 +165,12 @@ export class EntryRepair {
       const { baseOffset } = (await log.locateEntry(index)) ?? {};
       if (baseOffset === undefined) return false;
       const frame = await remote.frameOf(index, baseOffset);
-      return await this.#use(entry, "the remote storage", { kind: "have", frame });
+      return await this.#use(entry, REMOTE_STORE, { kind: "have", frame });
     } catch (thrown) {
       // The store is away, or its copy is corrupt as well.
       if (!(thrown instanceof LogError)) throw thrown;
+      if (thrown.code === "CORRUPT") this.#corruptInStore.add(entry);
+      else this.#corruptInStore.delete(entry);
       return false;
     } finally {
       this.#fetching.delete(index);
@@ -160,16 +218,25 @@ export class EntryRepair {
   }
 
   #reportFaulty(): void {
-    const { log, core } = this.#context;
-    core.post({ type: "faultyChanged", first: log.faulty[0]?.index });
+    const { core, unrepaired } = this.#context;
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
+    this.#changed();
   }
 
   #pause(): Promise<void> {
     const { promise, resolve } = deferred<void>();
     this.#endPause = () => resolve();
-    this.#context.scheduler.after(ASK_EVERY_MS, () => resolve());
-    return promise;
+    const { scheduler, unrepaired } = this.#context;
+    const delayMs = unrepaired.firstFaulty === undefined ? ASK_RARELY_MS : ASK_EVERY_MS;
+    const cancel = scheduler.after(delayMs, () => resolve());
+    return promise.then(cancel);
   }
+}
+
+/** The entry may have left the log meanwhile. */
+function unlessLogError(thrown: unknown): undefined {
+  if (thrown instanceof LogError) return undefined;
+  throw thrown;
 }
 
 /** Equal chains mean equal histories: these are the bytes of that entry. */

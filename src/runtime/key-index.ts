@@ -59,6 +59,8 @@ export class KeyIndex implements KeysApi {
   #isReading = false;
   /** A compaction waits for the index. */
   #isAwaited = false;
+  /** Why the record at `#position` cannot be read, if no node has it. */
+  #lost: LogError | undefined;
   #isStopped = false;
 
   /** `caughtUp` is called when a compaction may start that {@link covers} has delayed. */
@@ -101,6 +103,7 @@ export class KeyIndex implements KeysApi {
     const problem = this.problem(Offset(0));
     if (problem !== undefined) throw problem;
     const bound = { ...options, minHighWatermark: offset };
+    if (this.#lost !== undefined && this.#position < offset) throw this.#lost;
     await reachBound(this.#waiters, this.#context.scheduler, bound, notRead);
     // The index may have ended meanwhile.
     const later = this.problem(offset);
@@ -109,7 +112,8 @@ export class KeyIndex implements KeysApi {
 
   /** Why `newest` does not know everything below `offset`; absent: it does. */
   problem(offset: Offset): LogError | undefined {
-    if (this.#records !== undefined) return this.#position < offset ? notRead(offset) : undefined;
+    if (this.#records !== undefined)
+      return this.#position < offset ? (this.#lost ?? notRead(offset)) : undefined;
     if (this.#isFull)
       return new LogError("INVALID_ARGUMENT", `the log has more than ${this.#maxKeys} keys`, {
         hint: "so many cannot be read by key: read the log with a tail",
@@ -151,11 +155,13 @@ export class KeyIndex implements KeysApi {
       if (this.#position >= state.highWatermark) break;
       try {
         await this.#readNext(this.#records);
+        this.#lost = undefined;
         // Other events get their turn.
         await new Promise<void>((resolve) => scheduler.defer(resolve));
       } catch (thrown) {
         if (!(thrown instanceof LogError)) return fail(thrown);
         if (this.#isStopped) return;
+        this.#lost = thrown.code === "CORRUPT" ? thrown : undefined;
         await new Promise<void>((resolve) => void scheduler.after(RETRY_MS, resolve));
       }
     }

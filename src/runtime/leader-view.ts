@@ -15,6 +15,8 @@ export class LeaderView {
   role: Role = "follower";
   term = Term(0);
   leaderId: NodeId | undefined;
+  /** Why a corrupt entry has stopped the log on this node. */
+  stoppedBy: LogError | undefined;
 
   constructor(members: Members) {
     this.#members = members;
@@ -39,12 +41,25 @@ export class LeaderView {
     this.#changed(true);
   }
 
+  /** A corrupt entry has stopped the log on this node, or the log goes on again. */
+  stopped(by: LogError | undefined): void {
+    this.stoppedBy = by;
+    this.#changed(this.role === "leader");
+  }
+
+  /** The error for everything that needs a commit, if waiting does not help. */
+  get lostEntry(): LogError | undefined {
+    return this.stoppedBy?.code === "CORRUPT" ? this.stoppedBy : undefined;
+  }
+
   #changed(led: boolean): void {
     for (const listener of this.#listeners) listener(led);
   }
 
   /** The error for a client that asks this node for what only a leader can do. */
   refusal(reason: RejectReason = "notLeader"): LogError {
+    const stop = this.role === "leader" ? this.stoppedBy : this.lostEntry;
+    if (stop !== undefined) return stop;
     if (reason === "backpressure")
       return new LogError("BACKPRESSURE", "too many bytes wait for a majority", {
         term: this.term,
@@ -90,7 +105,7 @@ export class LeaderView {
     const majority = Math.floor(voters.length / 2) + 1;
     return new LogError("NO_QUORUM", "no leader is known", {
       term: this.term,
-      hint: `a leader needs ${majority} of ${voters.join(", ")}; try again`,
+      hint: this.#stopHint ?? `a leader needs ${majority} of ${voters.join(", ")}; try again`,
     });
   }
 
@@ -104,6 +119,10 @@ export class LeaderView {
       leader: this.#address(this.leaderId),
       hint: "look for the record from the last acknowledged offset on before sending it again",
     });
+  }
+
+  get #stopHint(): string | undefined {
+    return this.stoppedBy && `${this.stoppedBy.message}; ${this.stoppedBy.hint}`;
   }
 
   #address(leaderId: NodeId | undefined): string | undefined {

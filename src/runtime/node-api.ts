@@ -180,6 +180,8 @@ export interface KeysApi {
 
 /** The status of a node and, if it leads, of the others. */
 export interface NodeStatus {
+  /** Corruption that the other nodes could not repair. */
+  readonly corruption?: CorruptionStatus | undefined;
   readonly clusterId: string | undefined;
   readonly raft: RaftStatus | undefined;
   /** Why the node does not take part yet, one line. */
@@ -195,6 +197,18 @@ export interface NodeStatus {
   /** Client addresses of all members; absent where nobody has said it yet. */
   readonly clientAddresses: ReadonlyMap<NodeId, string | undefined>;
   readonly peerAddresses: ReadonlyMap<NodeId, string | undefined>;
+}
+
+/** Corruption for which a node has asked all others in vain. */
+export interface CorruptionStatus {
+  /** The place and the cause, one line. */
+  readonly what: string;
+  /** What the operator can do, one line. */
+  readonly fix: string;
+  /** Waiting does not help: every node has answered. */
+  readonly isLost: boolean;
+  /** The node can commit nothing. Otherwise only reads of that place fail. */
+  readonly stopsLog: boolean;
 }
 
 /** Who leads after a transfer of the leadership. */

@@ -415,6 +415,8 @@ export class LogNode implements NodeApi {
   #apartBecause(): string | undefined {
     const { forgot } = this.#directory.identity.current;
     const { members } = this.#context;
+    const { stoppedBy } = this.#replica?.leader ?? {};
+    if (stoppedBy !== undefined) return `${stoppedBy.message}; ${stoppedBy.hint}`;
     if (members.voters.includes(this.nodeId) && !this.#validation.ownDiskIsVoter) {
       const reason = forgot ?? "its disk is not the one that the cluster knows";
       return `does not vote: ${reason}; \`balsa members replace ${this.nodeId}\` changes that`;

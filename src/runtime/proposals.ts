@@ -91,7 +91,7 @@ export class ProposalQueue {
   /** Calls `settle` exactly once: acknowledged, refused, or unknown. */
   append(batch: AppendBatch, settle: Settle): void {
     const { leader } = this.#context;
-    if (leader.role !== "leader") return settle(leader.refusal());
+    if (leader.role !== "leader" || leader.stoppedBy !== undefined) return settle(leader.refusal());
     const fenced = this.#fences.check(batch.producer);
     if (fenced !== undefined) return settle(fenced);
     if (!this.#gather(newEntry("data", batch, settle))) settle(leader.refusal("backpressure"));
@@ -99,7 +99,8 @@ export class ProposalQueue {
 
   /** @throws LogError NOT_LEADER | NO_QUORUM | UNAVAILABLE | PRODUCER_FENCED */
   openProducer(id: number, epoch: number): ProducerOpened {
-    if (!this.#open) throw this.#context.leader.refusal();
+    const { leader } = this.#context;
+    if (!this.#open || leader.stoppedBy !== undefined) throw leader.refusal();
     this.#admission.checkEpoch(id, epoch);
     this.#fences.open(id, epoch);
     return { term: this.#context.leader.term, barrier: this.#context.log.tail.nextOffset };
@@ -252,6 +253,8 @@ export class ProposalQueue {
   /** Called at every change of role, term or leader; `led`: this node was the leader before. */
   leaderChanged(led: boolean): void {
     const { leader } = this.#context;
+    const lost = leader.lostEntry;
+    if (lost !== undefined && this.pending > 0) this.#abandon(withUnknownOutcome(lost), lost);
     if (leader.role === "leader") return;
     this.#open = false;
     this.#settingsProposed = false;
@@ -278,8 +281,7 @@ export class ProposalQueue {
 
   close(error: LogError): void {
     this.#open = false;
-    const unknown = new LogError(error.code, error.message, { outcome: "unknown" });
-    this.#abandon(unknown, error);
+    this.#abandon(withUnknownOutcome(error), error);
   }
 
   #abandon(unknown: LogError, failed: LogError): void {
@@ -428,6 +430,7 @@ export class ProposalQueue {
   }
 
   #propose(group: readonly ProposedEntry[]): void {
+    if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
     this.#context.core.post({ type: "proposed", proposals: group }, { group });
   }
 
@@ -450,6 +453,10 @@ function ownEntry(entry: Control | "noop", settle: Settle | undefined): Proposed
   const batch = { payload, recordCount: 0, producer: undefined };
   const makesRoom = entry === "noop" || !(entry.control === "settings" || isNameControl(entry));
   return newEntry(entry === "noop" ? "noop" : "control", batch, settle, makesRoom);
+}
+
+function withUnknownOutcome({ code, message }: LogError): LogError {
+  return new LogError(code, message, { outcome: "unknown" });
 }
 
 function membersEntry(membership: Membership, settle: Settle | undefined): ProposedEntry {

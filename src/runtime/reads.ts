@@ -180,6 +180,12 @@ export class LogReader {
   async #pass(consistency: Consistency, options: ReadOptions): Promise<void> {
     const { signal } = options;
     if (signal?.aborted === true) throw LogError.from(signal.reason);
+    const { lostEntry } = this.#context.leader;
+    if (lostEntry !== undefined) {
+      // Only a leader that was at work when it found the entry still knows where the log ends.
+      const mayServe = consistency === "local" ? this.#readable : this.#context.core.status().ready;
+      if (!mayServe) throw lostEntry;
+    }
     if (consistency === "linearizable") await this.gate.pass();
     else if (!this.#readable)
       throw new LogError("UNAVAILABLE", "this node has not learned yet what is committed", {
@@ -250,7 +256,11 @@ export class ReadGate {
   }
 
   close(): void {
-    const error = new LogError("CLOSED", "the node is shutting down");
+    this.refuse(new LogError("CLOSED", "the node is shutting down"));
+  }
+
+  /** Ends all reads that wait. */
+  refuse(error: LogError): void {
     for (const round of this.#asked.values()) round.done.reject(error);
     for (const { round } of this.#ready) round.done.reject(error);
     this.#asked.clear();
@@ -357,6 +367,7 @@ export class RecordSource {
   readonly #compacted: CompactedLog;
   readonly #remote: RemoteLog;
   readonly #state: ReplicaContext["state"];
+  readonly #unrepaired: ReplicaContext["unrepaired"];
   readonly #continuations = new Map<Offset, LogIndex>();
 
   constructor({
@@ -364,7 +375,9 @@ export class RecordSource {
     compacted,
     remote,
     state,
-  }: Pick<ReplicaContext, "log" | "compacted" | "remote" | "state">) {
+    unrepaired,
+  }: Pick<ReplicaContext, "log" | "compacted" | "remote" | "state" | "unrepaired">) {
+    this.#unrepaired = unrepaired;
     this.#log = log;
     this.#compacted = compacted;
     this.#remote = remote;
@@ -386,20 +399,49 @@ export class RecordSource {
   async read(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
     const prefix = this.#prefix;
     if (prefix !== undefined && from < this.#log.logStartOffset)
-      return intactPrefix(() => prefix.read(from, maxBytes));
+      return this.#intactPrefix(() => prefix.read(from, maxBytes));
     const next = this.#remoteContinuation(from);
     if (next !== undefined || this.#isRemote(from)) {
       const found = await this.#remote.read(from, maxBytes, next);
       this.#remember(found.nextOffset, LogIndex(found.run.last.index + 1));
       return found;
     }
-    const first = this.#continuation(from) ?? (await this.#log.locate(from)).index;
-    const run = await intact(`entry ${first}`, () => this.#log.read(first, maxBytes, upTo));
+    const run = await this.#readLog(from, maxBytes, upTo);
     const nextOffset = await this.#log.offsetAfter(run.last.index);
     // The entry left the log meanwhile: only the compacted log knows now where it ended.
     if (run.last.index < this.#log.start.last.index) return this.read(from, maxBytes, upTo);
     this.#remember(nextOffset, LogIndex(run.last.index + 1));
     return { run, nextOffset };
+  }
+
+  async #readLog(from: Offset, maxBytes: number, upTo: LogIndex): Promise<FrameRun> {
+    const next = this.#continuation(from);
+    try {
+      if (next !== undefined) return await this.#log.read(next, maxBytes, upTo);
+    } catch (thrown) {
+      // The corrupt entry may have no records: then the reader does not need it.
+      if (!isCorruption(thrown)) throw thrown;
+    }
+    const { index } = await this.#log.locate(from);
+    return this.#intact(index, () => this.#log.read(index, maxBytes, upTo));
+  }
+
+  /** A corrupt entry is never served. The error says whether to come again. */
+  async #intact<T>(index: LogIndex, read: () => T | Promise<T>): Promise<T> {
+    try {
+      return await read();
+    } catch (thrown) {
+      throw isCorruption(thrown) ? await this.#unrepaired.entryError(index, thrown) : thrown;
+    }
+  }
+
+  /** The same for a compacted file. */
+  async #intactPrefix<T>(read: () => Promise<T>): Promise<T> {
+    try {
+      return await read();
+    } catch (thrown) {
+      throw isCorruption(thrown) ? this.#unrepaired.fileError(thrown) : thrown;
+    }
   }
 
   /**
@@ -415,7 +457,7 @@ export class RecordSource {
     if (place === undefined) return undefined;
     const { baseOffset, recordCount } = place;
     if (recordCount > 0 && baseOffset + recordCount <= logStartOffset) return undefined;
-    const { chunks } = await intact(`entry ${index}`, () => this.#log.read(index, 1, index));
+    const { chunks } = await this.#intact(index, () => this.#log.read(index, 1, index));
     return { file: place.file, position: place.position, frame: Buffer.concat(chunks) };
   }
 
@@ -424,7 +466,7 @@ export class RecordSource {
     const prefix = this.#prefix;
     if (this.#isRemote(offset)) return this.#remote.locate(offset);
     if (prefix === undefined || offset >= this.#log.logStartOffset) return this.#log.locate(offset);
-    const found = await intactPrefix(() => prefix.locate(offset));
+    const found = await this.#intactPrefix(() => prefix.locate(offset));
     return found ?? this.#log.locate(this.#log.logStartOffset);
   }
 
@@ -450,7 +492,7 @@ export class RecordSource {
     if (remote !== undefined && segment === inLog[0]) this.#needAllBefore(log.logStartOffset);
     if (prefix !== undefined && inPrefix.includes(segment)) {
       const { baseOffset } = segment;
-      const found = await intactPrefix(() => prefix.locateTime(timestamp, baseOffset));
+      const found = await this.#intactPrefix(() => prefix.locateTime(timestamp, baseOffset));
       if (found !== undefined && found < log.logStartOffset) return found;
     }
     if (remote !== undefined && inPrefix.includes(segment)) {
@@ -515,34 +557,12 @@ export class RecordSource {
   }
 }
 
+function isCorruption(thrown: unknown): thrown is LogError {
+  return thrown instanceof LogError && thrown.code === "CORRUPT";
+}
+
 function notKnownYet(offset: Offset): LogError {
   return new LogError("UNAVAILABLE", `this node does not know yet where offset ${offset} is`, {
     hint: "it is catching up; try again, or read from another node",
   });
-}
-
-/** A corrupt compacted file is never served: it is being repaired from another node's. */
-async function intactPrefix<T>(read: () => Promise<T>): Promise<T> {
-  try {
-    return await read();
-  } catch (thrown) {
-    if (!(thrown instanceof LogError) || thrown.code !== "CORRUPT") throw thrown;
-    throw new LogError("UNAVAILABLE", `a compacted segment is corrupt here: ${thrown.message}`, {
-      hint: "read from another node, or try again: it is being repaired from the other nodes",
-      cause: thrown,
-    });
-  }
-}
-
-/** A corrupt entry is never served: the reader may come again when it is repaired. */
-async function intact<T>(what: string, read: () => T | Promise<T>): Promise<T> {
-  try {
-    return await read();
-  } catch (thrown) {
-    if (!(thrown instanceof LogError) || thrown.code !== "CORRUPT") throw thrown;
-    throw new LogError("UNAVAILABLE", `${what} is corrupt here and being repaired`, {
-      hint: "try again, or read from another node",
-      cause: thrown,
-    });
-  }
 }

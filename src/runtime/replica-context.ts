@@ -13,6 +13,7 @@ import type { LeaderView } from "./leader-view.ts";
 import type { LogTime } from "./log-time.ts";
 import type { Expectation, Settle } from "./node-api.ts";
 import type { PeerValidation } from "./peer-validation.ts";
+import type { Unrepaired } from "./unrepaired.ts";
 
 /**
  * What all parts of a replica work with: the node's context, the consensus core, the log, and the
@@ -28,6 +29,7 @@ export interface ReplicaContext extends NodeContext {
   readonly compacted: CompactedLog;
   readonly remote: RemoteLog;
   readonly state: LogState;
+  readonly unrepaired: Unrepaired;
 }
 
 /** The consensus core, as the other parts of its replica use it. */

@@ -46,6 +46,7 @@ import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
 import { SnapshotSender } from "./snapshots/sender.ts";
 import { LeadershipTransfer } from "./transfer.ts";
+import { Unrepaired } from "./unrepaired.ts";
 
 /**
  * One replicated log on this node: the consensus core, the log, and everything that connects them
@@ -80,6 +81,8 @@ export class Replica {
   #wasMember: boolean;
   /** The keys that this node has shown to have. */
   #keys: readonly KeyInForce[] = [];
+  /** The corruption that was last traced as not repaired. */
+  #unrepaired: string | undefined;
   #started = false;
   #ended: Promise<void> = Promise.resolve();
 
@@ -104,7 +107,7 @@ export class Replica {
     this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
-    this.#entryRepair = new EntryRepair(context, this.#applier);
+    this.#entryRepair = new EntryRepair(context, this.#applier, () => this.#followCorruption());
     this.#scrubber =
       scrubBytesPerSecond === undefined ? undefined : new Scrubber(context, scrubBytesPerSecond);
     this.fileRepair = new FileRepair(context, this.#cleaner);
@@ -159,6 +162,7 @@ export class Replica {
       compacted,
       remote,
       state,
+      unrepaired: new Unrepaired({ ...node, compacted, directory, log, remote, state }),
     };
     const replica = new Replica(context, core, restored);
     events.replica = replica;
@@ -203,7 +207,8 @@ export class Replica {
 
   /** Whether appends succeed here, or this node knows the leader. */
   get healthy(): boolean {
-    const { role, leaderId } = this.leader;
+    const { role, leaderId, stoppedBy } = this.leader;
+    if (stoppedBy !== undefined) return false;
     return this.proposals.open || (role === "follower" && leaderId !== undefined);
   }
 
@@ -247,7 +252,9 @@ export class Replica {
   > {
     const { core, log, state } = this.#context;
     return {
-      raft: core.status(),
+      // The core does not wait for every corrupt entry.
+      raft: { ...core.status(), firstFaulty: log.faulty[0]?.index },
+      corruption: this.#context.unrepaired.status(),
       voter: this.#context.validation.ownDiskIsVoter,
       logStartOffset: this.reader.logStartOffset,
       highWatermark: state.highWatermark,
@@ -341,6 +348,19 @@ export class Replica {
     this.proposals.openSoon();
   }
 
+  /** Reports corruption that the other nodes could not repair, whenever that changes. */
+  #followCorruption(): void {
+    const { leader, tracer, unrepaired } = this.#context;
+    const { what: reason, fix } = unrepaired.status() ?? {};
+    if (reason !== undefined && reason !== this.#unrepaired)
+      tracer.trace("entry.unrepaired", { reason, fix });
+    this.#unrepaired = reason;
+    const { stopError } = unrepaired;
+    if (stopError?.message === leader.stoppedBy?.message) return;
+    leader.stopped(stopError);
+    if (leader.lostEntry !== undefined) this.reader.gate.refuse(leader.lostEntry);
+  }
+
   #followVersion(version: number): void {
     if (version <= this.#context.validation.clusterVersion) return;
     this.#context.tracer.trace("cluster.upgraded", { version });
@@ -380,7 +400,7 @@ export class Replica {
 
   /** A snapshot replaced the whole log or, with `keepSuffix`, all up to its last entry. */
   #restore({ start, state: image }: Checkpoint, keepSuffix: boolean): void {
-    const { core, log, state } = this.#context;
+    const { core, state, unrepaired } = this.#context;
     const { last, nextOffset } = start;
     if (!keepSuffix || state.appliedIndex < last.index)
       state.install(decodeStateImage(image), { index: last.index, nextOffset });
@@ -389,7 +409,7 @@ export class Replica {
     this.keys.applied();
     this.maintenance.stateReplaced();
     this.reader.applied(false);
-    core.post({ type: "faultyChanged", first: log.faulty[0]?.index });
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     if (keepSuffix) this.#applier.compactedLogReplaced(last.index);
   }
 }

@@ -173,7 +173,7 @@ export function toFetchEntriesResponse(answer: FetchAnswer): FetchEntriesRespons
     case "dontHave":
       return { possession: "DONT_HAVE", frame: NO_BYTES, term: answer.term };
     case "haveFaulty":
-      return { possession: "HAVE_FAULTY", frame: NO_BYTES, term: 0 };
+      return { possession: "HAVE_FAULTY", frame: NO_BYTES, term: 0, held: answer.isHeld };
     default:
       return unreachable(answer);
   }
@@ -187,7 +187,7 @@ export function fromFetchEntriesResponse(wire: FetchEntriesResponse): FetchAnswe
     case "DONT_HAVE":
       return { kind: "dontHave", term: wire.term as Term };
     case "HAVE_FAULTY":
-      return { kind: "haveFaulty" };
+      return wire.held === true ? { kind: "haveFaulty", isHeld: true } : { kind: "haveFaulty" };
     case "POSSESSION_UNSPECIFIED":
     default:
       return undefined;

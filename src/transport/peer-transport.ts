@@ -97,7 +97,8 @@ export type FetchAnswer =
   | { readonly kind: "have"; readonly frame: Uint8Array }
   /** `term`: the peer's currentTerm on disk; it accepts no entries of older leaders any more. */
   | { readonly kind: "dontHave"; readonly term: Term }
-  | { readonly kind: "haveFaulty" };
+  /** Without `isHeld` the peer may have deleted the entry; then it has a snapshot in its place. */
+  | { readonly kind: "haveFaulty"; readonly isHeld?: true | undefined };
 
 /** The node behind a transport: it answers other nodes and receives their messages. */
 export interface PeerHandler {

@@ -108,6 +108,7 @@ export interface FetchEntriesResponse {
   readonly possession: "POSSESSION_UNSPECIFIED" | "HAVE" | "DONT_HAVE" | "HAVE_FAULTY";
   readonly frame: Uint8Array;
   readonly term: number;
+  readonly held?: boolean | undefined;
 }
 
 export interface FetchFileRequest {

@@ -69,6 +69,7 @@ class Bench {
         this.faulty = this.faulty.filter((entry) => entry.index !== index);
         return Promise.resolve();
       },
+      locateEntry: () => Promise.resolve(undefined),
       possession: () => Promise.resolve({ kind: "dontHave" as const }),
     };
     const context = testReplicaContext({
@@ -90,7 +91,7 @@ class Bench {
       resume: () => undefined,
     };
     this.leader = context.leader;
-    this.repair = new EntryRepair(context, applier);
+    this.repair = new EntryRepair(context, applier, () => undefined);
   }
 
   get firstFaulty(): readonly (number | undefined)[] {

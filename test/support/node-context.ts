@@ -7,6 +7,7 @@ import { LeaderView } from "../../src/runtime/leader-view.ts";
 import { NodeMetrics } from "../../src/runtime/metrics.ts";
 import { RuntimeMetrics } from "../../src/runtime/node-metrics.ts";
 import type { ReplicaContext } from "../../src/runtime/replica-context.ts";
+import { Unrepaired } from "../../src/runtime/unrepaired.ts";
 import { LogState } from "../../src/statemachine/log-state.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../src/statemachine/settings.ts";
 import { RemoteLog } from "../../src/storage/remote/remote-log.ts";
@@ -71,7 +72,7 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
   const node = testContext(rest);
   const nothing = { faulty: [], segments: () => [], start: { last: { index: LogIndex(0) } } };
   const nothingCompacted = { damage: [], segments: () => [], upTo: { index: LogIndex(0) } };
-  return {
+  const context = {
     ...node,
     core: { post, status: () => raft as RaftStatus },
     leader: new LeaderView(node.members),
@@ -83,4 +84,5 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
     remote: new RemoteLog(() => []),
     state: (state ?? new LogState()) as LogState,
   };
+  return { ...context, unrepaired: new Unrepaired(context) };
 }

@@ -132,7 +132,7 @@ export function originOf({ cluster }: Identity): LogOrigin {
  * Computes the state after the committed entry at `index` from the newest intact checkpoint before
  * it and the few control entries between. Only the newest checkpoints are kept, so the one that the
  * log will begin at is made when it is needed.
- * @throws LogError CORRUPT while an entry between is corrupt, or when there is no checkpoint
+ * @throws LogError CORRUPT while one of these is corrupt, or when there is no checkpoint
  */
 export async function deriveImage(
   log: WriteAheadLog,
@@ -146,14 +146,11 @@ export async function deriveImage(
   if (base === undefined && start > 0)
     throw new LogError("CORRUPT", `there is no intact checkpoint between ${start} and ${index}`);
   const state = base === undefined ? new LogState(origin) : stateAt(base);
-  const from = state.appliedIndex;
-  // An entry that is corrupt before, or during the read, may be repaired by the end.
-  const damaged = log.faulty.map((entry) => entry.index);
-  for await (const frame of changesBehind(log, state, damaged, index)) state.apply(frame);
-  damaged.push(...log.faulty.map((entry) => entry.index));
-  const torn = damaged.find((at) => at > from && at <= index);
+  const leftOut: LogIndex[] = [];
+  for await (const frame of changesBehind(log, state, leftOut, index)) state.apply(frame);
+  const torn = leftOut.find((at) => at <= index);
   if (torn === undefined) return state.image();
-  throw new LogError("CORRUPT", `entry ${torn} is corrupt and being repaired`);
+  throw new LogError("CORRUPT", `entry ${torn} is corrupt, and may change the state`);
 }
 
 /** What a start reads from checkpoints and log. */

@@ -177,7 +177,7 @@ export class Cleaner {
   }
 
   async #deleteSegments(): Promise<void> {
-    const { core, log, state } = this.#context;
+    const { core, log, state, unrepaired } = this.#context;
     const last = this.#lastDeletable();
     if (last === undefined) return;
     await this.#saveCheckpoint(last);
@@ -190,7 +190,7 @@ export class Cleaner {
     });
     if (gone.length === 0 || this.#stopped) return;
     core.post({ type: "prefixTruncated", last: { index: last.lastIndex, term } });
-    core.post({ type: "faultyChanged", first: log.faulty[0]?.index });
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     this.#traceDeleted(gone, state.logStartOffset);
   }
 
@@ -203,7 +203,10 @@ export class Cleaner {
     }
   }
 
-  /** Keeps those where the log begins and the compacted log ends, and the two newest. */
+  /**
+   * Keeps those where the log begins and the compacted log ends, the two newest, and the first
+   * after each corrupt entry: the state after that may not be computed again.
+   */
   async #pruneCheckpoints(): Promise<void> {
     const { log, directory, compacted } = this.#context;
     const store = directory.checkpoints;
@@ -211,6 +214,8 @@ export class Cleaner {
     const kept = new Set(intact.slice(-2).map(({ index }) => index));
     kept.add(log.start.last.index);
     kept.add(compacted.upTo.index);
+    for (const entry of log.faulty)
+      kept.add(intact.find(({ index }) => index >= entry.index)?.index ?? entry.index);
     const going = new Set(intact.flatMap(({ index }) => (kept.has(index) ? [] : [index])));
     // A checkpoint that is being saved now is not on the list, and stays.
     if (going.size > 0) await store.prune((at) => !going.has(at));

@@ -12,6 +12,8 @@ import { bytesOf } from "../maintenance/retention.ts";
 import type { SnapshotStatus } from "../node-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
+type Pieces = Pick<PeerTransport, "fetchPiece">;
+
 interface Receiving {
   readonly peer: NodeId;
   readonly totalBytes: number;
@@ -26,12 +28,23 @@ interface Receiving {
 export class CompactedRepair {
   readonly #context: ReplicaContext;
   readonly #files: FetchedFiles;
+  /** As the node's, and notes a peer that does not answer. */
+  readonly #transport: Pieces;
+  /** Whether the peer of the latest run has answered that it cannot give what is corrupt here. */
+  isRefused = false;
   #receiving: Receiving | undefined;
   #stopped = false;
 
   constructor(context: ReplicaContext) {
     const { fileSystem, options } = context;
     this.#context = context;
+    this.#transport = {
+      fetchPiece: (peer, request, timeoutMs) =>
+        context.transport.fetchPiece(peer, request, timeoutMs).catch((thrown: unknown) => {
+          this.isRefused = false;
+          throw thrown;
+        }),
+    };
     this.#files = new FetchedFiles(fileSystem, join(options.dataDirectory, SNAPSHOT_DIRECTORY));
   }
 
@@ -48,11 +61,14 @@ export class CompactedRepair {
    * @throws LogError with the reason why nothing was repaired | FatalError("io")
    */
   async run(peer: NodeId): Promise<boolean> {
-    const { transport, tracer } = this.#context;
-    const compacted = this.#context.compacted;
-    const bytes = await fetchWhole(transport, peer, { kind: "manifest" });
+    const { compacted, tracer } = this.#context;
+    this.isRefused = true;
+    const bytes = await fetchWhole(this.#transport, peer, { kind: "manifest" });
     const theirs = bytes && decodeManifest(bytes);
-    if (theirs === undefined || typeof theirs === "string" || !this.#fits(theirs)) return false;
+    if (theirs === undefined || typeof theirs === "string") return false;
+    // One of the two nodes has yet to catch up.
+    this.isRefused = this.#fits(theirs);
+    if (!this.isRefused) return false;
     const target = this.#repairedWith(theirs) ?? theirs;
     const damaged = new Set(compacted.damage.map(({ file }) => file)).size;
     const lacking = compacted.lacking(target);
@@ -117,8 +133,7 @@ export class CompactedRepair {
     const wanted = { kind: "compacted" as const, sha256: file.sha256 };
     return this.#files.fetch(file, async (position) => {
       if (this.#stopped) return undefined;
-      const { transport } = this.#context;
-      const piece = await fetchPiece(transport, receiving.peer, wanted, position);
+      const piece = await fetchPiece(this.#transport, receiving.peer, wanted, position);
       receiving.bytes += piece?.bytes.length ?? 0;
       return piece?.bytes;
     });
@@ -153,7 +168,7 @@ const MAX_WHOLE_BYTES = 64 << 20;
 
 /** Fetches the next bytes of a peer's file; absent: it does not have them, or is not reachable. */
 function fetchPiece(
-  transport: PeerTransport,
+  transport: Pieces,
   peer: NodeId,
   file: FileWanted,
   position: number,
@@ -164,7 +179,7 @@ function fetchPiece(
 
 /** Fetches a small file; absent: the peer does not have it, or is not reachable. */
 export async function fetchWhole(
-  transport: PeerTransport,
+  transport: Pieces,
   peer: NodeId,
   file: FileWanted,
 ): Promise<Uint8Array | undefined> {

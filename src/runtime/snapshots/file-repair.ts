@@ -27,6 +27,7 @@ export class FileRepair {
   readonly #cleaner: Pick<Cleaner, "wake">;
   /** What was traced since the repair began: each fact is traced once. */
   readonly #traced = new Set<string>();
+  #wasRefusedByAll = false;
   #running = false;
   #ended: Promise<void> = Promise.resolve();
   #stopped = false;
@@ -78,6 +79,7 @@ export class FileRepair {
       else await this.#pause(waitMs);
       waitMs = repaired ? RETRY_MS : Math.min(2 * waitMs, RETRY_MS_MAX);
     }
+    this.#noteRefusals(false);
     await this.#compactedRepair.end();
     this.#running = false;
     this.#traced.clear();
@@ -87,6 +89,7 @@ export class FileRepair {
   async #askPeers(): Promise<boolean> {
     const { log, compacted, directory, members } = this.#context;
     const { checkpoints } = directory;
+    let refusals = 0;
     for (const peer of members.peers) {
       try {
         const index = missingCheckpoint(log, checkpoints);
@@ -94,14 +97,23 @@ export class FileRepair {
           index !== undefined &&
           (await fetchCheckpoint(this.#context, log, checkpoints, peer, index));
         if (fetched) return true;
-        if (compacted.damage.length > 0 && (await this.#compactedRepair.run(peer))) return true;
+        if (compacted.damage.length === 0) continue;
+        if (await this.#compactedRepair.run(peer)) return true;
+        if (this.#compactedRepair.isRefused) refusals++;
       } catch (thrown) {
         if (!(thrown instanceof LogError)) throw thrown;
         this.#traceOnce("upkeep.delayed", `repair from ${peer} failed: ${thrown.message}`);
       }
       if (this.#stopped) return false;
     }
+    this.#noteRefusals(refusals === members.peers.length);
     return false;
+  }
+
+  /** One round proves nothing: a peer may be about to finish the same compaction. */
+  #noteRefusals(byAll: boolean): void {
+    this.#context.unrepaired.areFilesLost = byAll && this.#wasRefusedByAll;
+    this.#wasRefusedByAll = byAll;
   }
 
   #traceOnce(

@@ -8,6 +8,7 @@ import {
   decodeHeader,
   type EntryType,
   type Frame,
+  type FrameHeader,
   FRAME_HEADER_BYTES,
   frameAt,
   frameLengthAt,
@@ -67,7 +68,12 @@ export class Lookup {
   }
 
   /** As `WriteAheadLog.entryType`. */
-  entryType(index: LogIndex): Promise<EntryType | undefined> {
+  async entryType(index: LogIndex): Promise<EntryType | undefined> {
+    return (await this.#header(index))?.type;
+  }
+
+  /** The header of an entry, which may be intact although the payload is not. */
+  #header(index: LogIndex): Promise<FrameHeader | undefined> {
     return this.#reader.lookUp(async () => {
       const segment = this.#contents.segments.holding(index);
       const { position, term } = await this.#locationOf(segment, index);
@@ -76,7 +82,7 @@ export class Lookup {
       await this.#files.pool.use(path, (opened) => opened.read(bytes, position));
       const header = decodeHeader(bytes, 0);
       const isFound = typeof header !== "string" && header.index === index && header.term === term;
-      return isFound ? header.type : undefined;
+      return isFound ? header : undefined;
     });
   }
 
@@ -133,7 +139,9 @@ export class Lookup {
     for (let index = from; index <= last.index; index++) {
       const run = await this.#run(index, MAX_APPEND_ENTRIES_BYTES);
       if (run === undefined) {
-        leftOut(index);
+        const header = await this.#headerIfHeld(index);
+        if (header?.type !== "data") leftOut(index);
+        else if (changesState(header)) yield { header, bytes: NO_BYTES };
         continue;
       }
       const bytes = Buffer.concat(run.chunks);
@@ -146,6 +154,16 @@ export class Lookup {
       }
       index = run.last.index;
     }
+  }
+
+  /** As `#header`; absent also where the entry has left the log. */
+  async #headerIfHeld(index: LogIndex): Promise<FrameHeader | undefined> {
+    const isHeld = () => this.#contents.faults.has(index);
+    if (!isHeld()) return undefined;
+    return this.#header(index).catch((thrown: unknown) => {
+      if (isHeld()) throw thrown;
+      return undefined;
+    });
   }
 
   /** The frame of one entry; absent where it is corrupt. */

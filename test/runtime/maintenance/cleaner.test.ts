@@ -40,7 +40,7 @@ function cleanerOf(context: ReplicaContext): Cleaner {
 }
 
 function cleanerWith(checkpoints: TurnsOfCheckpoints): Cleaner {
-  const log = { segments: () => [], start: { last: { index: LogIndex(3) } } };
+  const log = { faulty: [], segments: () => [], start: { last: { index: LogIndex(3) } } };
   return cleanerOf(testReplicaContext({ log, directory: { checkpoints } }));
 }
 

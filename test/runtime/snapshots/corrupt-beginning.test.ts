@@ -156,7 +156,7 @@ describe("a node whose compacted log is corrupt", () => {
       expect(told(cluster, host, "snapshot.mended")).toEqual([]);
       const read = host.node?.read(Offset(0), 4096, "local");
       if (read === undefined) throw new Error("it runs");
-      await expect(cluster.result(read)).rejects.toMatchObject({ code: "UNAVAILABLE" });
+      await expect(cluster.result(read)).rejects.toMatchObject({ code: "CORRUPT" });
     }
     // One whole copy is enough for all.
     const [first, ...others] = cluster.simulation.hosts;

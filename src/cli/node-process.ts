@@ -5,6 +5,7 @@ import { deferred } from "../common/promises.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
+import { addEmbeddedGauges, type EmbeddedState } from "../runtime/embedded-state.ts";
 import { addPortMetrics, type CountedPort } from "../runtime/gauges.ts";
 import { NodeMetrics } from "../runtime/metrics.ts";
 import { measuredFileSystem } from "../runtime/node-metrics.ts";
@@ -52,6 +53,8 @@ interface ProcessOptions {
   readonly logger: NodeLogger;
   /** The node cannot go on. */
   readonly halt: (error: FatalError) => void;
+  /** Absent: the process builds no state from the log. */
+  readonly embedded?: EmbeddedState;
 }
 
 /** A node of this process that serves clients. */
@@ -66,7 +69,7 @@ interface RunningNode {
 /** The composition root: connects a node to the clock, files and network of the machine. */
 export async function runNode(
   { config: configured, settings }: ResolvedConfig,
-  { halt, limits, logger }: ProcessOptions,
+  { embedded, halt, limits, logger }: ProcessOptions,
 ): Promise<RunningNode> {
   const config = await withClientPort(configured);
   const access = await NodeAccess.open(config, logger);
@@ -101,7 +104,9 @@ export async function runNode(
     metrics,
     trace: (event) => logger.trace(event),
     halt,
+    embedded,
   });
+  if (embedded !== undefined) addEmbeddedGauges(metrics, embedded, () => node.lifecycle.settings());
   await addDiskSize(metrics, config.node.dataDirectory);
   const open: { close(): Promise<void> }[] = [compactionWorkers, node];
   const close = async () => {

@@ -6,7 +6,7 @@ import { type LogFormat, type NodeLogger, openNodeLogger } from "../cli/node-log
 import { runNode } from "../cli/node-process.ts";
 import { openFileLimit } from "../cli/process-metrics.ts";
 import { say } from "../cli/terminal.ts";
-import type { LogSettings } from "../statemachine/settings.ts";
+import { type EmbeddedState, settingsRefusal } from "../runtime/embedded-state.ts";
 import { portLimits } from "../wire/grpc-port.ts";
 import { ReplicatedState, type StateMachine, type StateNode } from "./replicated-state.ts";
 
@@ -71,15 +71,18 @@ export async function createNode<Result>(
   const resolved = await loadConfig(file === undefined ? settings : { config: file, ...settings });
   const { nodeId } = resolved.config.node;
   const { tls } = resolved.config;
-  checkRetention(resolved.config.node.settings);
+  const refusal = settingsRefusal(resolved.config.node.settings);
+  if (refusal !== undefined) throw refusal;
   if (tls !== undefined && options.client === undefined)
     throw new LogError("INVALID_ARGUMENT", "the cluster uses TLS, and nodes may not append", {
       hint: "the option client names the files of a client: `balsa certs create --client NAME`",
     });
+  const embedded: EmbeddedState = { savedTo: 0, isLost: false };
   const running = await runNode(resolved, {
     limits: portLimits(openFileLimit()),
     logger: options.log === undefined ? quietLogger(nodeId) : openNodeLogger(nodeId, options.log),
     halt: onFatal,
+    embedded,
   });
   const { node, config } = running;
   const endpoint = config.node.clientAddresses.get(nodeId) ?? config.listenClient;
@@ -91,6 +94,7 @@ export async function createNode<Result>(
     });
     const state = new ReplicatedState<Result>({
       node,
+      embedded,
       machine: stateMachine,
       producer: client.producer(),
       clock: systemClock,
@@ -117,15 +121,6 @@ export async function createNode<Result>(
     await running.close();
     throw thrown;
   }
-}
-
-/** Snapshots trim the log. Anything else that deletes records could take some that are needed. */
-function checkRetention({ cleanupPolicy, retentionBytes, retentionMs }: LogSettings): void {
-  if (cleanupPolicy === "delete" && retentionBytes === undefined && retentionMs === undefined)
-    return;
-  throw new LogError("INVALID_ARGUMENT", "retention and compaction delete records of the state", {
-    hint: "leave out log.retention.* and log.cleanup.policy: snapshots keep the log short",
-  });
 }
 
 function quietLogger(nodeId: string): NodeLogger {

@@ -4,6 +4,7 @@ import { LogError } from "../common/errors.ts";
 import { type Clock, type Random, randomHex, type Scheduler } from "../common/ports.ts";
 import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import { pause } from "../runtime/context.ts";
+import type { EmbeddedState } from "../runtime/embedded-state.ts";
 import type { AppendAck, NodeApi, ReadAnswer } from "../runtime/node-api.ts";
 import { HighWatermarkWaiters } from "../runtime/reads.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
@@ -17,9 +18,9 @@ import { encodeRecordBatch } from "../wire/record-batch.ts";
 export interface StateMachine<Result = unknown> {
   /** Gets every committed record, in order. `append` returns what this returns. */
   apply(record: LogRecord): Result | Promise<Result>;
-  /** The state as bytes. No other method is called until it has returned. */
+  /** The state as bytes, which are copied. No other method is called until it has returned. */
   snapshot(): Uint8Array | Promise<Uint8Array>;
-  /** Replaces the state by that of a snapshot. */
+  /** Replaces the state by that of a snapshot. It may keep and change the bytes. */
   restore(snapshot: Uint8Array): void | Promise<void>;
 }
 
@@ -53,6 +54,8 @@ interface Appender {
 
 export interface ReplicatedStateOptions<Result> {
   readonly node: NodeApi;
+  /** What the node was started with, to protect the state. Absent: it does not. */
+  readonly embedded?: EmbeddedState | undefined;
   readonly machine: StateMachine<Result>;
   /** Appends each record once, through any leader. */
   readonly producer: Appender;
@@ -70,6 +73,8 @@ export interface ReplicatedStateOptions<Result> {
 const DEFAULT_TIMEOUT_MS = 30_000;
 const READ_BYTES = 512 << 10;
 const PAUSE_MS = 20;
+/** The state machine works for so long before the node may answer its peers and clients. */
+const TURN_MS = 4;
 /** After a snapshot that could not be written, because of a full disk for example. */
 const SAVE_AGAIN_MS = 2000;
 
@@ -83,7 +88,19 @@ const SAVE_AGAIN_MS = 2000;
  */
 export class ReplicatedState<Result> implements StateNode<Result> {
   readonly #options: ReplicatedStateOptions<Result>;
-  readonly #stopping = new AbortController();
+  readonly #stopping = newController();
+  /** Ends the calls that wait for the state: the node has stopped, or the state is lost. */
+  #serving = newController();
+  /** Ends the wait for records when the leader changes: a new one may have to save the state. */
+  #leadership = new AbortController();
+  readonly #stopWatching: () => void;
+  readonly #embedded: EmbeddedState;
+  /** When the event loop last had a turn for certain. */
+  #turnMs = Number.NEGATIVE_INFINITY;
+  /** Why the log cannot be read at present. */
+  #readError: LogError | undefined;
+  /** A snapshot that covers this start of the log ends before `end`, or there is none. */
+  #search: { readonly logStart: number; readonly end: number } | undefined;
   /** Offset of the next record to apply. */
   #next = Offset(0);
   /** Offset of the next record to read; after `next` while a snapshot is looked for. */
@@ -95,6 +112,8 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   /** Up to where the newest complete snapshot reaches, and its size. */
   #newest: Pick<StateSnapshot, "covered" | "bytes"> = { covered: 0, bytes: 0 };
   #bytesSinceSnapshot = 0;
+  /** The end of the leader's log when a snapshot became due. */
+  #dueAt: number | undefined;
   /** A snapshot is being written, or the log trimmed. */
   #isSaving = false;
   /** For each append under way, the offset before which its record cannot be. */
@@ -104,8 +123,12 @@ export class ReplicatedState<Result> implements StateNode<Result> {
 
   constructor(options: ReplicatedStateOptions<Result>) {
     this.#options = options;
-    // Every call that waits adds a listener: many are no leak.
-    setMaxListeners(0, this.#stopping.signal);
+    this.#embedded = options.embedded ?? { savedTo: 0, isLost: false };
+    this.#stopWatching = options.node.onChange(() => {
+      this.#dueAt = undefined;
+      this.#leadership.abort();
+      this.#leadership = new AbortController();
+    });
     void this.#follow();
   }
 
@@ -117,6 +140,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const { clock, producer } = this.#options;
     const { signal } = this.#stopping;
+    if (this.#embedded.isLost) throw this.#serving.signal.reason;
     const endMs = clock.nowMs() + timeoutMs;
     const append = { from: this.#next };
     this.#appends.add(append);
@@ -154,7 +178,10 @@ export class ReplicatedState<Result> implements StateNode<Result> {
 
   /** Ends all calls that wait. */
   stop(): void {
-    this.#stopping.abort(new LogError("CLOSED", `${this.nodeId} is closed`));
+    const closed = new LogError("CLOSED", `${this.nodeId} is closed`);
+    this.#stopping.abort(closed);
+    this.#serving.abort(closed);
+    this.#stopWatching();
     this.#applied.close();
   }
 
@@ -163,7 +190,9 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const { fail, node, scheduler } = this.#options;
     while (!this.#isStopped)
       try {
+        const { signal } = this.#leadership;
         const answer = await node.read(this.#position, READ_BYTES, "local");
+        this.#readError = undefined;
         this.#logStart = Math.max(answer.logStartOffset, answer.compactedTo ?? 0);
         if (this.#position < this.#logStart) {
           this.#lookFrom(this.#logStart);
@@ -173,13 +202,17 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         this.#applied.advance(this.#next);
         this.#forgetResults();
         await this.#save();
-        if (this.#position >= answer.highWatermark) await node.waitBeyond(this.#position);
+        if (this.#position < answer.highWatermark) continue;
+        if (this.#isOlder) await this.#checkLost();
+        await node.waitBeyond(this.#position, { signal });
       } catch (thrown) {
         if (thrown instanceof MachineError) {
           this.stop();
           return fail(thrown);
         }
-        const { code, logStartOffset } = LogError.from(thrown);
+        const error = LogError.from(thrown);
+        const { code, logStartOffset } = error;
+        if (code === "CORRUPT") this.#readError = error;
         if (code === "OFFSET_TRIMMED" && logStartOffset !== undefined)
           this.#lookFrom(logStartOffset);
         else await pause(scheduler, PAUSE_MS);
@@ -202,6 +235,19 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     this.#snapshots = new SnapshotReader();
   }
 
+  /** Ends all calls if the committed log has no snapshot to continue from. */
+  async #checkLost(): Promise<void> {
+    const logStart = this.#logStart;
+    // A snapshot is committed before the trim that needs it, but this node may not have it yet.
+    if (this.#search?.logStart !== logStart) {
+      const { highWatermark } = await this.#options.node.offsets("linearizable");
+      this.#search = { logStart, end: highWatermark };
+    }
+    if (this.#position < this.#search.end) return;
+    this.#embedded.isLost = true;
+    this.#serving.abort(stateLost(this.nodeId, logStart));
+  }
+
   /** Applies the records that were read, or looks for a snapshot among them. */
   async #take({ run }: ReadAnswer): Promise<void> {
     this.#bytesSinceSnapshot += run.byteLength;
@@ -210,7 +256,8 @@ export class ReplicatedState<Result> implements StateNode<Result> {
       const range = { from: this.#position, to: Number.POSITIVE_INFINITY };
       if (frame.header.type === "data") addRecords(records, frame, range, codecs.bytes);
     }
-    for (const record of records) {
+    for (const record of records.map(withOwnBytes)) {
+      if (this.#options.clock.nowMs() - this.#turnMs >= TURN_MS) await this.#giveTurn();
       if (this.#isStopped) return;
       const isOlder = this.#isOlder;
       const found = this.#snapshots.read(record, isOlder);
@@ -225,10 +272,20 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     }
   }
 
+  /** Records are applied through microtasks, between which no heartbeat is sent or answered. */
+  async #giveTurn(): Promise<void> {
+    const { clock, scheduler } = this.#options;
+    this.#applied.advance(this.#next);
+    await new Promise<void>((resolve) => scheduler.defer(resolve));
+    this.#turnMs = clock.nowMs();
+  }
+
   #noteSnapshot({ bytes, covered }: StateSnapshot): void {
     if (covered < this.#newest.covered) return;
     this.#newest = { bytes, covered };
+    this.#embedded.savedTo = covered;
     this.#bytesSinceSnapshot = 0;
+    this.#dueAt = undefined;
   }
 
   async #apply(record: LogRecord): Promise<void> {
@@ -239,26 +296,43 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   }
 
   /** The records after those that the snapshot covers are read next. */
-  async #restore({ content, covered }: StateSnapshot): Promise<void> {
+  async #restore({ bytes, content, covered }: StateSnapshot): Promise<void> {
     const { machine } = this.#options;
     const what = `restore the snapshot up to offset ${covered}`;
-    await called(what, () => machine.restore(Buffer.concat(content)));
+    // Not from the pool of small buffers: the state machine may use all of `snapshot.buffer`.
+    const snapshot = Buffer.alloc(bytes);
+    let at = 0;
+    for (const piece of content) {
+      snapshot.set(piece, at);
+      at += piece.length;
+    }
+    this.#snapshots = new SnapshotReader();
+    await called(what, () => machine.restore(snapshot));
     this.#next = this.#position = Offset(covered);
+    if (!this.#embedded.isLost || this.#isStopped) return;
+    this.#embedded.isLost = false;
+    this.#serving = newController();
   }
 
   /** On the leader: appends a snapshot if one is due, and trims what the newest one covers. */
   async #save(): Promise<void> {
     const { machine, node, snapshotEveryBytes } = this.#options;
     const { bytes, covered } = this.#newest;
-    // Retention may have deleted records that no snapshot covers.
+    // A leader without a state machine may have deleted records that no snapshot covers.
     const isMissing = covered < this.#logStart;
     const isDue = this.#bytesSinceSnapshot >= Math.max(snapshotEveryBytes, bytes);
-    if (this.#isSaving || this.#isOlder) return;
+    if (this.#isSaving || this.#isOlder || this.#isStopped) return;
     if (!isMissing && !isDue && covered === this.#logStart) return;
-    if (node.status().raft?.role !== "leader") return;
+    const { nextOffset, raft } = node.status();
+    if (raft?.role !== "leader") return;
     const next = this.#next;
-    const content =
-      isMissing || isDue ? await called("make a snapshot", () => machine.snapshot()) : undefined;
+    let content: Uint8Array | undefined;
+    if (isMissing || isDue) {
+      // The part of the log that is not read yet may have a snapshot, after a start for example.
+      this.#dueAt ??= nextOffset;
+      if (next < this.#dueAt) return;
+      content = await called("make a snapshot", async () => copyOf(await machine.snapshot()));
+    }
     this.#isSaving = true;
     void this.#write(next, content).finally(() => (this.#isSaving = false));
   }
@@ -302,33 +376,65 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     }
   }
 
-  /** Waits for `call`, but neither longer than `timeoutMs` nor after the node has stopped. */
+  /** Waits for `call`, but neither longer than `timeoutMs` nor for a state that cannot come. */
   async #within<T>(timeoutMs: number, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { scheduler } = this.#options;
     const ending = new AbortController();
     const { signal } = ending;
-    const stop = () => ending.abort(this.#stopping.signal.reason);
+    const serving = this.#serving.signal;
+    const stop = () => ending.abort(serving.reason);
     const expire = () => ending.abort(new LogError("TIMEOUT", this.#whyLate(timeoutMs)));
     const cancel = scheduler.after(timeoutMs, expire);
-    this.#stopping.signal.addEventListener("abort", stop);
-    if (this.#isStopped) stop();
+    serving.addEventListener("abort", stop);
+    if (serving.aborted) stop();
     try {
       const ended = new Promise<never>((_, reject) => {
         if (signal.aborted) reject(signal.reason as LogError);
         signal.addEventListener("abort", () => reject(signal.reason as LogError));
       });
-      return await Promise.race([call(signal), ended]);
+      return await Promise.race([ended, call(signal)]);
     } finally {
       cancel();
-      this.#stopping.signal.removeEventListener("abort", stop);
+      serving.removeEventListener("abort", stop);
     }
   }
 
   #whyLate(timeoutMs: number): string {
     const late = `the state is not up to date after ${Math.round(timeoutMs)} ms`;
+    if (this.#readError !== undefined) return `${late}: ${this.#readError.message}`;
     if (!this.#isOlder) return late;
     return `${late}: the log begins at offset ${this.#logStart}, and has no snapshot of it yet`;
   }
+}
+
+function newController(): AbortController {
+  const controller = new AbortController();
+  // Every call that waits adds a listener: many are no leak.
+  setMaxListeners(0, controller.signal);
+  return controller;
+}
+
+/** What was read are views of frames that the node also sends to its peers and readers. */
+function withOwnBytes(record: LogRecord): LogRecord {
+  const { key, value } = record;
+  const ownKey = key instanceof Uint8Array ? Buffer.from(key) : key;
+  return { ...record, key: ownKey, value: value && Buffer.from(value) };
+}
+
+/** The bytes of a snapshot, which may be the live state: it changes while they are written. */
+function copyOf(snapshot: unknown): Uint8Array {
+  if (!ArrayBuffer.isView(snapshot))
+    throw new Error("it returned no bytes: return a Uint8Array, for a text Buffer.from(text)");
+  return new Uint8Array(snapshot.buffer, snapshot.byteOffset, snapshot.byteLength).slice();
+}
+
+function stateLost(nodeId: NodeId, logStart: number): LogError {
+  return new LogError(
+    "OFFSET_TRIMMED",
+    `${nodeId} cannot rebuild its state: records before offset ${logStart} were deleted or ` +
+      "compacted, and no snapshot in the log covers them",
+    { hint: "let a node lead that still has the state, or restore a backup" },
+  );
 }
 
 /** An error of the user's code. */

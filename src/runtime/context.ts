@@ -14,6 +14,7 @@ import type { SpaceMarks } from "../storage/index.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
+import type { EmbeddedState } from "./embedded-state.ts";
 import type { NodeMetrics } from "./metrics.ts";
 import type { RuntimeMetrics } from "./node-metrics.ts";
 
@@ -73,6 +74,8 @@ interface Surroundings {
   readonly encryption?: PayloadCipher | undefined;
   /** Where old segments are kept. Absent: only on the nodes. */
   readonly remoteStore?: RemoteStore | undefined;
+  /** The state that this process builds from the log. Absent: it builds none. */
+  readonly embedded?: EmbeddedState | undefined;
   /** Where compactions run. Absent: on this thread. */
   readonly compactionWorkers?: CompactionWorkers;
   /**

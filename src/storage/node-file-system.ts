@@ -73,7 +73,9 @@ const bareFileSystem: FileSystem = {
     for (let at = path.resolve(directory); !(await exists(at)); at = path.dirname(at))
       missing.unshift(at);
     for (const at of missing) {
-      await failing("create the directory", at, fs.mkdir(at, { mode: DIRECTORY_MODE }));
+      // `recursive` accepts a directory that another node has made meanwhile.
+      const making = fs.mkdir(at, { mode: DIRECTORY_MODE, recursive: true });
+      await failing("create the directory", at, making);
       await syncDirectory(path.dirname(at));
     }
   },

@@ -54,8 +54,11 @@ function found(name: string, observed: Observed): string | readonly string[] | u
   return result.map(({ level, what }) => `${level}: ${what}`);
 }
 
+/** Only nodes that run inside a program have a state to check. */
+const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter((name) => name !== "state");
+
 describe("a cluster in which all is well", () => {
-  it.each(Object.keys(CHECKS))("passes the check %s, which says so in a sentence", (name) => {
+  it.each(OF_EVERY_CLUSTER)("passes the check %s, which says so in a sentence", (name) => {
     expect(found(name, cluster({ metrics: { n1: DISK, n2: DISK } }))).toMatch(
       /^[a-z].* .*[a-z0-9]$/,
     );
@@ -82,6 +85,12 @@ describe("without a leader, the check", () => {
 
 describe("a check finds", () => {
   it.each<readonly [string, string, Observed, string]>([
+    [
+      "a node without the state machine of the others",
+      "state",
+      cluster({ metrics: { n1: "balsa_embedded_state_lost 0\n", n2: DISK } }),
+      "warning: n2 runs without the program: when it leads, nothing protects the state",
+    ],
     [
       "that no node leads",
       "leader",
@@ -205,7 +214,7 @@ describe("balsa check", () => {
   it("ends with 0 when all is well, and with 5 when the only node must not stop", async () => {
     const well = await single.balsa(["check", "--json"]);
     const results = JSON.parse(well.stdout.toString()) as readonly { readonly name: string }[];
-    expect(results.map(({ name }) => name)).toEqual(Object.keys(CHECKS));
+    expect(results.map(({ name }) => name)).toEqual(OF_EVERY_CLUSTER);
     expect(well).toMatchObject({ code: 0, stderr: "" });
     const stop = await single.balsa(["check", "--stop", "n1"]);
     expect(stop.code).toBe(5);

@@ -74,7 +74,7 @@ export interface Observed {
   readonly metrics: ReadonlyMap<string, string | LogError>;
 }
 
-/** What is well in a sentence, or what is not. */
+/** What is well in a sentence, or what is not. Without findings, the check does not apply. */
 type Check = (cluster: Observed) => string | readonly Finding[];
 
 /** More missing entries than a follower lacks for a moment under load. */
@@ -162,6 +162,26 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     });
   },
 
+  state(cluster) {
+    const isEmbedded = (page: string | LogError) =>
+      typeof page === "string" && valuesIn(page, "balsa_embedded_state_lost").length > 0;
+    if (![...cluster.metrics.values()].some(isEmbedded)) return [];
+    return ofMetrics(cluster, "no node has lost the state of its program", (nodeId, page) => {
+      if (!isEmbedded(page))
+        return [
+          warning(
+            `${nodeId} runs without the program: when it leads, nothing protects the state`,
+            "start it by the program that the other nodes run",
+          ),
+        ];
+      if (valuesIn(page, "balsa_embedded_state_lost")[0] === 1)
+        return [critical(`${nodeId} cannot rebuild its state from the log`, LOST_STATE)];
+      if (valuesIn(page, "balsa_embedded_state_endangered")[0] !== 1) return [];
+      const what = `${nodeId} ignores retention and compaction, which would destroy the state`;
+      return [warning(what, KEEP_ALL)];
+    });
+  },
+
   certificates(cluster) {
     return ofMetrics(cluster, "no certificate expires soon", (nodeId, page) => {
       const inDays = Math.min(...valuesIn(page, "balsa_certificate_expiry_seconds")) / DAY_SECONDS;
@@ -177,6 +197,11 @@ export const CHECKS: Readonly<Record<string, Check>> = {
 const RESCUE =
   "most voters run on new disks: stop them and start the old disks, or, if these are lost for " +
   "good, see `balsa rescue --help`";
+const LOST_STATE =
+  "restart no node, and let one lead that still has the state (`balsa leader transfer`); " +
+  "if none has it, restore a backup";
+const KEEP_ALL =
+  "`balsa config set cleanup.policy=delete retention.ms=unlimited retention.bytes=unlimited`";
 const SHOW_ELECTIONS = "`balsa trace --last 20s --event election,leader` shows what happened";
 const SEE_LOG = "the log of that node says more";
 

@@ -5,6 +5,12 @@ import type { Cancel } from "../../common/ports.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import { compacts, type LogSettings } from "../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../storage/types.ts";
+import {
+  settingsRefusal,
+  snapshotRefusal,
+  trimRefusal,
+  withoutDeletion,
+} from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
 import type { LogView } from "../gauges.ts";
 import type { LifecycleApi, SegmentRetention, SnapshotStatus } from "../node-api.ts";
@@ -129,6 +135,8 @@ export class LogMaintenance implements LifecycleApi {
   }
 
   changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
+    const refusal = this.#context.embedded && settingsRefusal(changes);
+    if (refusal !== undefined) return Promise.reject(refusal);
     const problem = this.#proposals.open && remoteStorageProblem(this.#context, changes);
     if (problem) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
     return this.#proposals.changeSettings(changes);
@@ -139,11 +147,14 @@ export class LogMaintenance implements LifecycleApi {
   }
 
   async trim(beforeOffset: Offset): Promise<Offset> {
-    const { state } = this.#context;
+    const { embedded, state } = this.#context;
     this.#needLeader();
     const logStartOffset = Offset(Math.min(beforeOffset, state.highWatermark));
-    if (logStartOffset > state.logStartOffset)
+    if (logStartOffset > state.logStartOffset) {
+      const refusal = embedded && trimRefusal(embedded, logStartOffset);
+      if (refusal !== undefined) throw refusal;
       await this.#proposals.appendMaintenance([{ control: "trim", logStartOffset }]);
+    }
     this.#check();
     return state.logStartOffset;
   }
@@ -156,7 +167,9 @@ export class LogMaintenance implements LifecycleApi {
   }
 
   async triggerSnapshot(): Promise<LogIndex> {
-    const { state, log } = this.#context;
+    const { embedded, state, log } = this.#context;
+    const refusal = embedded && snapshotRefusal(this.#proposals.settings);
+    if (refusal !== undefined) throw refusal;
     const index = LogIndex((await this.roll()) - 1);
     if (index <= Math.max(state.snapshot.index, log.start.last.index)) return state.snapshot.index;
     await this.#sealedAt(index);
@@ -282,8 +295,9 @@ export class LogMaintenance implements LifecycleApi {
   #retentionInput(): RetentionStatusInput {
     const { log, state, compacted, clock, remote, time, leader } = this.#context;
     const leads = leader.role === "leader";
+    const { settings } = this.#proposals;
     return {
-      settings: this.#proposals.settings,
+      settings: this.#context.embedded === undefined ? settings : withoutDeletion(settings),
       segments: log.segments(),
       compacted: compacted.segments(),
       compactedTo: compacted.upTo.index,

@@ -112,16 +112,19 @@ describe("the bytes of a state machine", () => {
       }
     }
     {
-      await using node = await start(new Wiping(), { snapshotEveryBytes: 8192 });
-      await node.append({ value: "kept" });
-      expect((await run(node, "tail -o start -e")).stdout.toString()).toBe("kept\n");
-      await appendMany(node, 99);
+      await using node = await start(new Wiping(), { snapshotEveryBytes: 700_000 });
+      // The node does not copy a large frame when it is read.
+      const value = "x".repeat(600_000);
+      await node.append({ value });
+      const { stdout } = await run(node, "tail -o start -e");
+      expect(stdout.toString() === `${value}\n`).toBe(true);
+      await node.append({ value });
       await trimmed(node);
     }
     const counter = new Counter();
     await using node = await start(counter);
     await node.readable();
-    expect([counter.state.length, counter.count]).toEqual([4, 100]);
+    expect([counter.state.length, counter.count]).toEqual([4, 2]);
   });
 
   it("must be bytes: a snapshot that is a text ends the node", async () => {

@@ -183,7 +183,7 @@ export class Names implements NamesApi {
     // Waiting does not help, so the error is one that clients do not retry.
     if (kind === "group" && this.#namesLast)
       throw new LogError("INVALID_ARGUMENT", full, {
-        hint: "`balsa group list` shows when each was last used: `balsa group delete NAME` makes room",
+        hint: "find one that nobody needs with `balsa group list`, then: balsa group delete NAME",
       });
     const oldest = others.reduce((one, other) => (other.usedMs < one.usedMs ? other : one));
     if (hasExpired(oldest, this.#context.log.tail.timestamp)) return [oldest.id];

@@ -54,7 +54,7 @@ describe("a name that rests for eight days", () => {
     expect((await open(cluster, "producer", "importer")).id).toBe(id);
   });
 
-  it("is forgotten in cluster version 5, and stays so when a newer cluster replays the log", async () => {
+  it("is forgotten in cluster version 5, also when version 6 replays the log", async () => {
     const version = vi.spyOn(LogState.prototype, "clusterVersion", "get").mockReturnValue(5);
     const cluster = await SmallCluster.started(2, {});
     await open(cluster, "group", "billing");

@@ -21,7 +21,7 @@ if (files.length === 0) {
 
 const env = {
   ...process.env,
-  FUZZ_SEED: process.env.FUZZ_SEED || String(randomInt(2, 1_000_000_000)),
+  FUZZ_SEED: process.env.FUZZ_SEED || String(randomInt(2, 100_000_000)),
   FUZZ_FACTOR: process.env.FUZZ_FACTOR || "5",
 };
 const settings = Object.entries(env)

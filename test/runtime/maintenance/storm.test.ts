@@ -3,10 +3,11 @@ import { randomInteger } from "../../../src/common/ports.ts";
 import { randomFates } from "../../../src/sim/disk/fate.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { SmallCluster } from "./small-cluster.ts";
+import { rounds, SEED } from "../../support/seed.ts";
 
 /** SEEDS=200 npx vitest run test/runtime/maintenance/storm.test.ts looks longer. */
-const SEEDS = Number(process.env["SEEDS"] ?? 4);
-const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 1);
+const SEEDS = Number(process.env["SEEDS"] ?? rounds(4));
+const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? SEED);
 
 const COMPACTING = { minCleanableDirtyRatio: 0, deleteRetentionMs: 0 };
 const POLICIES: readonly (readonly [string, Partial<LogSettings>])[] = [

@@ -20,6 +20,7 @@ import {
   viewOf,
 } from "./support/compacted-log-bench.ts";
 import { SourceLog, type SourceRecord, type Write } from "./support/source-log.ts";
+import { rounds, SEED } from "../../support/seed.ts";
 
 const ORDERS = 7;
 
@@ -77,7 +78,7 @@ async function bench(keyTableBytes: number) {
 }
 
 describe.each(COMPACTION_STRATEGIES)("random logs, compacted by %s", (strategy) => {
-  it.each(Array.from({ length: 6 }, (_, seed) => seed))(
+  it.each(Array.from({ length: rounds(6) }, (_, at) => SEED + at))(
     "keep the newest record of every key (seed %i)",
     async (seed) => {
       const random = seededRandom(seed);
@@ -126,7 +127,7 @@ describe("the check of random logs", () => {
 });
 
 describe("random logs, compacted by key", () => {
-  it.each(Array.from({ length: 10 }, (_, seed) => seed))(
+  it.each(Array.from({ length: rounds(10) }, (_, at) => SEED + at))(
     "keep exactly the records of the model, however small the key table is (seed %i)",
     async (seed) => {
       const random = seededRandom(1000 + seed);

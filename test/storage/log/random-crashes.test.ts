@@ -7,8 +7,9 @@ import { initialChain } from "../../../src/storage/index.ts";
 import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
 import { CLUSTER, data, newDisk, openLog, other, readAll } from "./support/log-bench.ts";
 import { parseFrames } from "../../support/log-frames.ts";
+import { rounds, SEED } from "../../support/seed.ts";
 
-const SEEDS = 150;
+const SEEDS = rounds(150);
 const LIVES = 6;
 
 /** Lets the disk do some of its work, but rarely all of it. */
@@ -74,7 +75,7 @@ async function recovered(disk: SimDisk): Promise<readonly Frame[]> {
  */
 describe("a log that loses power many times", () => {
   it(`keeps what it acknowledged (${SEEDS} seeds, ${LIVES} starts each)`, async () => {
-    for (let seed = 1; seed <= SEEDS; seed++)
+    for (let seed = SEED; seed < SEED + SEEDS; seed++)
       await lives(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });

@@ -1,6 +1,8 @@
 import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
+import type { Scheduler } from "../common/ports.ts";
 import type { LogNode } from "../runtime/node.ts";
+import type { NodeService } from "../service/handlers.ts";
 import type { SimDisk } from "./disk/index.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -10,6 +12,8 @@ export interface SimHost {
   readonly disk: SimDisk;
   /** Absent while the process is down or starting. */
   node: LogNode | undefined;
+  /** Serves the calls of clients; absent as `node` is. */
+  service: NodeService | undefined;
   process: SimProcess;
   /** The node won an election and has not stepped down since. */
   leads: boolean;
@@ -31,22 +35,49 @@ export function isLeader(host: SimHost): boolean {
 }
 
 /**
- * One process of a node. Everything that calls into the process goes through `run`. While the
+ * One process of a node or a client. Everything that calls into it goes through `run`. While the
  * process is paused (SIGSTOP, a long garbage collection), calls wait; later they run in order.
  */
 export class SimProcess {
   alive: boolean;
+  /** It ended with its machine, which closed no connection. */
+  lostPower = false;
   readonly startedMs: number;
+  /** Its timers. They stop when it ends. */
+  readonly scheduler: Scheduler;
   /** Called when the process ends. Clients and peers that wait for an answer register here. */
   readonly onEnd = new Set<() => void>();
   readonly #time: VirtualTime;
   #waiting: (() => void)[] = [];
   #pauses = 0;
+  #busyUntilMs = 0;
 
   constructor(time: VirtualTime, alive = true) {
     this.#time = time;
     this.startedMs = time.nowMs;
     this.alive = alive;
+    const timers = time.schedulerOf(this);
+    const after: Scheduler["after"] = (delayMs, run) =>
+      timers.after(delayMs + (this.nowMs - time.nowMs), run);
+    this.scheduler = { after, defer: (run) => void after(0, run) };
+  }
+
+  /** The time as the process sees it: during `work` it is ahead of the simulation. */
+  get nowMs(): number {
+    return Math.max(this.#time.nowMs, this.#busyUntilMs);
+  }
+
+  /** Synchronous work: the clock of the process moves on, and its timers and messages wait. */
+  work(ms: number): void {
+    this.#busyUntilMs = this.nowMs + ms;
+    this.pause();
+    this.#time.plan(this.#busyUntilMs - this.#time.nowMs, () => this.resume());
+  }
+
+  end(): void {
+    this.alive = false;
+    for (const ended of [...this.onEnd]) ended();
+    this.onEnd.clear();
   }
 
   get paused(): boolean {

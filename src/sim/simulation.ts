@@ -6,8 +6,12 @@ import type { TraceEvent, TraceFacts } from "../common/trace.ts";
 import { type Effect, InvariantChecker, type RaftStatus } from "../raft/index.ts";
 import type { Configuration } from "../raft/types.ts";
 import type { NodePorts } from "../runtime/context.ts";
+import { NodeMetrics } from "../runtime/metrics.ts";
 import { LogNode } from "../runtime/node.ts";
+import { NodeService } from "../service/handlers.ts";
 import { inflatingFileSystem } from "../storage/compression/inflating-file-system.ts";
+import type { Listener } from "./calls/connection.ts";
+import { SimCallNetwork } from "./calls/network.ts";
 import { type BoundarySide, type CrashPolicy, SimDisk } from "./disk/index.ts";
 import { SimulatedEncryption } from "./encryption.ts";
 import { type SimHost, SimProcess } from "./host.ts";
@@ -50,9 +54,12 @@ const CHECK_EVERY_MS = 5;
 
 /** Production nodes with simulated time, disks and network. A seed always gives the same run. */
 export class Simulation {
-  readonly time = new VirtualTime();
+  readonly time: VirtualTime;
   readonly random: Random;
+  /** Between the nodes. */
   readonly network: SimNetwork;
+  /** From clients to the nodes. */
+  readonly calls: SimCallNetwork;
   readonly hosts: readonly SimHost[];
   /** Absent: old segments stay on the nodes. */
   readonly remoteStore: SimRemoteStore | undefined;
@@ -71,12 +78,16 @@ export class Simulation {
   /** The newest members that any node knows to be committed. */
   #configuration: Configuration;
 
-  constructor(seed: number, options: SimulationOptions) {
+  /** @param time that of another simulation, for a second cluster beside it */
+  constructor(seed: number, options: SimulationOptions, time = new VirtualTime()) {
+    this.time = time;
     this.options = options;
     this.seed = seed;
     this.encryption = options.encryption === true ? new SimulatedEncryption() : undefined;
     this.random = seededRandom(seed);
     this.network = new SimNetwork(this.time, this.fork());
+    const delays = seededRandom(seed ^ 0x0ca1_15);
+    this.calls = new SimCallNetwork(this.time, delays, (address) => this.listenerAt(address));
     if (options.remoteStorage === true)
       this.remoteStore = new SimRemoteStore(this.time, this.fork());
     const names = Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
@@ -161,10 +172,24 @@ export class Simulation {
     const options = nodeOptions(host.nodeId, founders, join, this.options);
     LogNode.start(options, this.#portsOf(host, halt)).then(
       (node) => {
-        if (process.alive) host.node = node;
+        if (!process.alive) return;
+        host.node = node;
+        host.service = this.#serviceOf(host, node);
       },
       (error: unknown) => halt(error as FatalError),
     );
+  }
+
+  /** The node that serves calls at this address, which is its name. */
+  listenerAt(address: string): Listener | undefined {
+    const { process, service } = this.hosts.find(({ nodeId }) => nodeId === address) ?? {};
+    return process && service && { process, service };
+  }
+
+  /** Whether nothing passes between two nodes, in one direction at least. */
+  isCut(one: NodeId, other: NodeId): boolean {
+    const { links } = this.network;
+    return one !== other && links.of(one, other).cuts + links.of(other, one).cuts > 0;
   }
 
   /** SIGKILL: the page cache survives. */
@@ -230,6 +255,7 @@ export class Simulation {
         after: (delayMs, run) => this.time.plan(delayMs, run, host.process),
       }),
       node: undefined,
+      service: undefined,
       leads: false,
       process: new SimProcess(this.time, false),
       halted: undefined,
@@ -252,11 +278,26 @@ export class Simulation {
     if (how !== "halt") this.record(how, host);
     const { process } = host;
     process.alive = false;
+    process.lostPower = how === "power loss";
     host.node = undefined;
+    host.service = undefined;
     host.leads = false;
     this.network.detach(host.nodeId);
-    for (const ended of [...process.onEnd]) ended();
-    process.onEnd.clear();
+    process.end();
+  }
+
+  #serviceOf(host: SimHost, node: LogNode): NodeService {
+    const { nodeId, process } = host;
+    const link = { bytesPerMs: Infinity, isCut: (other: string) => this.isCut(nodeId, other) };
+    return new NodeService({
+      node,
+      version: "simulated",
+      configuration: [],
+      metrics: new NodeMetrics(),
+      clock: this.time.clock(() => host.wallSkewMs),
+      scheduler: process.scheduler,
+      network: this.calls.callerOf(process, link),
+    });
   }
 
   #portsOf(host: SimHost, halt: NodePorts["halt"]): NodePorts {
@@ -265,7 +306,7 @@ export class Simulation {
     const mount = disk.mount();
     const ports: NodePorts = {
       clock: this.time.clock(() => host.wallSkewMs),
-      scheduler: this.time.schedulerOf(process),
+      scheduler: process.scheduler,
       random: seededRandom(randomInteger(random, 0, 0x7fff_ffff)),
       // Only where files may be compressed: to find out takes reads, and so time and draws.
       fileSystem: this.options.compression === true ? inflatingFileSystem(mount) : mount,

@@ -25,7 +25,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   runtime: { folders: BELOW_RUNTIME, packages: ["pino", "yaml", "zod"] },
   service: { folders: ["common", "wire", "runtime"], types: ["statemachine"], packages: GRPC },
   client: { folders: ["common", "wire"], packages: GRPC },
-  sim: { folders: [...BELOW_RUNTIME, "runtime"] },
+  sim: { folders: [...BELOW_RUNTIME, "runtime", "service", "client"] },
   // The sandbox is a simulation; the page is drawn with preact.
   view: {
     folders: ["common", "wire", "sim"],
@@ -42,7 +42,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
 
 /** Files that touch the simulation; the simulator brings its own in their place. */
 const NODE_ADAPTER =
-  /^src\/(storage\/node-|transport\/grpc-|(common|runtime)\/system-|wire\/(node|grpc)-port)/;
+  /^src\/(storage\/node-|transport\/grpc-|(common|runtime)\/system-|wire\/(grpc-port|calls)|service\/(server|grpc-|http)|client\/(client|index))/;
 
 /** First path segment below `src/`: the folder, or the file itself at the top. */
 export function folderOf(path: string): string {

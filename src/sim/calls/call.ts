@@ -1,0 +1,238 @@
+import { LogError } from "../../common/errors.ts";
+import {
+  type CallName,
+  type ClientListener,
+  type ClientStream,
+  type ServerDuplex,
+  type ServerListener,
+  visibleError,
+} from "../../wire/call-port.ts";
+import type { CarriedCall, Connection } from "./connection.ts";
+
+/** Bytes of a stream on their way, above which its writer has to wait. Small, so that it happens. */
+const WINDOW_BYTES = 4096;
+/** A number with its tag; the headers of a message. */
+const FIELD_BYTES = 4;
+const MESSAGE_BYTES = 20;
+
+/** What a call names, before its first message. */
+export interface CallHeaders {
+  readonly name: CallName;
+  readonly clusterId: string | undefined;
+  readonly mayHaveEffect: boolean;
+}
+
+type SingleRequestHandler = (request: object, call: NodeSide) => Promise<object> | undefined;
+
+/** The caller's side of one call. Messages travel as they are, without being encoded. */
+export class SimCall implements ClientStream<object>, CarriedCall {
+  readonly #connection: Connection;
+  readonly #headers: CallHeaders;
+  readonly #listener: ClientListener<object>;
+  readonly #node: NodeSide;
+  readonly #window: Window;
+
+  /** @param request absent: the caller sends many, with `write` */
+  constructor(
+    connection: Connection,
+    headers: CallHeaders,
+    listener: ClientListener<object>,
+    request?: object,
+  ) {
+    this.#connection = connection;
+    this.#headers = headers;
+    this.#listener = listener;
+    this.#node = new NodeSide(connection, headers, this);
+    this.#window = new Window(() => connection.toCaller.send(0, () => this.#drained()));
+    connection.add(this);
+    connection.toNode.send(sizeOf(request), () => this.#node.begin(request));
+  }
+
+  write(request: object): boolean {
+    if (!this.#isOpen) return false;
+    const bytes = sizeOf(request);
+    const taken = (): void => this.#window.remove(bytes);
+    this.#connection.toNode.send(bytes, () => this.#node.received(request, taken));
+    return this.#window.add(bytes);
+  }
+
+  end(): void {
+    if (this.#isOpen) this.#connection.toNode.send(0, () => this.#node.received(undefined));
+  }
+
+  cancel(): void {
+    if (!this.#isOpen) return;
+    this.#connection.toNode.send(0, () => this.cancelled());
+    this.#connection.calls.delete(this);
+  }
+
+  cancelled(): void {
+    this.#node.close();
+  }
+
+  lost(reason: string): void {
+    const outcome = this.#headers.mayHaveEffect ? "unknown" : "failed";
+    this.ended(new LogError("UNAVAILABLE", reason, { outcome }));
+  }
+
+  received(response: object): void {
+    if (this.#isOpen) this.#listener.message(response);
+  }
+
+  ended(error: LogError | undefined): void {
+    if (this.#connection.calls.delete(this)) this.#listener.end(error);
+  }
+
+  get #isOpen(): boolean {
+    return this.#connection.calls.has(this);
+  }
+
+  #drained(): void {
+    if (this.#isOpen) this.#listener.drain?.();
+  }
+}
+
+/** The node's side: it gives the call to the handlers of the service. */
+class NodeSide implements ServerDuplex<object, object> {
+  cancelled = false;
+  readonly #connection: Connection;
+  readonly #headers: CallHeaders;
+  readonly #caller: SimCall;
+  readonly #onClose: (() => void)[] = [];
+  /** What has arrived and was not read. */
+  readonly #unread: (() => void)[] = [];
+  readonly #window: Window;
+  #listener: ServerListener<object> | undefined;
+  #isPaused = false;
+
+  constructor(connection: Connection, headers: CallHeaders, caller: SimCall) {
+    this.#connection = connection;
+    this.#headers = headers;
+    this.#caller = caller;
+    this.#window = new Window(() => this.#later(() => this.#listener?.drain()));
+  }
+
+  begin(request: object | undefined): void {
+    const { service } = this.#connection.listener;
+    const handler: unknown = service.handlers[this.#headers.name];
+    if (request === undefined) return (handler as (call: NodeSide) => void)(this);
+    const admitted = service.admit(request, this.#headers.clusterId);
+    (handler as SingleRequestHandler)(admitted, this)?.then(
+      (response) => this.#finish(response, undefined),
+      (thrown: unknown) => this.end(thrown),
+    );
+  }
+
+  /** @param request absent: the caller sends no more */
+  received(request: object | undefined, taken?: () => void): void {
+    const { service } = this.#connection.listener;
+    this.#unread.push(() => {
+      taken?.();
+      if (request === undefined) this.#listener?.end();
+      else this.#listener?.message(service.admit(request, this.#headers.clusterId));
+    });
+    this.#read();
+  }
+
+  listen(listener: ServerListener<object>): void {
+    this.#listener = listener;
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    this.#later(() => this.#read());
+  }
+
+  onClose(listener: () => void): void {
+    this.#onClose.push(listener);
+  }
+
+  write(response: object, written?: () => void): boolean {
+    if (!this.#isOpen) return false;
+    const bytes = sizeOf(response);
+    this.#connection.toCaller.send(bytes, () => {
+      this.#window.remove(bytes);
+      if (written !== undefined) this.#later(written);
+      this.#caller.received(response);
+    });
+    return this.#window.add(bytes);
+  }
+
+  end(thrown?: unknown): void {
+    this.#finish(undefined, thrown === undefined ? undefined : visibleError(thrown));
+  }
+
+  close(): void {
+    if (this.cancelled) return;
+    this.cancelled = true;
+    for (const listener of this.#onClose) listener();
+  }
+
+  get #isOpen(): boolean {
+    return !this.cancelled && this.#connection.listener.process.alive;
+  }
+
+  #finish(response: object | undefined, error: LogError | undefined): void {
+    if (!this.#isOpen) return;
+    this.#connection.toCaller.send(sizeOf(response), () => {
+      if (response !== undefined) this.#caller.received(response);
+      this.#caller.ended(error);
+    });
+    this.close();
+  }
+
+  #read(): void {
+    while (!this.#isPaused && this.#isOpen && this.#unread.length > 0) this.#unread.shift()?.();
+  }
+
+  /** In the node's process, as an event of its own. */
+  #later(run: () => void): void {
+    this.#connection.listener.process.scheduler.defer(() => {
+      if (this.#isOpen) run();
+    });
+  }
+}
+
+/** Flow control of one direction of a stream. */
+class Window {
+  readonly #drained: () => void;
+  #bytes = 0;
+  #isFull = false;
+
+  constructor(drained: () => void) {
+    this.#drained = drained;
+  }
+
+  /** Returns whether there is room for more. */
+  add(bytes: number): boolean {
+    this.#bytes += bytes;
+    this.#isFull ||= this.#bytes >= WINDOW_BYTES;
+    return !this.#isFull;
+  }
+
+  remove(bytes: number): void {
+    this.#bytes -= bytes;
+    if (!this.#isFull || this.#bytes > 0) return;
+    this.#isFull = false;
+    this.#drained();
+  }
+}
+
+/** About as many bytes as protobuf would make of a message. */
+function sizeOf(message: object | undefined): number {
+  return MESSAGE_BYTES + fieldBytes(message);
+}
+
+function fieldBytes(value: unknown): number {
+  if (value === undefined || value === null) return 0;
+  if (typeof value === "string" || value instanceof Uint8Array) return FIELD_BYTES + value.length;
+  if (typeof value !== "object") return FIELD_BYTES;
+  let bytes = 0;
+  for (const field of Object.values(value)) bytes += fieldBytes(field);
+  return bytes;
+}

@@ -1,0 +1,138 @@
+import { LogError } from "../../common/errors.ts";
+import type { NodeService } from "../../service/handlers.ts";
+import type { SimProcess } from "../host.ts";
+import type { VirtualTime } from "../virtual-time.ts";
+
+/** The way between a caller and one address. Faults change it while connections use it. */
+export interface Route {
+  /** The time of one message on its way. */
+  delayMs(): number;
+  /** Infinity: as fast as anybody sends. */
+  bytesPerMs(): number;
+  isCut(): boolean;
+}
+
+/** A node that listens for calls. */
+export interface Listener {
+  readonly process: SimProcess;
+  readonly service: NodeService;
+}
+
+/** TCP sends again after this long, until a cut link is restored. */
+const RETRANSMIT_MS = 200;
+/** As the real client: a ping at this interval, and as long for its answer. */
+const KEEPALIVE_MS = 2000;
+
+interface Segment {
+  readonly arrivalMs: number;
+  readonly deliver: () => void;
+}
+
+/** One direction of a connection. What was sent arrives in order, also after the sender's end. */
+export class Pipe {
+  readonly #time: VirtualTime;
+  readonly #route: Route;
+  readonly #sender: SimProcess;
+  readonly #receiver: SimProcess;
+  readonly #segments: Segment[] = [];
+  /** When the link has taken all bytes so far. */
+  #freeMs = 0;
+
+  constructor(time: VirtualTime, route: Route, sender: SimProcess, receiver: SimProcess) {
+    this.#time = time;
+    this.#route = route;
+    this.#sender = sender;
+    this.#receiver = receiver;
+  }
+
+  send(bytes: number, deliver: () => void): void {
+    this.#freeMs = Math.max(this.#freeMs, this.#sender.nowMs) + bytes / this.#route.bytesPerMs();
+    this.#segments.push({ arrivalMs: this.#freeMs + this.#route.delayMs(), deliver });
+    if (this.#segments.length === 1) this.#planNext();
+  }
+
+  #planNext(): void {
+    const [next] = this.#segments;
+    if (next === undefined) return;
+    this.#time.plan(next.arrivalMs - this.#time.nowMs, this.#arrive, this.#receiver);
+  }
+
+  readonly #arrive = (): void => {
+    if (!this.#receiver.alive) return;
+    if (this.#route.isCut()) return this.#time.plan(RETRANSMIT_MS, this.#arrive, this.#receiver);
+    const segment = this.#segments.shift();
+    this.#planNext();
+    segment?.deliver();
+  };
+}
+
+/** A call, as its connection sees it. */
+export interface CarriedCall {
+  /** The caller learns that the connection is gone. */
+  lost(reason: string): void;
+  /** The node learns it. */
+  cancelled(): void;
+}
+
+/** A connection from a caller to one process of a node. It carries many calls. */
+export class Connection {
+  readonly listener: Listener;
+  readonly toNode: Pipe;
+  readonly toCaller: Pipe;
+  /** Calls that have not ended for the caller. */
+  readonly calls = new Set<CarriedCall>();
+  /** False once the caller has given it up, or has heard that the node did. */
+  isOpen = true;
+  readonly #time: VirtualTime;
+  readonly #route: Route;
+  readonly #caller: SimProcess;
+  #isPinging = false;
+
+  constructor(time: VirtualTime, route: Route, caller: SimProcess, listener: Listener) {
+    this.listener = listener;
+    this.#time = time;
+    this.#route = route;
+    this.#caller = caller;
+    this.toNode = new Pipe(time, route, caller, listener.process);
+    this.toCaller = new Pipe(time, route, listener.process, caller);
+    listener.process.onEnd.add(this.#nodeEnded);
+  }
+
+  add(call: CarriedCall): void {
+    this.calls.add(call);
+    if (this.#isPinging) return;
+    this.#isPinging = true;
+    this.#time.plan(KEEPALIVE_MS, () => this.#ping(true), this.#caller);
+  }
+
+  /** The caller's side ends. The node hears of it after all that was sent. */
+  close(reason: string): void {
+    if (!this.isOpen) return;
+    this.isOpen = false;
+    this.listener.process.onEnd.delete(this.#nodeEnded);
+    for (const call of [...this.calls]) {
+      this.toNode.send(0, () => call.cancelled());
+      if (this.#caller.alive) call.lost(reason);
+    }
+  }
+
+  /** The system closes the sockets of a process; a machine without power says nothing. */
+  readonly #nodeEnded = (): void => {
+    if (this.listener.process.lostPower) return;
+    this.toCaller.send(0, () => this.close("the connection was lost"));
+  };
+
+  #ping(wasAnswered: boolean): void {
+    this.#isPinging = this.isOpen && this.calls.size > 0;
+    if (!this.#isPinging) return;
+    const { alive, paused } = this.listener.process;
+    const answers = alive && !paused && !this.#route.isCut();
+    if (!answers && !wasAnswered) return this.close("a ping was not answered");
+    this.#time.plan(KEEPALIVE_MS, () => this.#ping(answers), this.#caller);
+  }
+}
+
+/** No process listens: the call was certainly not executed. */
+export function refused(): LogError {
+  return new LogError("UNAVAILABLE", "the connection was refused");
+}

@@ -1,25 +1,30 @@
-import { type NodeId, Offset } from "../common/brand.ts";
+import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { deferred } from "../common/promises.ts";
-import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
-import { ClientNetwork } from "../sim/clients/connection.ts";
+import type { Client } from "../client/log-client.ts";
+import type { Producer } from "../client/producer.ts";
+import { type AppendInput, codecs, type LogRecord } from "../client/record.ts";
+import { ClientProcess } from "../sim/calls/client-process.ts";
 import { ALL_LOST } from "../sim/disk/index.ts";
-import { isLeader, type SimHost } from "../sim/host.ts";
+import { isLeader, type SimHost, type SimProcess } from "../sim/host.ts";
 import { Simulation } from "../sim/simulation.ts";
 import { stepByStep } from "../sim/virtual-time.ts";
-import { iterateFrames } from "../wire/frame-records.ts";
 import {
   ReplicatedState,
   type StateCallOptions,
   type StateMachine,
   type StateNode,
 } from "./replicated-state.ts";
-import { type AppendAck, SimulatedProducer } from "./simulated-producer.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
 export type { StateMachine, StateNode } from "./replicated-state.ts";
-export type { AppendAck } from "./simulated-producer.ts";
+
+/** On disk, synced, on a majority. */
+export interface AppendAck {
+  readonly offset: number;
+  readonly term: number;
+}
 
 export interface TestClusterOptions<Machine extends StateMachine = StateMachine> {
   /** Decides all that is random. The same seed and the same calls always give the same run. */
@@ -50,9 +55,8 @@ export interface TestReadOptions extends StateCallOptions {
 }
 
 const DEFAULT_TIMEOUT_MS = 30_000;
-const CALL_TIMEOUT_MS = 1500;
+const ONE_ATTEMPT = { timeoutMs: 1500 };
 const PAUSE_MS = 20;
-const READ_BYTES = 64 << 10;
 const SNAPSHOT_EVERY_BYTES = 16 << 10;
 /** So small that most snapshots have several pieces. */
 const PIECE_BYTES = 1024;
@@ -97,8 +101,8 @@ export async function createTestCluster<Machine extends StateMachine>(
  */
 export class TestCluster<Machine extends StateMachine = StateMachine> {
   readonly #simulation: Simulation;
-  readonly #clients: ClientNetwork;
-  readonly #producer: SimulatedProducer;
+  readonly #own: ClientProcess;
+  #producer: Promise<Producer> | undefined;
   readonly #options: TestClusterOptions<Machine>;
   readonly #states = new Map<SimHost, TestNode<Machine>>();
   /** Calls that wait: time passes for them. */
@@ -110,8 +114,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
   constructor(nodes: number, options: TestClusterOptions<Machine>) {
     this.#options = options;
     this.#simulation = new Simulation(options.seed, { nodes, ...SIZES });
-    this.#clients = new ClientNetwork(this.#simulation);
-    this.#producer = new SimulatedProducer(this.#clients);
+    this.#own = new ClientProcess(this.#simulation, this.#simulation.fork());
     // Without a call that waits nobody is there to hear of it.
     this.#broken.promise.catch(() => undefined);
   }
@@ -123,7 +126,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
 
   /** Simulated milliseconds since the start. */
   get nowMs(): number {
-    return this.#clients.nowMs;
+    return this.#simulation.time.nowMs;
   }
 
   /** What the nodes did, a line for each event: two runs with the same seed have the same lines. */
@@ -135,8 +138,10 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
   }
 
   /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
-  append(input: AppendInput, options?: StateCallOptions): Promise<AppendAck> {
-    return this.#whileTimePasses(this.#producer.append(input, options));
+  async append(input: AppendInput, options?: StateCallOptions): Promise<AppendAck> {
+    const producer = await this.#ownProducer();
+    const { offset, term } = await this.#whileTimePasses(producer.append(input, options));
+    return { offset, term };
   }
 
   /** The committed records, with their values as text. */
@@ -144,7 +149,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
     const { node, timeoutMs } = options;
     const hosts = node === undefined ? this.#simulation.hosts : [this.#host(node)];
     return this.#whileTimePasses(
-      this.#askAny(hosts, timeoutMs, (host) => this.#readAll(host, options)),
+      this.#askAny(hosts, timeoutMs, (host) =>
+        this.#at(host, (client) => readAll(client, options)),
+      ),
     );
   }
 
@@ -153,11 +160,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
     const { hosts } = this.#simulation;
     return this.#whileTimePasses(
       this.#askAny(hosts, timeoutMs, async (host) => {
-        if (!isLeader(host)) return new LogError("NOT_LEADER", `${host.nodeId} does not lead`);
-        const confirmed = await this.#clients.ask(host, CALL_TIMEOUT_MS, (node) =>
-          node.offsets("linearizable"),
-        );
-        return confirmed instanceof LogError ? confirmed : host.nodeId;
+        if (isLeader(host)) await this.#at(host, (client) => client.offsets(ONE_ATTEMPT));
+        if (isLeader(host)) return host.nodeId;
+        throw new LogError("NOT_LEADER", `${host.nodeId} does not lead`);
       }),
     );
   }
@@ -176,7 +181,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
 
   /** Lets time pass. */
   sleep(ms: number): Promise<void> {
-    return this.#whileTimePasses(this.#clients.sleep(ms));
+    return this.#whileTimePasses(this.#own.sleep(ms));
   }
 
   /** Ends the node's process as a power failure does: its disk loses what was not synced. */
@@ -211,6 +216,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
       });
     this.#simulation.start(host);
     await this.#whileTimePasses(this.#started(host));
+    // A client connects only while a node runs, and the test may kill all before its first append.
+    if (host.process.alive) await this.#ownProducer();
   }
 
   /**
@@ -247,22 +254,22 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
 
   async #started(host: SimHost): Promise<void> {
     const { process } = host;
-    while (process.alive && host.node === undefined) await this.#clients.sleep(1);
-    if (process.alive) this.#addState(host);
+    while (process.alive && host.node === undefined) await this.#own.sleep(1);
+    if (process.alive) await Promise.race([this.#addState(host), ended(process)]);
   }
 
-  #addState(host: SimHost): void {
+  async #addState(host: SimHost): Promise<void> {
     const { node, nodeId, process } = host;
     const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES, stateMachine } = this.#options;
     if (node === undefined || stateMachine === undefined) return;
-    const { links } = this.#simulation.network;
-    const reaches = (other: SimHost) =>
-      links.of(nodeId, other.nodeId).cuts + links.of(other.nodeId, nodeId).cuts === 0;
+    const program = new ClientProcess(this.#simulation, this.#simulation.fork(), process);
+    program.link.isCut = (other) => this.#simulation.isCut(nodeId, other);
+    const client = await program.connect({ endpoints: [nodeId] });
     const machine = stateMachine(nodeId);
     const state = new ReplicatedState<ResultOf<Machine>>({
       node,
       machine: machine as StateMachine<ResultOf<Machine>>,
-      producer: new SimulatedProducer(this.#clients, reaches),
+      producer: client.producer(),
       clock: this.#simulation.time.clock(() => 0),
       scheduler: this.#simulation.time.schedulerOf(process),
       random: this.#simulation.fork(),
@@ -286,48 +293,40 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
   async #askAny<T>(
     hosts: readonly SimHost[],
     timeoutMs = DEFAULT_TIMEOUT_MS,
-    ask: (host: SimHost) => Promise<T | LogError>,
+    ask: (host: SimHost) => Promise<T>,
   ): Promise<T> {
     const endMs = this.nowMs + timeoutMs;
     for (let last: LogError | undefined; ; ) {
       for (const host of hosts) {
-        const answer = await ask(host);
-        if (!(answer instanceof LogError)) return answer;
-        last = answer;
+        try {
+          return await ask(host);
+        } catch (thrown) {
+          last = LogError.from(thrown);
+        }
       }
       if (this.nowMs >= endMs)
         throw new LogError(last?.code ?? "TIMEOUT", `${last?.message}; ${this.#describe()}`, {
           cause: last,
           hint: last?.hint,
         });
-      await this.#clients.sleep(PAUSE_MS);
+      await this.#own.sleep(PAUSE_MS);
     }
   }
 
-  async #readAll(
-    host: SimHost,
-    { from, consistency = "linearizable" }: TestReadOptions,
-  ): Promise<LogRecord<string>[] | LogError> {
-    const records: LogRecord<string>[] = [];
-    const range = await this.#clients.ask(host, CALL_TIMEOUT_MS, (node) =>
-      node.offsets(consistency),
+  /** Uses a client that asks no other node. */
+  async #at<T>({ nodeId }: SimHost, use: (client: Client) => Promise<T>): Promise<T> {
+    await using client = await this.#own.connect(
+      { endpoints: [nodeId], retry: false },
+      ONE_ATTEMPT,
     );
-    if (range instanceof LogError) return range;
-    const to = range.highWatermark;
-    for (let at = from ?? range.logStartOffset; at < to; ) {
-      const next = Offset(at);
-      const answer = await this.#clients.ask(host, CALL_TIMEOUT_MS, (node) =>
-        node.read(next, READ_BYTES, "local"),
-      );
-      if (answer instanceof LogError) return answer;
-      for (const frame of answer.run.chunks.flatMap((chunk) => [...iterateFrames(chunk)])) {
-        const { type, baseOffset, recordCount } = frame.header;
-        if (type === "data") addRecords(records, frame, { from: at, to }, codecs.text);
-        at = Math.max(at, baseOffset + recordCount);
-      }
-      at = answer.nextOffset ?? at;
-    }
-    return records;
+    return await use(client);
+  }
+
+  /** It has a name, so the log recognises a repetition also where it is trimmed or compacted. */
+  #ownProducer(): Promise<Producer> {
+    return (this.#producer ??= this.#whileTimePasses(this.#own.connect()).then((client) =>
+      client.producer({ name: "test-cluster", maxInFlight: 1 }),
+    ));
   }
 
   /** Lets time pass until the call has ended. */
@@ -363,4 +362,24 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
     });
     return `seed ${seed}, after ${Math.round(this.nowMs)} ms: ${states.join(", ")}`;
   }
+}
+
+function ended(process: SimProcess): Promise<void> {
+  return new Promise((resolve) => process.onEnd.add(resolve));
+}
+
+async function readAll(
+  client: Client,
+  { from, consistency }: TestReadOptions,
+): Promise<LogRecord<string>[]> {
+  const start = from === undefined ? "start" : { offset: from };
+  const records: LogRecord<string>[] = [];
+  for await (const record of client.tail({
+    from: start,
+    to: "end",
+    consistency,
+    codec: codecs.text,
+  }))
+    records.push(record);
+  return records;
 }

@@ -10,6 +10,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/cluster.test.ts",
   "test/cli/full-disk.test.ts",
   "test/cli/help.test.ts",
+  "test/cli/import.test.ts",
   "test/cli/kv.test.ts",
   "test/cli/lesson.test.ts",
   "test/cli/members.test.ts",

@@ -1,4 +1,5 @@
 import type { Readable } from "node:stream";
+import type { Batch } from "../client/import.ts";
 import type { AppendInput } from "../client/index.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import { recordSize } from "../wire/record-batch.ts";
@@ -13,8 +14,6 @@ import { EXIT, Failure } from "./failure.ts";
 /** Batches are large enough for speed and far below the limits. */
 const BATCH_RECORDS = 2_000;
 const BATCH_BYTES = 512 << 10;
-
-export type Batch = readonly AppendInput[];
 
 interface InputOptions {
   /** Lines are records as `tail -w ndjson` prints them. */

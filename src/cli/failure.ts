@@ -33,6 +33,19 @@ export interface FailureReport {
   readonly hint: string | undefined;
   readonly retryable: boolean;
   readonly outcome: Outcome;
+  /** More keys of the error as JSON. */
+  readonly details?: object;
+}
+
+/** An error whose report the command has made itself. */
+export class ReportedFailure extends Error {
+  override readonly name = "ReportedFailure";
+  readonly report: FailureReport;
+
+  constructor(report: FailureReport, cause: unknown) {
+    super(report.message, { cause });
+    this.report = report;
+  }
 }
 
 const FATAL_CODES = {
@@ -44,6 +57,7 @@ const FATAL_CODES = {
 
 /** Makes a report of anything that was thrown. */
 export function reportOf(thrown: unknown): FailureReport {
+  if (thrown instanceof ReportedFailure) return thrown.report;
   if (thrown instanceof Failure) return { ...pick(thrown), retryable: false, outcome: "failed" };
   if (thrown instanceof LogError) {
     const { code, message, retryable, outcome } = thrown;

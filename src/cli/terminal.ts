@@ -125,14 +125,15 @@ export function printFailure(thrown: unknown, words: readonly string[]): number 
   return report.exitCode;
 }
 
-function asJson({ code, message, hint, retryable, outcome }: FailureReport): string {
-  return JSON.stringify({ error: { code, message, hint, retryable, outcome } });
+function asJson({ code, message, hint, retryable, outcome, details }: FailureReport): string {
+  return JSON.stringify({ error: { code, message, hint, retryable, outcome, ...details } });
 }
 
 function asText({ message, hint }: FailureReport): readonly string[] {
   const color = wantsColor(process.stderr);
   const lines = message.split("\n").map((line) => `${paint(color, "red", "balsa:")} ${line}`);
-  return hint === undefined ? lines : [...lines, `  ${paint(color, "dim", hint)}`];
+  const hints = hint?.split("\n").map((line) => `  ${paint(color, "dim", line)}`) ?? [];
+  return [...lines, ...hints];
 }
 
 /** Looks at the words themselves: a command line that cannot be parsed has no parsed flags. */

@@ -36,6 +36,11 @@ export interface ProducerOptions<V = string | Uint8Array> {
    * continue. One producer at a time has the name: the newest one.
    */
   readonly name?: string | undefined;
+  /**
+   * After an append has failed, all later ones fail too, so what is written has no gap. Default
+   * false.
+   */
+  readonly stopOnFailure?: boolean | undefined;
   /** Default: values are strings, stored as UTF-8, or bytes. */
   readonly codec?: Codec<V> | undefined;
   /**
@@ -58,9 +63,11 @@ export interface ProducerOptions<V = string | Uint8Array> {
   readonly maxBufferedBytes?: number | undefined;
 }
 
+type LimitOptions = Omit<ProducerOptions, "codec" | "name" | "stopOnFailure">;
+
 /** The options with their defaults. */
 export type ProducerLimits = {
-  readonly [Name in keyof Omit<ProducerOptions, "codec" | "name">]-?: number;
+  readonly [Name in keyof LimitOptions]-?: number;
 };
 
 /** One `append` or `appendBatch` until its promise is settled. */
@@ -134,7 +141,9 @@ export class AppendBuffer {
   #nextSequence = 0;
   /** Lower sequences were in the log when this producer began: they are repetitions. */
   #firstNew = 0;
-  /** Sequence of the last batch with a condition. */
+  /** Lower sequences may be in the log: they were sent, and their outcome is unknown. */
+  #unknownEnd = 0;
+  /** Sequence of the last batch that the leader may refuse while it accepts the next one. */
   #conditional: number | undefined;
   #nextSerial = 0;
   #bytes = 0;
@@ -184,6 +193,11 @@ export class AppendBuffer {
     this.#nextSequence = sequence;
   }
 
+  /** Numbered records below `end` may be in the log, although their appends have failed. */
+  mayBeWritten(end: number): void {
+    this.#unknownEnd = Math.max(this.#unknownEnd, end);
+  }
+
   /** Batches without an answer, in order of sequence. */
   sent(): IterableIterator<SentBatch> {
     return this.#sent.values();
@@ -212,17 +226,21 @@ export class AppendBuffer {
     let recordCount = 0;
     let sequence = this.#nextSequence;
     let span: AppendSpan | undefined;
+    const firstNew = Math.max(this.#firstNew, this.#unknownEnd);
     for (; this.#head < this.#queue.length; this.#head++) {
       const append = this.#queue[this.#head] as PendingAppend;
       if (append.state === "settled") continue;
       const [first] = appends;
-      if (first === undefined) sequence = append.sequence ?? sequence;
-      else {
+      if (first === undefined) {
+        sequence = append.sequence ?? sequence;
+        // The answer to a shorter first copy would be taken for the answer to this repetition.
+        if ((this.#sent.get(sequence)?.recordCount ?? Infinity) < append.recordCount) break;
+      } else {
         const full =
           bytes + append.payload.length > batchBytes ||
           recordCount + append.recordCount > batchRecords;
         const next = sequence + recordCount;
-        const isNext = sequence >= this.#firstNew && (append.sequence ?? next) === next;
+        const isNext = sequence >= firstNew && (append.sequence ?? next) === next;
         if (full || !isNext || first.expect !== undefined || append.expect !== undefined) break;
       }
       append.state = "sent";
@@ -239,7 +257,10 @@ export class AppendBuffer {
     if (first === undefined) return undefined;
     this.#nextSequence = sequence + recordCount;
     const { expect } = first;
-    if (expect !== undefined) this.#conditional = sequence;
+    // The log refuses a batch of which it has a part.
+    const mayOverlap =
+      recordCount > 1 && sequence < firstNew && this.#nextSequence > this.#firstNew;
+    if (expect !== undefined || mayOverlap) this.#conditional = sequence;
     // Its callers gave up, and the program repeats it.
     const repeated = this.#sent.get(sequence);
     if (repeated !== undefined) this.reject(repeated, new LogError("ABORTED", "it is repeated"));
@@ -412,7 +433,7 @@ function settle(append: PendingAppend): void {
 }
 
 /** @throws LogError INVALID_ARGUMENT naming the option */
-export function producerLimits(options: Omit<ProducerOptions, "codec" | "name">): ProducerLimits {
+export function producerLimits(options: LimitOptions): ProducerLimits {
   const maxBytes = Number.MAX_SAFE_INTEGER;
   return {
     lingerMs: between("lingerMs", options.lingerMs ?? 0, 0, 60_000),

@@ -1,4 +1,4 @@
-import { LogError } from "../common/errors.ts";
+import { type ErrorCode, LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import {
   type AppendAck,
@@ -18,6 +18,7 @@ import {
   openScope,
   sawEnd,
 } from "./calls.ts";
+import { FailedSequences } from "./failed-sequences.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type AppendInput, type Codec, encodeInputs, plainValues } from "./record.ts";
 import { abortError, within } from "./scope.ts";
@@ -30,9 +31,10 @@ export interface AppendOptions extends CallOptions {
   readonly expect?: AppendExpectation | undefined;
   /**
    * The program's own number for the record (or for the first one of a batch), if the producer has
-   * a name. The numbers rise, and may have gaps; that of an append that failed may be used again. A
-   * number that the log knows is a repetition: it is acknowledged with `duplicate`, and not written
-   * again.
+   * a name. The numbers rise, and may have gaps. After an append has failed, higher numbers fail
+   * with `ABORTED` until it is repeated; only after `EXPECTATION_FAILED` and `RECORD_TOO_LARGE` may
+   * it be left out. A number that the log knows is a repetition: it is acknowledged with
+   * `duplicate`, and not written again.
    */
   readonly sequence?: number | undefined;
 }
@@ -61,6 +63,9 @@ export interface Producer<V = string | Uint8Array> extends AsyncDisposable {
 /** Memory of an append besides its record, so that a flood of tiny records is bounded too. */
 const APPEND_OVERHEAD_BYTES = 256;
 
+/** A numbered append that fails with one of these need not be repeated. */
+const MAY_BE_LEFT_OUT: ReadonlySet<ErrorCode> = new Set(["EXPECTATION_FAILED", "RECORD_TOO_LARGE"]);
+
 /** Appends that share one signal, which has one listener for all of them. */
 interface SignalGroup {
   readonly appends: Set<PendingAppend>;
@@ -77,6 +82,10 @@ export class LogProducer<V> implements Producer<V> {
   readonly #signals = new Map<AbortSignal, SignalGroup>();
   readonly #onClosed: () => void;
   readonly #name: string | undefined;
+  readonly #stopsOnFailure: boolean;
+  readonly #failed = new FailedSequences();
+  /** What later appends fail with, once one has failed and the producer stops on failure. */
+  #stopped: LogError | undefined;
   #closed: LogError | undefined;
   /** Whether the program numbers its appends; undefined before the first one. */
   #isNumbered: boolean | undefined;
@@ -98,6 +107,7 @@ export class LogProducer<V> implements Producer<V> {
     this.#buffer = new AppendBuffer(this.#limits);
     this.#sender = new BatchSender(context, this.#limits, this.#buffer);
     this.#name = options.name;
+    this.#stopsOnFailure = options.stopOnFailure === true;
     this.#session = new ProducerSession(context, this.#buffer, this.#sender, options.name);
   }
 
@@ -112,12 +122,8 @@ export class LogProducer<V> implements Producer<V> {
   // One promise an append: whatever its executor throws rejects it.
   append(input: AppendInput<V>, options: AppendOptions = {}): Promise<AppendAck> {
     return new Promise((resolve, reject) => {
-      this.#enqueue(
-        encodeInputs([input], this.#codec),
-        1,
-        options,
-        reject,
-        (offset, term, index, duplicate) => resolve({ offset, term, index, duplicate }),
+      this.#submit([input], options, reject, (offset, term, index, duplicate) =>
+        resolve({ offset, term, index, duplicate }),
       );
     });
   }
@@ -134,7 +140,7 @@ export class LogProducer<V> implements Producer<V> {
           Array.from({ length }, (_, at) => ({ offset: offsetOf(at), term, index, duplicate })),
         );
       };
-      this.#enqueue(encodeInputs(inputs, this.#codec), length, options, reject, settle);
+      this.#submit(inputs, options, reject, settle);
     });
   }
 
@@ -161,6 +167,26 @@ export class LogProducer<V> implements Producer<V> {
     return this.close();
   }
 
+  /** An append that is refused at once has failed like any other. */
+  #submit(
+    inputs: readonly AppendInput<V>[],
+    options: AppendOptions,
+    reject: PendingAppend["reject"],
+    resolve: PendingAppend["resolve"],
+  ): void {
+    const ended = this.#closed ?? this.#session.ended ?? this.#stopped;
+    if (ended !== undefined) throw ended;
+    let sequence: number | undefined;
+    try {
+      sequence = this.#checkedSequence(options.sequence);
+      if (sequence !== undefined) this.#checkNoneIsMissing(sequence);
+      this.#enqueue(encodeInputs(inputs, this.#codec), inputs.length, options, reject, resolve);
+    } catch (thrown) {
+      this.#noteFailure(sequence, LogError.from(thrown));
+      throw thrown;
+    }
+  }
+
   #enqueue(
     payload: Uint8Array,
     recordCount: number,
@@ -168,14 +194,16 @@ export class LogProducer<V> implements Producer<V> {
     reject: PendingAppend["reject"],
     resolve: PendingAppend["resolve"],
   ): void {
-    const ended = this.#closed ?? this.#session.ended;
-    if (ended !== undefined) throw ended;
     checkCallOptions(options);
     const { expect, sequence } = options;
     if (expect) checkExpectation(expect);
     const bytes = payload.length + APPEND_OVERHEAD_BYTES;
     this.#checkRoom(bytes);
-    this.#checkSequence(sequence, recordCount);
+    this.#isNumbered = sequence !== undefined;
+    if (sequence !== undefined) {
+      this.#nextSequence = sequence + recordCount;
+      this.#failed.repeated(this.#nextSequence);
+    }
     const { signal, timeoutMs = this.#context.policy.maxElapsedMs } = options;
     const span = this.#context.startSpan?.(recordCount);
     const append: PendingAppend = {
@@ -192,14 +220,12 @@ export class LogProducer<V> implements Producer<V> {
         resolve(offset, term, index, duplicate);
       },
       reject:
-        span === undefined && sequence === undefined
+        span === undefined && sequence === undefined && !this.#stopsOnFailure
           ? reject
           : (error) => {
-              // The same append may be repeated, and no earlier one.
-              if (error.outcome === "unknown") this.#sequencesUsed(sequence ?? 0);
               span?.end(error);
-              if (error.code !== "EXPECTATION_FAILED") this.#rejectLater(append, error);
               reject(error);
+              this.#failedLate(append, error);
             },
       span,
       serial: 0,
@@ -227,31 +253,59 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   /** Either all appends have sequences, which rise, or none has: the log numbers the others. */
-  #checkSequence(sequence: number | undefined, recordCount: number): void {
+  #checkedSequence(sequence: number | undefined): number | undefined {
     const isNumbered = sequence !== undefined;
     if (isNumbered && this.#name === undefined) throw needsName("sequences");
-    if ((this.#isNumbered ??= isNumbered) !== isNumbered)
+    if ((this.#isNumbered ?? isNumbered) !== isNumbered)
       throw new LogError("INVALID_ARGUMENT", "some appends have a sequence and others have none", {
         hint: "give one to each append, or to none",
       });
-    if (!isNumbered) return;
-    const next = sequence + recordCount;
-    const lowest = sequence < this.#nextSequence ? this.#lowestFree() : 0;
-    if (!Number.isSafeInteger(next) || sequence < lowest)
-      throw new LogError("INVALID_ARGUMENT", `the sequence is ${sequence}`, {
-        hint: `give a whole number from ${lowest} on: sequences rise`,
-      });
-    this.#nextSequence = next;
+    if (!isNumbered || sequence === this.#failed.lowest) return sequence;
+    const free = sequence < this.#nextSequence ? this.#lowestFree() : 0;
+    const lowest = Math.min(free, this.#failed.lowest ?? free);
+    if (Number.isSafeInteger(sequence) && sequence >= lowest) return sequence;
+    throw new LogError("INVALID_ARGUMENT", `the sequence is ${sequence}`, {
+      hint: `give a whole number from ${lowest} on: sequences rise`,
+    });
   }
 
   /**
-   * If later appends were written, a program that starts again would continue after them, and never
-   * know that this one is missing.
+   * If a later append were written, a program that starts again would continue after it, and never
+   * know that the failed one is missing.
    */
-  #rejectLater({ sequence, serial }: PendingAppend, { message }: LogError): void {
-    if (sequence === undefined || this.#rejecting) return;
+  #checkNoneIsMissing(sequence: number): void {
+    const missing = this.#failed.lowest;
+    if (missing === undefined || sequence <= missing) return;
+    const message = `sequence ${sequence} must wait: the append with sequence ${missing} failed`;
+    throw new LogError("ABORTED", message, {
+      hint: `continue with sequence ${missing}, or with a new producer after its lastSequence`,
+    });
+  }
+
+  /** @returns whether later appends must not be written */
+  #noteFailure(sequence: number | undefined, { code, message }: LogError): boolean {
+    if (this.#stopsOnFailure) {
+      this.#stopped ??= new LogError("ABORTED", `an earlier append failed: ${message}`);
+      return true;
+    }
+    if (sequence === undefined) return false;
+    const mustBeRepeated = !MAY_BE_LEFT_OUT.has(code);
+    if (mustBeRepeated) this.#failed.add(sequence);
+    else if (sequence === this.#failed.lowest) this.#failed.repeated(sequence + 1);
+    return mustBeRepeated;
+  }
+
+  /** An append in the buffer has failed. Later ones fail at once, before they can be sent again. */
+  #failedLate({ recordCount, sequence, serial }: PendingAppend, error: LogError): void {
+    if (sequence !== undefined && error.outcome === "unknown") {
+      this.#sequencesUsed(sequence);
+      this.#buffer.mayBeWritten(sequence + recordCount);
+    }
+    if (!this.#noteFailure(sequence, error) || this.#rejecting) return;
     this.#rejecting = true;
-    const why = new LogError("ABORTED", `the append with sequence ${sequence} failed: ${message}`);
+    const why =
+      this.#stopped ??
+      new LogError("ABORTED", `the append with sequence ${sequence} failed: ${error.message}`);
     for (const later of [...this.#buffer.unsettled()])
       if (later.serial > serial) this.#giveUp(later, why);
     this.#rejecting = false;

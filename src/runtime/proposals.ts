@@ -5,7 +5,6 @@ import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import {
   type EntryType,
-  FIRST_NAMED_ID,
   FRAME_HEADER_BYTES,
   type FrameBlock,
   type PayloadSealer,
@@ -233,9 +232,8 @@ export class ProposalQueue {
     this.#cut = error;
     this.#context.metrics.proposals.failed(group.length - from, error.code);
     for (const { producer, settle } of group.slice(from)) {
-      // Later appends of a named producer must not overtake it: they would look like its
-      // successors.
-      if (producer !== undefined && producer.id >= FIRST_NAMED_ID) this.#fences.close(producer.id);
+      // Later appends of its producer are gathered already, and must not overtake it.
+      if (producer !== undefined) this.#fences.close(producer.id);
       settle?.(error);
     }
   }

@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Client, codecs, connect, LogError, type Producer } from "../../src/index.ts";
 import { TestCluster } from "../support/cluster.ts";
@@ -81,6 +82,73 @@ describe("A named producer", () => {
     await expect(seventh).rejects.toMatchObject({ code: "ABORTED", outcome: "failed" });
     await producer.append({ value: "6" }, { sequence: 6 });
     expect(await named("numbered").lastSequence).toBe(6);
+  });
+
+  it("writes no higher number until every append that failed is repeated", async () => {
+    const from = await end();
+    const producer = named("owes");
+    const append = (sequence: number, signal?: AbortSignal) =>
+      producer.append({ value: `${sequence}` }, { sequence, signal });
+    const caller = new AbortController();
+    const failed = Promise.allSettled([append(0, caller.signal), append(5)]);
+    caller.abort();
+    await failed;
+    await producer.drain();
+    const waitsFor = (sequence: number) => ({
+      code: "ABORTED",
+      outcome: "failed",
+      hint: expect.stringContaining(`continue with sequence ${sequence},`),
+    });
+    await expect(append(9)).rejects.toMatchObject(waitsFor(0));
+    await append(0);
+    await expect(append(9)).rejects.toMatchObject(waitsFor(5));
+    await Promise.all([append(5), append(9), append(10)]);
+    expect(await valuesFrom(from)).toEqual(["0", "5", "9", "10"]);
+  });
+
+  it("lets no small append hide one that the full buffer has refused", async () => {
+    const producer = client.producer({ name: "full", maxBufferedBytes: 1000 });
+    const values = ["a", "b".repeat(900), "c"];
+    const appends = values.map((value, sequence) => producer.append({ value }, { sequence }));
+    expect(await Promise.allSettled(appends)).toMatchObject([
+      { status: "fulfilled" },
+      { reason: { code: "BACKPRESSURE" } },
+      { reason: { code: "ABORTED" } },
+    ]);
+  });
+
+  it("may leave out a record that is too large", async () => {
+    const producer = named("large");
+    const large = producer.append({ value: "x".repeat(1 << 20) }, { sequence: 0 });
+    await expect(large).rejects.toMatchObject({ code: "RECORD_TOO_LARGE" });
+    expect(await producer.append({ value: "b" }, { sequence: 1 })).toHaveProperty("offset");
+  });
+
+  it("continues from the first of several appends with an unknown outcome", async () => {
+    const from = await end();
+    const producer = named("unknown");
+    const append = (sequence: number, signal?: AbortSignal) =>
+      producer.append({ value: `${sequence}` }, { sequence, signal });
+    await append(0);
+    const caller = new AbortController();
+    const given = Promise.allSettled([append(1, caller.signal), append(2)]);
+    // They are sent at the end of the tick.
+    await setImmediate();
+    caller.abort();
+    const unknown = { reason: { outcome: "unknown" } };
+    expect(await given).toMatchObject([unknown, unknown]);
+    await Promise.all([1, 2, 3, 4].map((sequence) => append(sequence)));
+    expect(await valuesFrom(from)).toEqual(["0", "1", "2", "3", "4"]);
+  });
+
+  it("writes nothing after a batch of which the log has only a part", async () => {
+    await named("part").append({ value: "0" }, { sequence: 0 });
+    const producer = named("part");
+    await Promise.allSettled([
+      producer.appendBatch([{ value: "0" }, { value: "1" }], { sequence: 0 }),
+      producer.append({ value: "2" }, { sequence: 2 }),
+    ]);
+    expect(await named("part").lastSequence).toBe(0);
   });
 
   it("ends when another program opens its name, and never takes it back", async () => {

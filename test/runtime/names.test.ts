@@ -187,6 +187,24 @@ describe("a refused append", () => {
   /** The leader has room for about twenty. */
   const crowded = () => SmallCluster.started(8, {}, { maxUncommittedBytes: 2000 });
 
+  it("is not overtaken by a smaller one of a producer without a name", async () => {
+    const cluster = await SmallCluster.started(8, {}, { maxUncommittedBytes: 1 << 20 });
+    const leader = await cluster.leader();
+    leader.openProducer(7, 1);
+    // The first two fill a group, so the third is proposed by itself, and there is room for it.
+    const sent = [600_000, 600_000, 1].map((bytes, sequence) => {
+      const value = Buffer.alloc(bytes);
+      const payload = encodeRecordBatch([{ key: undefined, value, headers: [] }]);
+      const producer = { id: 7, epoch: 1, sequence };
+      return new Promise((settle) => leader.append({ payload, recordCount: 1, producer }, settle));
+    });
+    expect(await cluster.result(Promise.all(sent))).toMatchObject([
+      { offset: 0 },
+      { code: "BACKPRESSURE" },
+      { outcome: "failed" },
+    ]);
+  });
+
   it("is no first copy: its repetition is refused, too", async () => {
     const cluster = await crowded();
     const program = new Program(cluster);

@@ -1,11 +1,17 @@
-import { setTimeout as sleep } from "node:timers/promises";
-import type { AppendAck, AppendExpectation, Client, Producer } from "../../client/index.ts";
-import { LogError } from "../../common/errors.ts";
-import { type Batch, batchesOfLines, batchesOfValues } from "../append-input.ts";
+import {
+  type Batch,
+  type BatchSize,
+  importRecords,
+  type ImportResult,
+} from "../../client/import.ts";
+import type { AppendAck, Client } from "../../client/index.ts";
+import { systemClock, systemScheduler } from "../../common/system-ports.ts";
+import { batchesOfLines, batchesOfValues } from "../append-input.ts";
+import { importFailure, importWarning } from "../append-report.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { clusterFlags, withClient } from "../cluster-client.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
-import { EXIT, invalidValue } from "../failure.ts";
+import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
 import { counted, grouped } from "../numbers.ts";
 import { parseByte } from "../record-text.ts";
@@ -102,104 +108,62 @@ export const append = defineCommand({
       throw invalidValue("--tombstone", "which key?", "`balsa append -Z -k KEY ''`");
     if (args.sequence !== undefined && args.producer === undefined)
       throw invalidValue("--sequence", "whose numbers are they?", "add --producer NAME");
-    await withClient(args, (client) => appendWith(client, args));
+    const run = new AppendRun(args);
+    try {
+      await withClient(args, (client) => run.all(client));
+    } catch (thrown) {
+      throw run.explained(thrown);
+    }
   },
 });
 
-/** Sent and not acknowledged yet: enough to keep the pipeline full, and a bound on memory. */
-const MAX_BUFFERED_BYTES = 16 << 20;
 const PROGRESS_INTERVAL_MS = 250;
-/** How long the command waits for outstanding acknowledgements after Ctrl-C. */
-const INTERRUPT_GRACE_MS = 2_000;
+const EXIT_OF_SIGNAL = { SIGINT: EXIT.interrupted, SIGTERM: EXIT.terminated } as const;
 
-async function appendWith(client: Client, args: Arguments): Promise<void> {
-  const name = args.producer;
-  const producer = client.producer({ name, maxBufferedBytes: MAX_BUFFERED_BYTES });
-  const run = new AppendRun(producer, args);
-  const interrupted = new Promise<"interrupted">((resolve) => {
-    process.once("SIGINT", () => {
-      resolve("interrupted");
-      process.once("SIGINT", () => process.exit(EXIT.interrupted));
-    });
-  });
-  const stopProgress = run.showProgress();
-  try {
-    const end = await Promise.race([run.all(), interrupted]);
-    if (end === "interrupted") {
-      run.interrupt();
-      await Promise.race([producer.flush(), sleep(INTERRUPT_GRACE_MS)]).catch(() => {});
-    }
-  } finally {
-    stopProgress();
-    run.printSummary();
-  }
-  // An open stdin would keep the process running, and closing the producer may take long.
-  if (run.interrupted) process.exit(EXIT.interrupted);
-  await producer.close();
-}
-
+/** Connects an import with the process: its input, output and signals. */
 class AppendRun {
-  readonly #producer: Producer;
   readonly #args: Arguments;
-  readonly #progress = new AppendProgress();
-  #sent = 0;
-  /** Number of the next record, if they are numbered. */
-  #sequence: number | undefined;
-  /** Records with lower numbers are in the log. */
-  #firstNew = 0;
-  #skipped = 0;
-  /** Of the first batch. */
-  #expect: AppendExpectation | undefined;
-  #failure: LogError | undefined;
+  #progress = new AppendProgress();
+  #result: ImportResult | undefined;
   #printing: boolean;
-  interrupted = false;
 
-  constructor(producer: Producer, args: Arguments) {
-    this.#producer = producer;
+  constructor(args: Arguments) {
     this.#args = args;
     this.#printing = args.printAcks;
-    this.#sequence = args.sequence;
-    const nextOffset = args.expectNextOffset;
-    this.#expect = nextOffset === undefined ? undefined : { nextOffset };
     // The append continues when the reader of the acknowledgements goes away.
     process.stdout.removeAllListeners("error").on("error", () => (this.#printing = false));
   }
 
-  async all(): Promise<void> {
-    const { rate } = this.#args;
-    const startedAtMs = performance.now();
-    let refused: { readonly thrown: unknown } | undefined;
-    try {
-      if (this.#sequence !== undefined)
-        this.#firstNew = ((await this.#producer.lastSequence) ?? -1) + 1;
-      for await (const read of this.#batches()) {
-        if (this.interrupted) return;
-        const batch = this.#withoutKnown(read);
-        if (batch.length === 0) continue;
-        if (rate !== undefined) {
-          const dueMs = startedAtMs + (this.#sent / rate) * 1000;
-          const earlyMs = dueMs - performance.now();
-          if (earlyMs > 1) await sleep(earlyMs);
-        }
-        await this.#send(batch);
-        if (this.#failure !== undefined) break;
-      }
-    } catch (thrown) {
-      refused = { thrown };
-    }
-    // Also after a refused line: the records before it are appended.
-    if (!this.interrupted) await this.#producer.flush();
-    // A failed append matters more than a refused line.
-    if (this.#failure !== undefined) throw this.#failure;
-    if (refused !== undefined) throw refused.thrown;
+  async all(client: Client): Promise<void> {
+    const args = this.#args;
+    const signal = interruption();
+    this.#progress = new AppendProgress();
+    const stopProgress = this.#showProgress();
+    const result = await importRecords(client, this.#batches(), {
+      clock: systemClock,
+      scheduler: systemScheduler,
+      name: args.producer,
+      sequence: args.sequence,
+      expectNextOffset: args.expectNextOffset,
+      recordsPerSecond: args.rate,
+      signal,
+      onAcknowledged: (acks, size) => this.#acknowledged(acks, size),
+    }).finally(stopProgress);
+    this.#result = result;
+    // An open stdin would keep the process running.
+    if (args.value.length === 0) process.stdin.destroy();
+    this.#printSummary(result);
+    if (result.end === "failed") throw result.error;
+    if (result.end === "interrupted") throw signal.reason;
   }
 
-  interrupt(): void {
-    this.interrupted = true;
-    process.stdin.pause();
+  /** The error, with the place to continue at. */
+  explained(thrown: unknown): unknown {
+    if (this.#result === undefined) return thrown;
+    return importFailure(thrown, this.#result, this.#args, this.#progress.summary().lastOffset);
   }
 
-  showProgress(): () => void {
+  #showProgress(): () => void {
     if (this.#args.quiet || process.stderr.isTTY !== true) return () => {};
     const timer = setInterval(() => {
       process.stderr.write(`\r\u001B[K${this.#progress.line()}`);
@@ -210,20 +174,28 @@ class AppendRun {
     };
   }
 
-  printSummary(): void {
-    const unknown = this.#sent - this.#progress.records;
+  #printSummary(result: ImportResult): void {
+    const { skipped, unacknowledged, beyondInput } = result;
+    const warning = importWarning(result, this.#args);
     if (this.#asJson) {
+      const line = JSON.stringify({
+        ...this.#progress.summary(),
+        skipped: skipped || undefined,
+        unacknowledged,
+        beyondInput: beyondInput || undefined,
+        warning,
+      });
       // Acknowledgements on stdout are the data; the summary would be one object too many.
-      const skipped = this.#skipped === 0 ? {} : { skipped: this.#skipped };
-      const summary = { ...this.#progress.summary(), ...skipped, unacknowledged: unknown };
-      const line = JSON.stringify(summary);
       if (this.#args.printAcks) say(line);
       else process.stdout.write(`${line}\n`);
-    } else if (!this.#args.quiet || unknown > 0) {
-      const rest = unknown === 0 ? "" : `; ${unknown} sent and not acknowledged`;
-      const known = this.#skipped === 0 ? "" : `; ${grouped(this.#skipped)} were in the log before`;
+      return;
+    }
+    if (!this.#args.quiet || unacknowledged > 0) {
+      const rest = unacknowledged === 0 ? "" : `; ${unacknowledged} sent and not acknowledged`;
+      const known = skipped === 0 ? "" : `; ${grouped(skipped)} were in the log before`;
       say(`acknowledged: ${this.#progress.line()}${known}${rest}`);
     }
+    if (warning !== undefined) say(`warning: ${warning}`);
   }
 
   get #asJson(): boolean {
@@ -240,37 +212,8 @@ class AppendRun {
     return batchesOfLines(process.stdin, options, this.#args.delimiter);
   }
 
-  /** An earlier run of the command may have appended some of them. */
-  #withoutKnown(batch: Batch): Batch {
-    if (this.#sequence === undefined) return batch;
-    const known = Math.min(batch.length, Math.max(0, this.#firstNew - this.#sequence));
-    this.#sequence += known;
-    this.#skipped += known;
-    // What was expected of the first record was true when it was appended.
-    if (known > 0) this.#expect = undefined;
-    return batch.slice(known);
-  }
-
-  async #send(batch: Batch): Promise<void> {
-    let bytes = 0;
-    for (const { value } of batch) bytes += value?.length ?? 0;
-    const cost = 2 * bytes + 64 * batch.length;
-    if (this.#producer.bufferedBytes + cost > MAX_BUFFERED_BYTES) await this.#producer.drain();
-    this.#sent += batch.length;
-    const expect = this.#expect;
-    const sequence = this.#sequence;
-    if (sequence !== undefined) this.#sequence = sequence + batch.length;
-    const answered = this.#producer.appendBatch(batch, { expect, sequence }).then(
-      (acks) => this.#acknowledged(acks, bytes),
-      (thrown: unknown) => (this.#failure ??= LogError.from(thrown)),
-    );
-    this.#expect = undefined;
-    // Nothing may follow a batch that is refused.
-    if (expect !== undefined) await answered;
-  }
-
-  #acknowledged(acks: readonly AppendAck[], bytes: number): void {
-    this.#progress.acknowledged(acks, bytes);
+  #acknowledged(acks: readonly AppendAck[], { valueBytes }: BatchSize): void {
+    this.#progress.acknowledged(acks, valueBytes);
     if (!this.#printing) return;
     const lines = acks.map((ack) =>
       this.#asJson
@@ -279,6 +222,17 @@ class AppendRun {
     );
     process.stdout.write(`${lines.join("\n")}\n`);
   }
+}
+
+/** Aborted with a Failure by the first Ctrl-C or SIGTERM; the second one ends the process. */
+function interruption(): AbortSignal {
+  const controller = new AbortController();
+  for (const [name, exitCode] of Object.entries(EXIT_OF_SIGNAL))
+    process.on(name, () => {
+      if (controller.signal.aborted) process.exit(exitCode);
+      controller.abort(new Failure(exitCode, "ABORTED", `interrupted by ${name}`));
+    });
+  return controller.signal;
 }
 
 /** What has been acknowledged so far. */

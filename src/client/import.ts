@@ -1,0 +1,247 @@
+import { LogError } from "../common/errors.ts";
+import type { Clock, Scheduler } from "../common/ports.ts";
+import type { AppendAck } from "./append-buffer.ts";
+import type { Client } from "./log-client.ts";
+import type { Producer } from "./producer.ts";
+import type { AppendInput } from "./record.ts";
+import { Scope, sleep, within } from "./scope.ts";
+
+/** Records that are written together or not at all. */
+export type Batch = readonly AppendInput[];
+
+export interface ImportOptions {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  /** The log remembers how far the import is under this name. */
+  readonly name?: string | undefined;
+  /**
+   * Number of the input's first record; it needs a name. Records with numbers that the log knows
+   * are skipped. Default: the number after the name's last one.
+   */
+  readonly sequence?: number | undefined;
+  /** Nothing is written unless the input's first record gets this offset. */
+  readonly expectNextOffset?: number | undefined;
+  readonly recordsPerSecond?: number | undefined;
+  /** No input is read while so many bytes wait for their acknowledgement. Default 16 MiB. */
+  readonly maxBufferedBytes?: number | undefined;
+  /** Ends the reading. What was read may still be acknowledged for two seconds. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called for each batch, in the order of the input. */
+  readonly onAcknowledged?: (acks: readonly AppendAck[], batch: BatchSize) => void;
+}
+
+export interface BatchSize {
+  readonly records: number;
+  readonly valueBytes: number;
+}
+
+/**
+ * How far an import came. The log has the first `skipped + acknowledged` records of the input, and
+ * perhaps the first few of the next `unknown` ones. It has no others, and never will.
+ */
+export interface ImportResult {
+  /** Why it ended: `failed` if an append failed or the input threw. */
+  readonly end: "complete" | "interrupted" | "failed";
+  /** What was thrown, if it failed. A failed append matters more than bad input after it. */
+  readonly error: unknown;
+  /** Records that an earlier import had appended. */
+  readonly skipped: number;
+  readonly acknowledged: number;
+  /** Records that were given to the producer, and not acknowledged. */
+  readonly unacknowledged: number;
+  /** Those of them that may be in the log. */
+  readonly unknown: number;
+  /** With a name: the number of the input's first record, once it is known. */
+  readonly firstSequence: number | undefined;
+  /** With a name: the number after the last one that the log had before, once it is known. */
+  readonly knownEnd: number | undefined;
+  /** How many numbers the log knows beyond the end of a complete input: it may be another input. */
+  readonly beyondInput: number;
+}
+
+/** Enough to keep the pipeline full, and a bound on memory. */
+const MAX_BUFFERED_BYTES = 16 << 20;
+const INTERRUPT_GRACE_MS = 2_000;
+
+/**
+ * Appends the batches in order, many at a time. Whatever fails, what it writes is a prefix of the
+ * input. Failures are part of the result.
+ * @throws LogError CLOSED | INVALID_ARGUMENT before anything is read
+ */
+export async function importRecords(
+  client: Pick<Client, "producer">,
+  batches: AsyncIterable<Batch> | Iterable<Batch>,
+  options: ImportOptions,
+): Promise<ImportResult> {
+  await using producer = client.producer({
+    name: options.name,
+    stopOnFailure: true,
+    // The import waits for room itself, so no append is refused for lack of it.
+    maxBufferedBytes: Number.MAX_SAFE_INTEGER,
+  });
+  return await new Import(producer, options).run(batches);
+}
+
+class Import {
+  readonly #producer: Producer;
+  readonly #options: ImportOptions;
+  /** Ends with the caller's signal, and with the first append that fails. */
+  readonly #reading = new Scope();
+  /** Ends when the import waits for acknowledgements no longer. */
+  readonly #waiting = new Scope();
+  /** One for each batch without an outcome; it resolves when the outcome has been counted. */
+  readonly #pending: Promise<void>[] = [];
+  #startedMs = 0;
+  #firstSequence: number | undefined;
+  #knownEnd: number | undefined;
+  #skipped = 0;
+  #sent = 0;
+  #acknowledged = 0;
+  #unknown = 0;
+  #failure: LogError | undefined;
+
+  constructor(producer: Producer, options: ImportOptions) {
+    this.#producer = producer;
+    this.#options = options;
+    this.#firstSequence = options.sequence;
+  }
+
+  async run(batches: AsyncIterable<Batch> | Iterable<Batch>): Promise<ImportResult> {
+    const { signal } = this.#options;
+    using reading = this.#reading.follow(signal);
+    let refused: { readonly thrown: unknown } | undefined;
+    let isRead = false;
+    try {
+      await this.#sendAll(batches);
+      isRead = true;
+    } catch (thrown) {
+      if (reading.error === undefined) refused = { thrown };
+    }
+    // Also after bad input: the records before it are appended.
+    await this.#outcomes();
+    const isComplete = isRead && this.#failure === undefined;
+    const failure = this.#waiting.error === undefined ? this.#failure : undefined;
+    const error = failure ?? refused?.thrown;
+    const hasFailed = failure !== undefined || refused !== undefined;
+    return {
+      end: isComplete ? "complete" : hasFailed ? "failed" : "interrupted",
+      error,
+      skipped: this.#skipped,
+      acknowledged: this.#acknowledged,
+      unacknowledged: this.#sent - this.#acknowledged,
+      unknown: this.#unknown,
+      firstSequence: this.#firstSequence,
+      knownEnd: this.#knownEnd,
+      beyondInput: isComplete ? this.#stillKnown : 0,
+    };
+  }
+
+  async #sendAll(batches: AsyncIterable<Batch> | Iterable<Batch>): Promise<void> {
+    const { signal } = this.#reading;
+    const { clock, name, sequence } = this.#options;
+    this.#startedMs = clock.nowMs();
+    if (sequence !== undefined) await this.#openName();
+    const input = each(batches);
+    try {
+      for (;;) {
+        if (signal.aborted) throw signal.reason;
+        // An input that is silent must not delay the report of a failure.
+        const { done, value: read } = await within(signal, input.next());
+        if (done === true) return;
+        if (name !== undefined && this.#knownEnd === undefined) await this.#openName();
+        const known = Math.min(read.length, this.#stillKnown);
+        this.#skipped += known;
+        if (known === read.length) continue;
+        await this.#nextTurn();
+        if (signal.aborted) throw signal.reason;
+        this.#send(known === 0 ? read : read.slice(known));
+      }
+    } finally {
+      input.return().catch(() => undefined);
+    }
+  }
+
+  async #openName(): Promise<void> {
+    const last = this.#producer.lastSequence;
+    last.catch(() => undefined);
+    this.#knownEnd = ((await within(this.#reading.signal, last)) ?? -1) + 1;
+    this.#firstSequence ??= this.#knownEnd;
+  }
+
+  /** The number of the next record of the input, if the records have numbers. */
+  get #nextSequence(): number | undefined {
+    const first = this.#firstSequence;
+    return first === undefined ? undefined : first + this.#skipped + this.#sent;
+  }
+
+  /** How many of the next records the log has already. */
+  get #stillKnown(): number {
+    return Math.max(0, (this.#knownEnd ?? 0) - (this.#nextSequence ?? 0));
+  }
+
+  /** Waits until the rate and the buffer allow another batch. */
+  async #nextTurn(): Promise<void> {
+    const { signal } = this.#reading;
+    const { clock, scheduler, recordsPerSecond } = this.#options;
+    const { maxBufferedBytes = MAX_BUFFERED_BYTES } = this.#options;
+    if (recordsPerSecond !== undefined) {
+      const earlyMs = this.#startedMs + (this.#sent / recordsPerSecond) * 1000 - clock.nowMs();
+      if (earlyMs > 1) await sleep(scheduler, earlyMs, signal);
+    }
+    while (this.#pending[0] !== undefined && this.#producer.bufferedBytes >= maxBufferedBytes)
+      await within(signal, this.#pending[0]);
+  }
+
+  #send(batch: Batch): void {
+    const { expectNextOffset: nextOffset } = this.#options;
+    // If the first record was skipped, what was expected of it was true when it was appended.
+    const isFirst = this.#skipped + this.#sent === 0;
+    const outcome = this.#producer
+      .appendBatch(batch, {
+        expect: isFirst && nextOffset !== undefined ? { nextOffset } : undefined,
+        sequence: this.#nextSequence,
+        signal: this.#waiting.signal,
+      })
+      .catch((thrown: unknown) => LogError.from(thrown));
+    this.#sent += batch.length;
+    this.#pending.push(this.#count(outcome, sizeOf(batch), this.#pending.at(-1)));
+  }
+
+  /** Counts an outcome after that of the batch before. */
+  async #count(
+    outcome: Promise<AppendAck[] | LogError>,
+    size: BatchSize,
+    before: Promise<void> | undefined,
+  ): Promise<void> {
+    await before;
+    const acks = await outcome;
+    void this.#pending.shift();
+    if (this.#failure === undefined && !(acks instanceof LogError)) {
+      this.#acknowledged += size.records;
+      return this.#options.onAcknowledged?.(acks, size);
+    }
+    if (!(acks instanceof LogError) || acks.outcome === "unknown") this.#unknown += size.records;
+    if (acks instanceof LogError) this.#reading.end((this.#failure ??= acks));
+  }
+
+  /** Waits until every batch has an outcome; after an interruption only for a short time. */
+  async #outcomes(): Promise<void> {
+    const all = this.#pending.at(-1) ?? Promise.resolve();
+    await within(this.#reading.signal, all).catch(() => undefined);
+    const cancel = this.#options.scheduler.after(INTERRUPT_GRACE_MS, () =>
+      this.#waiting.end(new LogError("ABORTED", "the import was interrupted")),
+    );
+    await all.finally(cancel);
+  }
+}
+
+async function* each(batches: AsyncIterable<Batch> | Iterable<Batch>): AsyncGenerator<Batch, void> {
+  yield* batches;
+}
+
+function sizeOf(batch: Batch): BatchSize {
+  let valueBytes = 0;
+  for (const { value } of batch)
+    valueBytes += typeof value === "string" ? Buffer.byteLength(value) : (value?.length ?? 0);
+  return { records: batch.length, valueBytes };
+}

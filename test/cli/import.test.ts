@@ -1,0 +1,70 @@
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { eventually } from "../support/until.ts";
+import { SingleNode } from "./single-node.ts";
+
+let single: SingleNode;
+
+beforeAll(async () => {
+  single = await SingleNode.start();
+});
+
+afterAll(() => single[Symbol.asyncDispose]());
+
+async function valuesOf(key: string): Promise<string> {
+  return (await single.balsa(["tail", "-k", key, "-e"])).stdout.toString();
+}
+
+describe("balsa append", () => {
+  it("leaves a prefix when its node is paused for too long, and completes it when repeated", async () => {
+    const lines = Array.from({ length: 24_000 }, (_, at) => `${`${at}`.padEnd(1000)}\n`);
+    const words = ["append", "-k", "paused", "--producer", "paused", "--sequence", "0"];
+    const running = single.run([...words, "--timeout", "3s", "--print-acks"]);
+    running.child.stdin?.write(lines[0]);
+    await running.says("0\t1\n");
+    single.node.child.kill("SIGSTOP");
+    running.child.stdin?.end(lines.slice(1).join(""));
+    const { code, stderr } = await running.finished;
+    single.node.child.kill("SIGCONT");
+    expect(code).toBe(9);
+    expect(stderr).toMatch(/the first 1 record of the input, .*repeat the command/);
+    const input = lines.join("");
+    expect(await single.balsa(words, { input })).toMatchObject({ code: 0 });
+    expect((await valuesOf("paused")) === input).toBe(true);
+  });
+
+  it("says after SIGTERM which number continues an import that had a name and no numbers", async () => {
+    const words = ["append", "-k", "ended", "--producer", "ended"];
+    await single.balsa([...words, "before"]);
+    const running = single.run([...words, "--json"]);
+    running.child.stdin?.write("a\nb\n");
+    await eventually("two records", async () => (await valuesOf("ended")) === "before\na\nb\n");
+    running.child.kill("SIGTERM");
+    const { code, stderr } = await running.finished;
+    expect(code).toBe(143);
+    expect(JSON.parse(stderr)).toMatchObject({
+      error: {
+        hint: expect.stringContaining("--sequence 1"),
+        resume: { written: 2, unknown: 0, sequence: 1 },
+      },
+    });
+    await single.balsa([...words, "--sequence", "1"], { input: "a\nb\nc\n" });
+    expect(await valuesOf("ended")).toBe("before\na\nb\nc\n");
+  });
+
+  it("names the record to continue with when it has no name", async () => {
+    const input = '{"value":"a"}\n{"value":"b"}\nnonsense\n';
+    const { code, stderr } = await single.balsa(["append", "-J"], { input });
+    expect([code, stderr]).toEqual([3, expect.stringContaining("continue with record 3")]);
+  });
+
+  it("warns, even with -q, of an input that is shorter than what the log knows, or begins later", async () => {
+    const words = ["append", "-q", "--producer", "short", "--sequence"];
+    await single.balsa([...words, "0", "a", "b", "c"]);
+    const short = await single.balsa([...words, "0", "x"]);
+    expect(short.stderr).toContain('only 1 record, but the log knows "short" up to sequence 2');
+    const json = await single.balsa([...words, "0", "x", "--json"]);
+    expect(JSON.parse(json.stdout.toString())).toMatchObject({ skipped: 1, beyondInput: 2 });
+    const late = await single.balsa([...words, "7", "x"]);
+    expect(late.stderr).toContain("the input began at 7");
+  });
+});

@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import { fstatSync, writeFileSync } from "node:fs";
 
 export const OUTPUT_FORMATS = ["table", "json", "ndjson", "simple"] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
@@ -127,6 +128,18 @@ export async function write(data: string | Uint8Array): Promise<void> {
   if (!process.stdout.write(data)) await once(process.stdout, "drain");
 }
 
+let isFile: boolean | undefined;
+
+/** Resolves when the system has all bytes: unlike after {@link write}, none wait in the process. */
+async function writeThrough(bytes: Uint8Array): Promise<void> {
+  isFile ??= fstatSync(process.stdout.fd).isFile();
+  // The stream takes it for a success when a full disk accepts only a part.
+  if (isFile) return writeFileSync(process.stdout.fd, bytes);
+  await new Promise<void>((resolve, reject) => {
+    process.stdout.write(bytes, (error) => (error ? reject(error) : resolve()));
+  });
+}
+
 /** In columns: every character that tables use has one. */
 function width(text: string): number {
   return [...text].length;
@@ -180,11 +193,18 @@ export class GatheredOutput {
     for (const bytes of this.#full.splice(0)) await write(bytes);
   }
 
-  /** Begins a new chunk: the stream may still use the old one. */
+  /** Resolves when all that was added has left the process. @throws the error of the system */
+  async flushThrough(): Promise<void> {
+    this.#turn();
+    for (const bytes of this.#full.splice(0)) await writeThrough(bytes);
+  }
+
+  /** Continues after the bytes so far, which the stream may still use, or in a new chunk. */
   #turn(): void {
     if (this.#length === 0) return;
     this.#full.push(this.#chunk.subarray(0, this.#length));
-    this.#chunk = Buffer.allocUnsafe(CHUNK_BYTES);
+    const rest = this.#chunk.subarray(this.#length);
+    this.#chunk = rest.length >= CHUNK_BYTES / 2 ? rest : Buffer.allocUnsafe(CHUNK_BYTES);
     this.#length = 0;
   }
 }

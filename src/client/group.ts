@@ -1,16 +1,10 @@
-import { type ErrorCode, LogError } from "../common/errors.ts";
+import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
-import { type Deferred, deferred, Sequencer } from "../common/promises.ts";
-import type { Channel, ClientListener, ClientStream } from "../wire/call-port.ts";
-import type {
-  GroupOpened,
-  JoinGroup,
-  JoinGroupRequest,
-  JoinGroupResponse,
-} from "../wire/log-messages.ts";
+import { Sequencer } from "../common/promises.ts";
+import type { GroupOpened } from "../wire/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import { LeaderLivenessCheck } from "./append-stream.ts";
 import { Backoff, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
+import { FINAL, GroupMember } from "./group-member.ts";
 import {
   type AppendInput,
   type Codec,
@@ -19,11 +13,16 @@ import {
   plainValues,
 } from "./record.ts";
 import { Scope, sleep, within } from "./scope.ts";
-import { checkFrom, type From, LogTail, startOffset } from "./tail.ts";
+import {
+  checkFrom,
+  checkReadOptions,
+  type From,
+  LogTail,
+  type ReadOptions,
+  startOffset,
+} from "./tail.ts";
 
-export interface GroupOptions<V = Uint8Array> {
-  /** Default: values are bytes. */
-  readonly codec?: Codec<V> | undefined;
+export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
   /** Where a new group begins. Default `start`. One that has a position continues there. */
   readonly from?: From | undefined;
   /**
@@ -31,21 +30,19 @@ export interface GroupOptions<V = Uint8Array> {
    * is finished when the loop asks for the next one. Default true.
    */
   readonly autoCommit?: boolean | { readonly everyMs: number } | undefined;
-  /** Another member takes over when the leader has heard nothing for so long. Default 800. */
+  /** Another member takes over when the leader has heard nothing for so long. Default 3000. */
   readonly leaseMs?: number | undefined;
   /**
-   * What happens when the position of the group is trimmed: an error (default), or a skip to the
-   * log start.
+   * Stops the loop without an error: it gets no more records. As soon as its body has returned, the
+   * member commits as `autoCommit` says, and lets another one take over.
    */
-  readonly onTrimmed?: "error" | "skip-to-start" | undefined;
-  /** Stops the loop without an error. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface GroupAppendOptions<W> extends CallOptions {
   /** The last record that the inputs come of: the group continues after it. */
   readonly commit: LogRecord<unknown>;
-  /** Of the inputs. Default: strings and bytes. */
+  /** Of the inputs. Default: strings and bytes as they are, other values by the group's codec. */
   readonly codec?: Codec<W> | undefined;
 }
 
@@ -65,7 +62,7 @@ export interface GroupConsumer<V = Uint8Array>
    * Appends all inputs and commits a record, or does neither: what comes of a record is written
    * exactly once. Errors as {@link commit}; then the records come again, here or at another member.
    */
-  append<W = string | Uint8Array>(
+  append<W = V | string | Uint8Array>(
     inputs: readonly AppendInput<W>[],
     options: GroupAppendOptions<W>,
   ): Promise<AppendAck[]>;
@@ -75,6 +72,8 @@ export interface GroupConsumer<V = Uint8Array>
   readonly committed: number | undefined;
   /** Records between the committed position and the newest end of the log that the client knows. */
   readonly lag: number;
+  /** Offsets that `onTrimmed: "skip-to-start"` skipped at this member. */
+  readonly skipped: number;
   /**
    * Changes when the loop begins again at the committed position, because another member was
    * active: drop what is not committed, its records come again. 0 until this member is active.
@@ -84,18 +83,7 @@ export interface GroupConsumer<V = Uint8Array>
   close(): Promise<void>;
 }
 
-const DEFAULT_LEASE_MS = 800;
 const COMMIT_EVERY_MS = 1000;
-/** A stream that lasted for so long was accepted: the next failure is a new one. */
-const SETTLED_MS = 1000;
-
-/** Errors that stay when the call is made again. */
-const FINAL: ReadonlySet<ErrorCode> = new Set([
-  "INVALID_ARGUMENT",
-  "PERMISSION_DENIED",
-  "RECORD_TOO_LARGE",
-  "SEQUENCE_CONFLICT",
-]);
 
 /** The way through the log while no other member is active. */
 interface Turn<V> {
@@ -103,7 +91,9 @@ interface Turn<V> {
   readonly tail: LogTail<V>;
   /** Ends with the turn, and all that waits for its commits. */
   readonly scope: Scope;
-  /** Offset after the last record that the loop has finished. */
+  /** Offset after the last record that the program has got. */
+  delivered: number;
+  /** All records before this offset are finished by the loop, or left out. */
   finished: number;
   /** The position that the last append committed. */
   appended: number;
@@ -114,21 +104,20 @@ export class LogGroup<V> implements GroupConsumer<V> {
   readonly #name: string;
   readonly #options: GroupOptions<V>;
   readonly #onClosed: () => void;
-  readonly #closing = new Scope();
+  readonly #member: GroupMember;
+  /** Ends with the signal or with `close`: the loop gets no more records. */
+  readonly #reading = new Scope();
   /** Commits and appends, one at a time: none may overtake another. */
   readonly #commits = new Sequencer();
   /** Kept when a leader is lost: the next one fences this member if another one was active. */
   #turn: Turn<V> | undefined;
   #generation = 0;
-  #epoch = 0;
-  #term = 0;
   #committed: number | undefined;
-  /** Where the group begins if it is new. */
-  #first: number | undefined;
-  #isActive = false;
-  #activation = newActivation();
-  #running = false;
+  #skipped = 0;
   #iterating = false;
+  /** The member has given up its place, or is about to. */
+  #left: Promise<void> | undefined;
+  #isClosed = false;
   #cancelCommit: Cancel | undefined;
 
   constructor(
@@ -138,10 +127,24 @@ export class LogGroup<V> implements GroupConsumer<V> {
     onClosed: () => void,
   ) {
     checkFrom(options.from);
+    checkReadOptions(options);
     this.#context = context;
     this.#name = name;
     this.#options = options;
     this.#onClosed = onClosed;
+    this.#member = new GroupMember(context, {
+      name,
+      from: options.from,
+      leaseMs: options.leaseMs,
+      activated: (opened) => this.#activated(opened),
+      replaced: () => this.#endTurn(),
+    });
+    this.#reading.signal.addEventListener("abort", () => this.#leaveIfStopped());
+    this.#reading.follow(options.signal);
+  }
+
+  get skipped(): number {
+    return this.#skipped;
   }
 
   get committed(): number | undefined {
@@ -162,21 +165,22 @@ export class LogGroup<V> implements GroupConsumer<V> {
         hint: "call client.group again for a second member",
       });
     this.#iterating = true;
-    const { signal } = this.#options;
-    using scope = new Scope().follow(this.#closing.signal).follow(signal);
+    const { signal } = this.#reading;
     try {
-      while (scope.error === undefined) {
-        const turn = this.#unfinishedTurn() ?? (await this.#nextTurn(scope.signal));
+      while (!signal.aborted) {
+        const turn = this.#unfinishedTurn() ?? (await this.#nextTurn(signal));
         for await (const record of turn.tail) {
-          if (turn !== this.#turn) break;
+          if (turn !== this.#turn || signal.aborted) break;
+          deliver(turn, record);
           yield record;
           turn.finished = record.offset + 1;
         }
       }
     } catch (thrown) {
-      if (scope.error === undefined) throw thrown;
+      if (!signal.aborted) throw thrown;
     } finally {
       this.#iterating = false;
+      this.#leaveIfStopped();
     }
   }
 
@@ -192,21 +196,21 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async commit(upTo?: LogRecord<V>, options: CallOptions = {}): Promise<void> {
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
-    const next = upTo === undefined ? turn.tail.position : positionAfter(upTo, turn);
-    if (next !== undefined) await this.#commitUpTo(turn, next, options);
+    const next = upTo === undefined ? reached(turn) : positionAfter(upTo, turn);
+    await this.#commitUpTo(turn, next, options);
   }
 
-  async append<W = string | Uint8Array>(
+  async append<W = V | string | Uint8Array>(
     inputs: readonly AppendInput<W>[],
     { codec, commit: record, ...options }: GroupAppendOptions<W>,
   ): Promise<AppendAck[]> {
-    const batch = encodeInputs(inputs, codec ?? (plainValues as unknown as Codec<W>));
+    const batch = encodeInputs(inputs, codec ?? plainOr(this.#options.codec));
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
     const next = positionAfter(record, turn);
     using scope = openScope(this.#context, options).follow(turn.scope.signal);
     const append = () => this.#append(turn, next, batch, inputs.length, scope.signal);
-    const { duplicate, index, offset, term } = await this.#commits.run(append);
+    const { duplicate, index, offset, term } = await this.#inOrder(append);
     return inputs.map((_, at) => ({ offset: offset + at, term, index, duplicate }));
   }
 
@@ -215,7 +219,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
     using scope = openScope(this.#context, options);
     const { signal } = scope;
     const next = await startOffset(this.#context, from, { signal });
-    await this.#commits.run(async () => {
+    await this.#inOrder(async () => {
+      if (this.#isClosed) throw closed();
       const turn = this.#turn ?? (await this.#nextTurn(signal));
       await this.#moveTo(next, scope.follow(turn.scope.signal).signal, true);
       this.#beginTurn(turn.generation, next);
@@ -223,10 +228,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   async close(): Promise<void> {
-    this.#cancelCommit?.();
-    if (this.#options.autoCommit !== false) await this.#commitFinished();
+    this.#reading.end(closed());
+    this.#reading[Symbol.dispose]();
+    await this.#leave();
     await this.#commits.run(() => Promise.resolve());
-    this.#closing.end(new LogError("CLOSED", "the group is closed"));
+    this.#isClosed = true;
     this.#endTurn();
     this.#onClosed();
   }
@@ -235,104 +241,68 @@ export class LogGroup<V> implements GroupConsumer<V> {
     return this.close();
   }
 
+  /** Deferred, so that a commit directly after the loop comes first. */
+  #leaveIfStopped(): void {
+    if (this.#reading.signal.aborted && !this.#iterating && this.#left === undefined)
+      this.#context.scheduler.defer(() => void this.#leave());
+  }
+
+  /** Commits as `autoCommit` says, and gives up the place. Never rejects. */
+  #leave(): Promise<void> {
+    this.#cancelCommit?.();
+    this.#left ??= this.#commitFinished().then(() => this.#leaveAfterCommits());
+    return this.#left;
+  }
+
+  #leaveAfterCommits(): Promise<void> {
+    return this.#commits.run(async () => this.#member.leave(closed()));
+  }
+
+  /** A member that has left joins again for one job. It is fenced if another one has taken over. */
+  #inOrder<T>(job: () => Promise<T>): Promise<T> {
+    const result = this.#commits.run(job);
+    if (this.#left !== undefined) void this.#leaveAfterCommits();
+    return result;
+  }
+
   /** Waits until this member is active. */
   async #nextTurn(signal: AbortSignal): Promise<Turn<V>> {
     for (;;) {
-      await this.#active(signal);
+      await this.#member.active(signal);
       if (this.#turn !== undefined) return this.#turn;
     }
   }
 
-  /** The stream on which this member is active: at once, or when it is its turn. */
-  #active(signal: AbortSignal): Promise<MemberStream> {
-    if (!this.#running) {
-      this.#running = true;
-      void this.#run();
-    }
-    return within(signal, this.#activation.promise);
-  }
-
-  /** Keeps this consumer a member at the leader until it closes. Never rejects. */
-  async #run(): Promise<void> {
-    const { binding, clock, closing, policy, random, scheduler, view } = this.#context;
-    const backoff = new Backoff(policy, random);
-    let lostMs: number | undefined;
-    let hinted = false;
-    while (this.#closing.error === undefined) {
-      const address = view.leaderOrNext();
-      const startedMs = clock.nowMs();
-      const served = await this.#serve(address).catch((thrown: unknown) => LogError.from(thrown));
-      const reason = binding.failed(address, served);
-      const nowMs = clock.nowMs();
-      if (this.#isActive || nowMs - startedMs > SETTLED_MS) {
-        lostMs = undefined;
-        backoff.reset();
-      }
-      if (this.#isActive) this.#activation = newActivation();
-      this.#isActive = false;
-      const isReplaced = reason.code === "PRODUCER_FENCED";
-      if (isReplaced) this.#endTurn();
-      lostMs ??= nowMs;
-      const isTooLong = nowMs - lostMs >= policy.maxElapsedMs;
-      if (
-        FINAL.has(reason.code) ||
-        isTooLong ||
-        closing.aborted ||
-        !(policy.enabled || isReplaced)
-      ) {
-        this.#activation.reject(reason);
-        this.#activation = newActivation();
-        break;
-      }
-      // A named leader is asked at once, but two nodes that name each other are not asked in turn.
-      hinted = view.leaderFailed(address, reason) && !hinted;
-      if (!hinted)
-        await sleep(scheduler, backoff.next(), this.#closing.signal).catch(() => undefined);
-    }
-    this.#running = false;
-  }
-
-  /** One stream from the joining to its end; resolves with the reason of the end. */
-  async #serve(address: string): Promise<LogError> {
-    const { signal } = this.#closing;
-    const { from = "start", leaseMs = DEFAULT_LEASE_MS } = this.#options;
-    this.#first ??= await startOffset(this.#context, from, { signal });
-    const channel = await this.#context.binding.channel(address, signal);
-    const join = {
-      group: this.#name,
-      leaseMs,
-      epoch: this.#turn === undefined ? 0 : this.#epoch,
-      firstOffset: this.#first,
-    };
-    const stream = new MemberStream(this.#context, address, channel, join, (opened) => {
-      liveness.term = opened.term;
-      this.#activated(stream, opened);
-    });
-    using liveness = new LeaderLivenessCheck(this.#context, stream, this.#term);
-    const leave = () => stream.leave();
-    signal.addEventListener("abort", leave);
-    if (signal.aborted) leave();
-    const reason = await stream.ended;
-    signal.removeEventListener("abort", leave);
-    return reason;
-  }
-
-  #activated(stream: MemberStream, opened: GroupOpened): void {
-    this.#term = opened.term;
-    this.#epoch = opened.producerEpoch;
+  #activated(opened: GroupOpened): void {
     this.#committed = opened.nextOffset;
     if (this.#turn === undefined) this.#beginTurn(opened.producerEpoch, opened.nextOffset);
-    this.#isActive = true;
-    this.#activation.resolve(stream);
     this.#commitLater();
   }
 
   #beginTurn(generation: number, offset: number): void {
     this.#endTurn();
-    const { codec, onTrimmed, signal } = this.#options;
-    const tail = new LogTail<V>(this.#context, { from: { offset }, codec, onTrimmed, signal });
+    const { codec, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
+    const tail = new LogTail<V>(this.#context, {
+      from: { offset },
+      codec,
+      keyPrefix,
+      onTrimmed,
+      signal: this.#reading.signal,
+      onPassed: (position) => (turn.finished = position),
+      onSkipped: (offsets) => {
+        this.#skipped += offsets;
+        onSkipped?.(offsets);
+      },
+      onUndecodable: (record, error) => {
+        if (onUndecodable === undefined) throw undecodable(this.#name, record, error);
+        deliver(turn, record);
+        return onUndecodable(record, error);
+      },
+    });
+    const scope = new Scope();
+    const turn = { generation, tail, scope, delivered: offset, finished: offset, appended: 0 };
     this.#generation = generation;
-    this.#turn = { generation, tail, scope: new Scope(), finished: offset, appended: 0 };
+    this.#turn = turn;
   }
 
   #endTurn(): void {
@@ -343,13 +313,14 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   #commitLater(): void {
-    const { autoCommit = true } = this.#options;
-    if (autoCommit === false || this.#cancelCommit !== undefined) return;
-    const everyMs = autoCommit === true ? COMMIT_EVERY_MS : autoCommit.everyMs;
+    const { autoCommit, keyPrefix } = this.#options;
+    if (autoCommit === false && keyPrefix === undefined) return;
+    if (this.#cancelCommit !== undefined || this.#left !== undefined) return;
+    const everyMs = typeof autoCommit === "object" ? autoCommit.everyMs : COMMIT_EVERY_MS;
     this.#cancelCommit = this.#context.scheduler.after(everyMs, () => {
       void this.#commitFinished().then(() => {
         this.#cancelCommit = undefined;
-        if (this.#closing.error === undefined) this.#commitLater();
+        if (!this.#context.closing.aborted) this.#commitLater();
       });
     });
   }
@@ -358,12 +329,16 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async #commitFinished(): Promise<void> {
     const turn = this.#turn;
     if (turn === undefined) return;
-    await this.#commitUpTo(turn, turn.finished, {}).catch(() => undefined);
+    const { autoCommit, keyPrefix } = this.#options;
+    // A program cannot commit records of other keys, since it never gets them.
+    const onlyLeftOut = keyPrefix !== undefined && turn.delivered <= (this.#committed ?? 0);
+    if (autoCommit !== false || onlyLeftOut)
+      await this.#commitUpTo(turn, turn.finished, {}).catch(() => undefined);
   }
 
   async #commitUpTo(turn: Turn<V>, next: number, options: CallOptions): Promise<void> {
     using scope = openScope(this.#context, options).follow(turn.scope.signal);
-    await this.#commits.run(async () => {
+    await this.#inOrder(async () => {
       if (next > (this.#committed ?? 0)) await this.#moveTo(next, scope.signal);
     });
   }
@@ -371,7 +346,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   /** Commits until the log says so: a leader that is lost may take the answer with it. */
   async #moveTo(next: number, signal: AbortSignal, mayGoBack = false): Promise<void> {
     while (this.#committed !== next) {
-      const stream = await this.#active(signal);
+      const stream = await this.#member.active(signal);
       try {
         await within(signal, stream.commit(next, mayGoBack));
         this.#committed = next;
@@ -394,7 +369,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     let maybeWritten = false;
     try {
       for (;;) {
-        const stream = await this.#active(signal);
+        const stream = await this.#member.active(signal);
         try {
           const ack = await stream.append(batch, recordCount, next, signal);
           turn.appended = next;
@@ -421,17 +396,44 @@ function throwIfFinal(thrown: unknown, signal: AbortSignal): void {
   if (signal.aborted || FINAL.has(error.code)) throw error;
 }
 
-function newActivation(): Deferred<MemberStream> {
-  const activation = deferred<MemberStream>();
-  activation.promise.catch(() => undefined);
-  return activation;
+/** Notes that the program gets `record`: it has finished all earlier ones. */
+function deliver(turn: Turn<unknown>, { offset }: LogRecord<unknown>): void {
+  turn.finished = offset;
+  turn.delivered = offset + 1;
+}
+
+/** Offset after all that the program has got, or that was left out. */
+function reached({ delivered, finished }: Turn<unknown>): number {
+  return Math.max(delivered, finished);
 }
 
 /** The position of the group when `record` is processed. */
-function positionAfter(record: LogRecord<unknown>, { tail }: Turn<unknown>): number {
+function positionAfter(record: LogRecord<unknown>, turn: Turn<unknown>): number {
   const next = record.offset + 1;
-  if (next > (tail.position ?? 0)) throw replaced();
+  if (next > reached(turn)) throw replaced();
   return next;
+}
+
+/** Stores strings and bytes as they are, and other values by `codec`. */
+function plainOr(codec: Codec<unknown> = plainValues): Codec<unknown> {
+  const isPlain = (value: unknown) => typeof value === "string" || value instanceof Uint8Array;
+  return {
+    encode: (value) => (isPlain(value) ? plainValues.encode(value) : codec.encode(value)),
+    decode: (bytes) => codec.decode(bytes),
+  };
+}
+
+function undecodable(group: string, { offset }: LogRecord, error: LogError): LogError {
+  return new LogError(error.code, error.message, {
+    cause: error.cause,
+    hint:
+      `\`balsa group seek ${group} --to ${offset + 1}\` skips this record; in the program, ` +
+      "onUndecodable skips all such records, and keyPrefix those with other keys",
+  });
+}
+
+function closed(): LogError {
+  return new LogError("CLOSED", "the group is closed");
 }
 
 function replaced(): LogError {
@@ -444,119 +446,4 @@ function committedTwice(offset: number): LogError {
   return new LogError("INVALID_ARGUMENT", `an append has already committed offset ${offset}`, {
     hint: "put all that comes of a record into one append",
   });
-}
-
-/** One `JoinGroup` call: a member for as long as the call lasts. */
-class MemberStream {
-  readonly address: string;
-  /** When the last message came, or the call was made. */
-  heardMs: number;
-  readonly #context: ClientContext;
-  readonly #channel: Channel;
-  readonly #call: ClientStream<JoinGroupRequest>;
-  readonly #ended: Deferred<LogError> = deferred();
-  readonly #activated: (opened: GroupOpened) => void;
-  #opened: GroupOpened | undefined;
-  #over: LogError | undefined;
-  /** Appends without an answer. */
-  #appends = 0;
-  #commit: (Deferred<void> & { readonly next: number }) | undefined;
-  #cancelSign: Cancel | undefined;
-
-  constructor(
-    context: ClientContext,
-    address: string,
-    channel: Channel,
-    join: JoinGroup,
-    activated: (opened: GroupOpened) => void,
-  ) {
-    this.address = address;
-    this.#activated = activated;
-    this.heardMs = context.clock.nowMs();
-    this.#context = context;
-    this.#channel = channel;
-    const listener: ClientListener<JoinGroupResponse> = {
-      message: (message) => this.#receive(message),
-      end: (error) => this.#end(error ?? new LogError("UNAVAILABLE", "the stream was ended")),
-    };
-    this.#call = channel.duplex("JoinGroup", listener, false);
-    this.#call.write({ join });
-    this.#live(join.leaseMs / 3);
-  }
-
-  /** Resolves with the reason, at the end of every stream. */
-  get ended(): Promise<LogError> {
-    return this.#ended.promise;
-  }
-
-  get owesAnswer(): boolean {
-    return this.#commit !== undefined || this.#appends > 0;
-  }
-
-  /** Resolves when the position is in the log. Rejects when the stream ends before. */
-  async commit(next: number, mayGoBack: boolean): Promise<void> {
-    if (this.#over !== undefined) throw this.#over;
-    this.#commit = { ...deferred<void>(), next };
-    this.#call.write({ join: null, commit: next, mayGoBack });
-    await this.#commit.promise;
-  }
-
-  /** Appends the batch, and moves the group to `next`, by one entry of the log. */
-  async append(
-    batch: Uint8Array,
-    recordCount: number,
-    next: number,
-    signal: AbortSignal,
-  ): Promise<AppendAck> {
-    const { producerEpoch = 0, producerId = 0 } = this.#opened ?? {};
-    const request = { batch, recordCount, producerId, producerEpoch, producerSequence: next };
-    // A lost leader may never answer.
-    using scope = new Scope().follow(signal);
-    void this.#ended.promise.then((reason) => scope.end(reason));
-    this.#appends++;
-    try {
-      return await this.#channel.unary("Append", request, scope.signal, true);
-    } finally {
-      this.#appends--;
-    }
-  }
-
-  /** Another member may take over. */
-  leave(): void {
-    if (this.#over === undefined) this.#call.end();
-  }
-
-  cancel(reason: LogError): void {
-    if (this.#over !== undefined) return;
-    this.#end(reason);
-    this.#call.cancel();
-  }
-
-  /** The leader gives the place to another member when it hears nothing. */
-  #live(everyMs: number): void {
-    this.#cancelSign = this.#context.scheduler.after(everyMs, () => {
-      this.#call.write({ join: null });
-      this.#live(everyMs);
-    });
-  }
-
-  #receive({ active, committed }: JoinGroupResponse): void {
-    if (this.#over !== undefined) return;
-    this.heardMs = this.#context.clock.nowMs();
-    if (active !== null) {
-      this.#opened = active;
-      this.#activated(active);
-    }
-    if (committed === undefined || committed !== this.#commit?.next) return;
-    this.#commit.resolve();
-    this.#commit = undefined;
-  }
-
-  #end(reason: LogError): void {
-    if (this.#over !== undefined) return;
-    this.#over = reason;
-    this.#cancelSign?.();
-    this.#commit?.reject(reason);
-    this.#ended.resolve(reason);
-  }
 }

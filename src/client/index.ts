@@ -27,7 +27,7 @@ export type { AppendOptions, Producer } from "./producer.ts";
 export { type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";
 export type { CallOptions, RetryOptions } from "./calls.ts";
 export type { TlsFiles } from "../wire/tls.ts";
-export type { From, Tail, TailOptions } from "./tail.ts";
+export type { From, ReadOptions, Tail, TailOptions } from "./tail.ts";
 export type {
   ChangeOptions,
   Entry,

@@ -17,8 +17,9 @@ import {
   sawEnd,
   worthRetrying,
 } from "./calls.ts";
-import { addRecords, type Codec, codecs, type LogRecord } from "./record.ts";
+import { addRecords, type Codec, codecs, decode, type LogRecord } from "./record.ts";
 import { Scope, sleep } from "./scope.ts";
+import { TimeSlice } from "./time-slice.ts";
 
 /**
  * Where a tail begins. `last`: so many records before the end; `timestamp`: milliseconds or a Date.
@@ -30,7 +31,26 @@ export type From =
   | { readonly timestamp: number | Date }
   | { readonly last: number };
 
-export interface TailOptions<V = Uint8Array> extends CallOptions {
+/** Which records a tail or a group reads, and what it does about those that it cannot read. */
+export interface ReadOptions<V = Uint8Array> {
+  /** Default: values are bytes. */
+  readonly codec?: Codec<V> | undefined;
+  /** Only records whose key begins with it. The others are not decoded. */
+  readonly keyPrefix?: string | undefined;
+  /**
+   * Gets each record whose value the codec refuses; the loop then continues after it, unless this
+   * throws. Absent: the loop ends with the error.
+   */
+  readonly onUndecodable?: ((record: LogRecord, error: LogError) => unknown) | undefined;
+  /**
+   * What happens when the next record is trimmed: an error (default), or a skip to the log start.
+   */
+  readonly onTrimmed?: "error" | "skip-to-start" | undefined;
+  /** Gets the number of offsets whenever `skip-to-start` skips some. */
+  readonly onSkipped?: ((offsets: number) => void) | undefined;
+}
+
+export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {
   /** Default `start`. */
   readonly from?: From | undefined;
   /**
@@ -38,8 +58,6 @@ export interface TailOptions<V = Uint8Array> extends CallOptions {
    * confirms. Absent: it follows the log until it is stopped.
    */
   readonly to?: number | "end" | undefined;
-  /** Default: values are bytes. */
-  readonly codec?: Codec<V> | undefined;
   /**
    * `linearizable` (default): the tail sees everything that was acknowledged before it began,
    * whichever node serves it. `local`: it sees what its node has.
@@ -52,20 +70,16 @@ export interface TailOptions<V = Uint8Array> extends CallOptions {
   readonly session?: boolean | undefined;
   /** Bytes per message; up to sixteen are read ahead. Default 512 KiB. */
   readonly maxBytes?: number | undefined;
-  /**
-   * What happens when the next record is trimmed: an error (default), or a skip to the log start.
-   */
-  readonly onTrimmed?: "error" | "skip-to-start" | undefined;
-  /** Stops the tail: the loop ends without an error. */
+  /** Stops the tail: the loop gets no more records, and ends without an error. */
   readonly signal?: AbortSignal | undefined;
   /** The loop ends with `TIMEOUT` after this long. Absent: never. */
   readonly timeoutMs?: number | undefined;
 }
 
-/** What the nodes leave out for a view. */
-export interface KeySelection {
-  /** Only records whose key begins with it. */
-  readonly keyPrefix?: string | undefined;
+/** The options that only views and groups give their tails. */
+export interface InnerTailOptions<V> extends TailOptions<V> {
+  /** The loop has asked for the next record, and there is none for it before this offset. */
+  readonly onPassed?: ((position: number) => void) | undefined;
   /**
    * Only the newest record of each key, and no tombstones. The tail ends later than `to` where a
    * key has a newer record after it.
@@ -100,8 +114,8 @@ const BEGIN_TIMEOUT_MS = 5000;
 
 export class LogTail<V> implements Tail<V> {
   readonly #context: ClientContext;
-  readonly #options: TailOptions<V> & KeySelection;
-  readonly #codec: Codec<V>;
+  readonly #options: InnerTailOptions<V>;
+  readonly #slice: TimeSlice;
   readonly #consistency: WireConsistency;
   readonly #closing = new AbortController();
   #position: number | undefined;
@@ -112,12 +126,12 @@ export class LogTail<V> implements Tail<V> {
   #begun = false;
   #iterating = false;
 
-  constructor(context: ClientContext, options: TailOptions<V> & KeySelection) {
+  constructor(context: ClientContext, options: InnerTailOptions<V>) {
     checkTailOptions(options);
     checkCallOptions({ timeoutMs: options.timeoutMs });
     this.#context = context;
     this.#options = options;
-    this.#codec = options.codec ?? (codecs.bytes as unknown as Codec<V>);
+    this.#slice = new TimeSlice(context);
     this.#consistency =
       options.consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE";
   }
@@ -135,8 +149,12 @@ export class LogTail<V> implements Tail<V> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
-    for await (const batch of this.#iterate()) {
+    using scope = this.#openScope();
+    const { signal } = scope;
+    for await (const batch of this.#iterate(signal)) {
       for (const record of batch) {
+        if (this.#slice.isOver) await this.#slice.next();
+        if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
         this.#position = record.offset + 1;
         yield record;
       }
@@ -144,7 +162,11 @@ export class LogTail<V> implements Tail<V> {
   }
 
   async *batches(): AsyncGenerator<LogRecord<V>[], void, void> {
-    for await (const batch of this.#iterate()) {
+    using scope = this.#openScope();
+    const { signal } = scope;
+    for await (const batch of this.#iterate(signal)) {
+      if (this.#slice.isOver) await this.#slice.next();
+      if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
       this.#position = (batch.at(-1)?.offset ?? 0) + 1;
       yield batch;
     }
@@ -158,28 +180,70 @@ export class LogTail<V> implements Tail<V> {
     return this.close();
   }
 
-  async *#iterate(): AsyncGenerator<LogRecord<V>[], void, void> {
+  /** The scope of one loop. */
+  #openScope(): Scope {
+    const { signal, timeoutMs } = this.#options;
+    const { closing, scheduler } = this.#context;
+    const scope = new Scope().follow(closing).follow(this.#closing.signal).follow(signal);
+    return timeoutMs === undefined ? scope : scope.limit(scheduler, timeoutMs);
+  }
+
+  /** A loop that was stopped ends without an error; one whose time is over, or client, does not. */
+  #throwUnlessStopped(thrown: unknown): void {
+    if (!this.#closing.signal.aborted && this.#options.signal?.aborted !== true) throw thrown;
+  }
+
+  async *#iterate(signal: AbortSignal): AsyncGenerator<LogRecord<V>[], void, void> {
     if (this.#iterating)
       throw new LogError("INVALID_ARGUMENT", "the tail is already being read", {
         hint: "make another tail for a second loop",
       });
     this.#iterating = true;
-    const { signal, timeoutMs } = this.#options;
-    using scope = new Scope().follow(this.#context.closing);
-    scope.follow(this.#closing.signal).follow(signal);
-    if (timeoutMs !== undefined) scope.limit(this.#context.scheduler, timeoutMs);
+    const { codec } = this.#options;
     try {
-      yield* this.#resuming(scope.signal);
+      for await (const records of this.#resuming(signal)) {
+        if (codec === undefined) yield records as LogRecord<V>[];
+        else yield* this.#decoding(records, codec, signal);
+      }
     } catch (thrown) {
-      // A loop that was stopped ends without an error; one whose time is over, or client, does not.
-      if (!this.#closing.signal.aborted && signal?.aborted !== true) throw thrown;
+      this.#throwUnlessStopped(thrown);
     } finally {
       this.#iterating = false;
     }
   }
 
+  /** The loop gets all records before one that cannot be decoded, and only then is that reported. */
+  async *#decoding(
+    records: readonly LogRecord[],
+    codec: Codec<V>,
+    signal: AbortSignal,
+  ): AsyncGenerator<LogRecord<V>[], void, void> {
+    const { onUndecodable = refuseUndecodable } = this.#options;
+    let decoded: LogRecord<V>[] = [];
+    for (const record of records) {
+      if (this.#slice.isOver) await this.#slice.next();
+      signal.throwIfAborted();
+      try {
+        decoded.push(decodeInPlace(record, codec));
+      } catch (thrown) {
+        if (decoded.length > 0) yield decoded;
+        decoded = [];
+        signal.throwIfAborted();
+        await onUndecodable(record, LogError.from(thrown));
+        this.#pass(record.offset + 1);
+      }
+    }
+    if (decoded.length > 0) yield decoded;
+  }
+
+  /** Moves on without a record for the loop. */
+  #pass(position: number): void {
+    this.#position = position;
+    this.#options.onPassed?.(position);
+  }
+
   /** Reads one stream after the other; each begins where the last one broke. */
-  async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord<V>[], void, void> {
+  async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord[], void, void> {
     const { binding, clock, policy, random, scheduler, view } = this.#context;
     const backoff = new Backoff(policy, random);
     let lostMs: number | undefined;
@@ -232,15 +296,19 @@ export class LogTail<V> implements Tail<V> {
 
   /** Moves the position over trimmed records, if that is allowed; returns whether it did. */
   #skip({ code, logStartOffset }: LogError): boolean {
-    const { from, onTrimmed } = this.#options;
+    const { from, onSkipped, onTrimmed } = this.#options;
     const position = this.#position ?? 0;
     if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined || logStartOffset <= position)
       return false;
     // The log was trimmed between the look-up of the start and the first read: nothing is missed.
     const isNewStart = !this.#begun && !(typeof from === "object" && "offset" in from);
     if (!isNewStart && onTrimmed !== "skip-to-start") return false;
-    if (!isNewStart) this.#skipped += logStartOffset - position;
-    this.#position = logStartOffset;
+    if (!isNewStart) {
+      const skipped = Math.min(logStartOffset, this.#end ?? logStartOffset) - position;
+      this.#skipped += skipped;
+      onSkipped?.(skipped);
+    }
+    this.#pass(logStartOffset);
     return true;
   }
 
@@ -249,7 +317,7 @@ export class LogTail<V> implements Tail<V> {
     address: string,
     signal: AbortSignal,
     served: () => void,
-  ): AsyncGenerator<LogRecord<V>[], void, void> {
+  ): AsyncGenerator<LogRecord[], void, void> {
     const { keyPrefix, maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
     const request: TailRequest = {
       fromOffset: this.#position ?? 0,
@@ -272,19 +340,20 @@ export class LogTail<V> implements Tail<V> {
       this.#heard(message.highWatermark);
       if (this.#end !== undefined) this.#end = Math.max(this.#end, message.supersededTo ?? 0);
       this.#begun = true;
-      const records: LogRecord<V>[] = [];
+      const records: LogRecord[] = [];
       let fault: LogError | undefined;
       try {
         this.#addRecords(records, message);
       } catch (thrown) {
         fault = LogError.from(thrown);
       }
-      yield records;
+      // An older node does not select by key.
+      yield keyPrefix === undefined ? records : records.filter((one) => hasPrefix(one, keyPrefix));
       if (fault !== undefined) throw fault;
       const next = Math.min(message.nextOffset, this.#end ?? message.nextOffset);
       if (next <= (this.#position ?? 0)) continue;
       // There are no more records before `next`, which may be the end of the tail.
-      this.#position = next;
+      this.#pass(next);
       yield [];
     }
   }
@@ -292,7 +361,7 @@ export class LogTail<V> implements Tail<V> {
   /**
    * Adds the records of a message from the position to the end; throws at the first corrupt one.
    */
-  #addRecords(records: LogRecord<V>[], { frames, compactedTo }: TailResponse): void {
+  #addRecords(records: LogRecord[], { frames, compactedTo }: TailResponse): void {
     const to = this.#end ?? Infinity;
     let position = this.#position ?? 0;
     for (const frame of iterateFrames(frames)) {
@@ -303,7 +372,7 @@ export class LogTail<V> implements Tail<V> {
         throw new LogError("CORRUPT", `after offset ${position - 1} came ${baseOffset}`, {
           hint: "a node served a log with a hole: run `balsa verify` on it",
         });
-      addRecords(records, frame, { from: position, to }, this.#codec);
+      addRecords(records, frame, { from: position, to }, codecs.bytes);
       position = baseOffset + recordCount;
     }
   }
@@ -332,6 +401,25 @@ export class LogTail<V> implements Tail<V> {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark);
     sawEnd(this.#context, highWatermark);
   }
+}
+
+/** A copy of each record would cost more than most codecs. */
+function decodeInPlace<V>(record: LogRecord, codec: Codec<V>): LogRecord<V> {
+  const changed: { value: unknown } = record;
+  if (record.value !== null) changed.value = decode(record.value, codec, record.offset);
+  return changed as LogRecord<V>;
+}
+
+function refuseUndecodable(_record: LogRecord, { cause, code, hint, message }: LogError): never {
+  throw new LogError(code, message, { cause, hint: `${hint}; or skip it with onUndecodable` });
+}
+
+/** Whether the record has a key that begins with `prefix`. */
+export function hasPrefix({ key }: LogRecord, prefix: string): boolean {
+  if (key === null) return false;
+  if (typeof key === "string") return key.startsWith(prefix);
+  const bytes = Buffer.from(prefix);
+  return Buffer.compare(key.subarray(0, bytes.length), bytes) === 0;
 }
 
 function count(name: string, value: number): void {
@@ -377,6 +465,19 @@ function checkTailOptions(options: Omit<TailOptions, "codec">): void {
       hint: `give 1 to ${MAX_BATCH_BYTES}`,
     });
   checkFrom(from);
+  checkReadOptions(options);
+}
+
+/** @throws LogError INVALID_ARGUMENT naming the option */
+export function checkReadOptions(options: Omit<ReadOptions, "codec">): void {
+  const types = { keyPrefix: "string", onSkipped: "function", onUndecodable: "function" };
+  for (const [name, type] of Object.entries(types)) {
+    const given = typeof options[name as keyof typeof types];
+    if (given !== "undefined" && given !== type)
+      throw new LogError("INVALID_ARGUMENT", `${name} has the type ${given}`, {
+        hint: `give a ${type}`,
+      });
+  }
 }
 
 /** @throws LogError INVALID_ARGUMENT */

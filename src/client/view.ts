@@ -4,8 +4,8 @@ import type { AppendAck } from "./append-buffer.ts";
 import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
-import { abortError } from "./scope.ts";
-import { type KeySelection, LogTail, type TailOptions } from "./tail.ts";
+import { Scope } from "./scope.ts";
+import { type InnerTailOptions, LogTail, type ReadOptions } from "./tail.ts";
 
 export interface ViewOptions<V = Uint8Array> {
   /** Default: values are bytes. */
@@ -31,7 +31,7 @@ export interface ChangeOptions extends CallOptions {
   readonly ifOffset?: number | null | undefined;
 }
 
-export interface ScanOptions extends CallOptions {
+export interface ScanOptions extends CallOptions, Pick<ReadOptions, "onUndecodable"> {
   /** Only keys that begin with it. Default: the view's prefix. */
   readonly prefix?: string | undefined;
 }
@@ -139,7 +139,10 @@ export class LogView<V> implements View<V> {
     const { highWatermark, logStartOffset } = ends;
     sawEnd(context, highWatermark);
     this.#position = highWatermark;
-    const tail = this.#tail(prefix, options, {
+    using stop = new Scope().follow(this.#closing.signal).follow(options.signal);
+    const tail = this.#tail(prefix, {
+      ...options,
+      signal: stop.signal,
       from: { offset: logStartOffset },
       to: highWatermark,
       newestOnly: true,
@@ -149,7 +152,7 @@ export class LogView<V> implements View<V> {
     for await (const { key, value, offset } of tail)
       if (typeof key === "string" && value !== null) yield [key, value, offset];
     // A tail that is stopped ends without an error, but these would not be all entries.
-    if (options.signal?.aborted === true) throw abortError(options.signal.reason);
+    if (stop.error !== undefined) throw stop.error;
   }
 
   async *watch({
@@ -158,7 +161,12 @@ export class LogView<V> implements View<V> {
     ...options
   }: WatchOptions = {}): AsyncGenerator<KeyChange<V>, void, void> {
     const offset = from ?? this.#position;
-    const tail = this.#tail(prefix, options, { from: offset === undefined ? "end" : { offset } });
+    using stop = new Scope().follow(this.#closing.signal).follow(options.signal);
+    const tail = this.#tail(prefix, {
+      ...options,
+      signal: stop.signal,
+      from: offset === undefined ? "end" : { offset },
+    });
     for await (const { key, value, offset } of tail)
       if (typeof key === "string")
         yield value === null
@@ -173,7 +181,7 @@ export class LogView<V> implements View<V> {
   }
 
   async close(): Promise<void> {
-    this.#closing.abort();
+    this.#closing.abort(new LogError("CLOSED", "the view is closed"));
     await this.#producer?.close();
   }
 
@@ -201,19 +209,9 @@ export class LogView<V> implements View<V> {
     return this.#producer.append({ key: this.#own(key), value }, { ...options, expect });
   }
 
-  #tail(
-    prefix: string,
-    { signal, timeoutMs }: CallOptions,
-    options: TailOptions<V> & KeySelection,
-  ): LogTail<V> {
-    const closing = this.#closing.signal;
-    return new LogTail<V>(this.#context, {
-      ...options,
-      codec: this.#codec,
-      keyPrefix: this.#own(prefix),
-      signal: signal === undefined ? closing : AbortSignal.any([closing, signal]),
-      timeoutMs,
-    });
+  #tail(prefix: string, options: InnerTailOptions<V>): LogTail<V> {
+    const keyPrefix = this.#own(prefix);
+    return new LogTail<V>(this.#context, { ...options, codec: this.#codec, keyPrefix });
   }
 
   /** @throws LogError INVALID_ARGUMENT for a key that the view is not about */

@@ -108,3 +108,6 @@ export type CompactionStrategy = (typeof COMPACTION_STRATEGIES)[number];
 /** Compressions for a node's cold files. */
 export const COMPRESSION_TYPES = ["none", "deflate"] as const;
 export type CompressionType = (typeof COMPRESSION_TYPES)[number];
+
+/** How long the active member of a group may be silent: longer than a pause of two seconds. */
+export const DEFAULT_LEASE_MS = 3000;

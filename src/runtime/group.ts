@@ -8,7 +8,15 @@ import type { ReplicaContext } from "./replica-context.ts";
 interface Seat {
   readonly member: GroupMember;
   heardMs: number;
+  /** When the leader saw that only the last part of the lease is left. */
+  overdueMs?: number | undefined;
 }
+
+/**
+ * A leader that was paused finds its timers expired before it has read the heartbeats that arrived
+ * meanwhile. So this share of a lease begins only when the leader has seen the end of the rest.
+ */
+const LAST_PART = 0.1;
 
 /** Long before a log of cluster version 5 forgets a name. */
 const RENEW_EVERY_MS = 86_400_000;
@@ -25,7 +33,7 @@ export class Group {
   readonly #context: Context;
   readonly #names: Pick<NamesApi, "find" | "move" | "open">;
   readonly #name: string;
-  readonly #ledSinceMs: number;
+  #inheritedMs: number | undefined;
   /** The active member is the first, while it has its place. */
   #seats: Seat[] = [];
   #active: Seat | undefined;
@@ -34,17 +42,20 @@ export class Group {
   #cancel: Cancel | undefined;
   #renewedMs: number;
 
-  /** @param ledSinceMs when this node became the leader */
+  /**
+   * @param inheritedMs when this node became the leader, if a member that was active under an
+   *   earlier one may still come back
+   */
   constructor(
     context: Context,
     names: Pick<NamesApi, "find" | "move" | "open">,
     name: string,
-    ledSinceMs: number,
+    inheritedMs: number | undefined,
   ) {
     this.#context = context;
     this.#names = names;
     this.#name = name;
-    this.#ledSinceMs = ledSinceMs;
+    this.#inheritedMs = inheritedMs;
     this.#renewedMs = context.clock.nowMs();
   }
 
@@ -59,6 +70,7 @@ export class Group {
     return {
       heard: () => {
         seat.heardMs = this.#context.clock.nowMs();
+        seat.overdueMs = undefined;
         if (seat === this.#active) this.#renew(seat.heardMs);
       },
       leave: () => {
@@ -103,15 +115,16 @@ export class Group {
     const shortestLease = waiting.toSorted((a, b) => a.member.leaseMs - b.member.leaseMs)[0];
     const next = waiting.find(({ member }) => member.epoch === epoch) ?? shortestLease;
     if (next === undefined) return;
-    const waitMs = this.#freeAtMs(next, epoch) - this.#context.clock.nowMs();
-    if (waitMs > 0) this.#cancel = this.#context.scheduler.after(waitMs, () => this.#look());
-    else this.#open(next);
+    const nowMs = this.#context.clock.nowMs();
+    const untilMs =
+      this.#active === undefined ? this.#freeAtMs(next, epoch) : nextLookMs(this.#active, nowMs);
+    if (untilMs <= nowMs) this.#open(next);
+    else this.#cancel = this.#context.scheduler.after(untilMs - nowMs, () => this.#look());
   }
 
   #freeAtMs({ member }: Seat, epoch: number | undefined): number {
-    if (this.#active !== undefined) return this.#active.heardMs + this.#active.member.leaseMs;
-    const goesOn = epoch === undefined || epoch === member.epoch;
-    return goesOn ? 0 : this.#ledSinceMs + member.leaseMs;
+    if (this.#inheritedMs === undefined || epoch === undefined || epoch === member.epoch) return 0;
+    return this.#inheritedMs + member.leaseMs;
   }
 
   #open(next: Seat): void {
@@ -127,6 +140,7 @@ export class Group {
   #opened(next: Seat, opened: NameOpened): void {
     // All had to leave meanwhile.
     if (this.#next !== next) return;
+    this.#inheritedMs = undefined;
     const replaced = this.#seats.filter((seat) => {
       return seat === this.#active || (seat !== next && seat.member.epoch !== 0);
     });
@@ -147,4 +161,14 @@ export class Group {
       );
     this.#look();
   }
+}
+
+/** When the next part of the active member's lease ends; not after `nowMs` if all of it is over. */
+function nextLookMs(seat: Seat, nowMs: number): number {
+  const { leaseMs } = seat.member;
+  const lastMs = Math.ceil(leaseMs * LAST_PART);
+  const dueMs = seat.heardMs + leaseMs - lastMs;
+  if (nowMs < dueMs) return dueMs;
+  seat.overdueMs ??= nowMs;
+  return seat.overdueMs + lastMs;
 }

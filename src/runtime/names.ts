@@ -40,6 +40,8 @@ export class Names implements NamesApi {
   readonly #gate: ReadGate;
   readonly #groups = new Map<string, Group>();
   #ledSinceMs = 0;
+  /** The first epoch that this node has given out since then. */
+  #firstOwnEpoch = Number.POSITIVE_INFINITY;
 
   /** @param gate confirms that this node still leads */
   constructor(context: ReplicaContext, proposals: ProposalQueue, gate: ReadGate) {
@@ -69,6 +71,7 @@ export class Names implements NamesApi {
       return { control: "open", opened, ...(this.#namesLast && { forgets }) };
     });
     const { id, epoch, next: continues } = opened as OpenedName;
+    this.#firstOwnEpoch = Math.min(this.#firstOwnEpoch, epoch);
     return { id, epoch, next: continues, term, barrier: offset };
   }
 
@@ -100,9 +103,10 @@ export class Names implements NamesApi {
   join(name: string, member: GroupMember): GroupPlace {
     if (!this.#proposals.open) throw this.#context.leader.refusal();
     this.#checkName("group", name);
-    const isReplaced = member.epoch !== 0 && member.epoch !== this.find("group", name)?.epoch;
-    if (isReplaced) throw replaced();
-    const group = this.#groups.get(name) ?? new Group(this.#context, this, name, this.#ledSinceMs);
+    const { epoch = 0 } = this.find("group", name) ?? {};
+    if (member.epoch !== 0 && member.epoch !== epoch) throw replaced();
+    const inheritedMs = epoch < this.#firstOwnEpoch ? this.#ledSinceMs : undefined;
+    const group = this.#groups.get(name) ?? new Group(this.#context, this, name, inheritedMs);
     this.#groups.set(name, group);
     const place = group.join(member);
     const leave = () => {
@@ -120,7 +124,9 @@ export class Names implements NamesApi {
   /** Called at every change of role, term or leader. */
   leaderChanged(led: boolean): void {
     if (this.#context.leader.role === "leader") {
-      if (!led) this.#ledSinceMs = this.#context.clock.nowMs();
+      if (led) return;
+      this.#ledSinceMs = this.#context.clock.nowMs();
+      this.#firstOwnEpoch = Number.POSITIVE_INFINITY;
       return;
     }
     for (const group of this.#groups.values()) group.end(this.#context.leader.refusal());

@@ -1,5 +1,6 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { DEFAULT_LEASE_MS } from "../common/limits.ts";
 import type { GroupPlace, NameOpened } from "../runtime/node-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-port.ts";
 import type {
@@ -14,7 +15,6 @@ import type {
 import type { Received } from "../wire/protos.ts";
 import type { ServiceContext } from "./context.ts";
 
-const DEFAULT_LEASE_MS = 800;
 const MIN_LEASE_MS = 100;
 const MAX_LEASE_MS = 3_600_000;
 

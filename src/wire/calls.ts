@@ -135,9 +135,10 @@ const OPTIONS: ClientOptions = {
   "grpc.service_config_disable_resolution": 1,
   "grpc.initial_reconnect_backoff_ms": 20,
   "grpc.max_reconnect_backoff_ms": 500,
-  // A paused or vanished node closes no connection; a ping without an answer ends it.
-  "grpc.keepalive_time_ms": 2000,
-  "grpc.keepalive_timeout_ms": 2000,
+  // A paused or vanished node closes no connection; a ping without an answer ends it. The wait is
+  // longer than an ordinary pause of this process, after which the timer runs before the answer.
+  "grpc.keepalive_time_ms": 1000,
+  "grpc.keepalive_timeout_ms": 3000,
   "grpc.use_local_subchannel_pool": 1,
   "grpc-node.flow_control_window": 4 << 20,
 };

@@ -135,7 +135,7 @@ describe("A group", () => {
     await append("a", "b", "c");
     await using proxy = await TcpProxy.start(cluster.endpoints[0] as string);
     await using far = await connect({ endpoints: proxy.address });
-    const replaced = join("replaced", {}, far);
+    const replaced = join("replaced", { leaseMs: 300 }, far);
     const [a] = await take(replaced, 2);
     const { generation } = replaced;
     proxy.cut();
@@ -185,6 +185,7 @@ describe("A group", () => {
     await client.producer().append({ value: "new" });
     const skipping = join("trimmed", { onTrimmed: "skip-to-start" });
     expect(values(await take(skipping, 1))).toEqual(["new"]);
+    expect(skipping.skipped).toBe(logStartOffset - from);
   });
 
   it("ends its loop without an error when the signal says so, also while it waits", async () => {
@@ -195,5 +196,106 @@ describe("A group", () => {
     const waiting = take(join("stopped", { signal: stop.signal }), 1);
     stop.abort();
     expect(await waiting).toEqual([]);
+  });
+
+  it("gets no more records after its signal, commits, and gives up its place", async () => {
+    await append("a", "b", "c");
+    const stop = new AbortController();
+    const stopped = join("leaves", { signal: stop.signal, autoCommit: true, leaseMs: 3_600_000 });
+    const got = [];
+    for await (const { value } of stopped) {
+      got.push(value);
+      stop.abort();
+    }
+    expect(got).toEqual(["a"]);
+    expect(values(await take(join("leaves", { leaseMs: 3_600_000 }), 2))).toEqual(["b", "c"]);
+  });
+
+  it("gives up its place when the signal comes between two loops", async () => {
+    await append("a");
+    const stop = new AbortController();
+    await take(join("between", { signal: stop.signal }), 1);
+    const waiting = take(join("between"), 1);
+    stop.abort();
+    expect(values(await waiting)).toEqual(["a"]);
+  });
+
+  it("still commits after its signal while no other member has taken over", async () => {
+    await append("a", "b");
+    const stop = new AbortController();
+    const group = join("late", { signal: stop.signal });
+    for await (const _ of group) stop.abort();
+    await turns(100);
+    await group.commit();
+    expect(values(await take(join("late"), 1))).toEqual(["b"]);
+  });
+
+  it("appends objects with its own codec, and strings as they are", async () => {
+    await append('{"n":1}');
+    const group = client.group("codec", { codec: codecs.json<object>(), from: { offset: from } });
+    for await (const record of group) {
+      await group.append([{ value: { n: 2 } }, { value: "text" }], { commit: record });
+      break;
+    }
+    expect(values(await take(join("reads codec"), 3))).toEqual(['{"n":1}', '{"n":2}', "text"]);
+  });
+});
+
+describe("A group on a log with records of other kinds", () => {
+  const codec = codecs.json<string>();
+
+  async function appendKeyed(...pairs: readonly (readonly [string, string])[]): Promise<void> {
+    const acks = await client.producer().appendBatch(pairs.map(([key, value]) => ({ key, value })));
+    from = acks[0]?.offset ?? 0;
+  }
+
+  it.each([true, false])("moves over other keys, with autoCommit %s", async (autoCommit) => {
+    await appendKeyed(["x", "{"], ["in/1", '"one"'], ["x", "{"], ["x", "{"]);
+    const name = `prefix ${autoCommit}`;
+    await using group = join(name, { codec, keyPrefix: "in/", autoCommit });
+    const got: unknown[] = [];
+    void (async () => {
+      for await (const record of group) {
+        got.push(record.value);
+        if (!autoCommit) await group.commit(record);
+      }
+    })();
+    await eventually("it is at the end", () => group.committed === from + 4);
+    expect(got).toEqual(["one"]);
+  });
+
+  it("does not move over a record that the program has not committed", async () => {
+    await appendKeyed(["in/1", '"one"'], ["x", "{"], ["in/2", '"two"']);
+    const group = join("uncommitted", { codec, keyPrefix: "in/" });
+    await take(group, 2);
+    await group.close();
+    expect(await positionOf("uncommitted")).toBe(from);
+  });
+
+  it("names the way past a record that it cannot decode", async () => {
+    await append('"a"', "{", '"c"');
+    const group = join("stuck", { codec });
+    await expect(take(group, 2)).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining(`offset ${from + 1}`),
+      hint: expect.stringContaining(`balsa group seek stuck --to ${from + 2}`),
+    });
+    await group.seek({ offset: from + 2 });
+    expect(values(await take(group, 1))).toEqual(["c"]);
+  });
+
+  it("reports such records in their order and goes on, with onUndecodable", async () => {
+    await append('"a"', "{", '"c"');
+    const seen: unknown[] = [];
+    const group: GroupConsumer<string> = join("skips", {
+      codec,
+      onUndecodable: async (record) => {
+        seen.push(record.offset - from);
+        await group.append([{ key: "dead", value: record.value }], { commit: record });
+      },
+    });
+    for await (const { value } of group) if (seen.push(value) === 3) break;
+    expect(seen).toEqual(["a", 1, "c"]);
+    expect(await positionOf("skips")).toBe(from + 2);
   });
 });

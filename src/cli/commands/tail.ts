@@ -1,24 +1,27 @@
-import type { Client, LogRecord, Tail } from "../../client/index.ts";
+import type { Client, LogRecord } from "../../client/index.ts";
+import { printGroup } from "../../client/print-group.ts";
+import { hasPrefix } from "../../client/tail.ts";
 import { addressOfNode, clusterFlags, localNodeNames, withClient } from "../cluster-client.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
-import { invalidValue } from "../failure.ts";
+import { EXIT, invalidValue } from "../failure.ts";
 import { GatheredOutput } from "../output.ts";
 import { type ReadFrom, readFromIn, recordJson } from "../../wire/record-lines.ts";
 import { parseTemplate } from "../record-text.ts";
-import { say } from "../terminal.ts";
+import { leaveWhenOutputFails, printFailure, say } from "../terminal.ts";
 
 const flags = {
   offset: {
     alias: "o",
     describe:
       "Where to begin: start, end, N, -N (the last N), @time (ISO, or seconds or ms since 1970) " +
-      "(default: -10; with --key: start)",
+      "(default: -10; with --key or --key-prefix: start)",
   },
   until: {
     alias: "u",
     describe: "Stop before this offset N or @time, whose records are not printed",
   },
   key: { alias: "k", describe: "Only records with this key" },
+  "key-prefix": { describe: "Only records whose key begins with this" },
   count: { alias: "n", read: integer(), describe: "Stop after this many records" },
   "exit-at-end": {
     alias: "e",
@@ -74,12 +77,16 @@ export const tail = defineCommand({
   ],
   async run(args) {
     checkGroup(args);
-    const startsAtEnd = args.key === undefined && args.group === undefined;
+    const startsAtEnd = (args.key ?? args.keyPrefix ?? args.group) === undefined;
     const from = parseFrom("-o", args.offset ?? (startsAtEnd ? "-10" : "start"));
     const until = args.until === undefined ? undefined : parseUntil("-u", args.until);
     const output = new GatheredOutput();
-    const print = printerFor(args, output);
     const isArray = args.writeOut === "json";
+    const printValue = printerFor(args, output);
+    const print = (record: LogRecord): void => {
+      if (isArray) output.beginElement();
+      printValue(record);
+    };
     try {
       const { fromNode, count } = args;
       const endpoints =
@@ -88,15 +95,10 @@ export const tail = defineCommand({
           : await addressOfNode("--from-node", fromNode, args);
       if (count !== 0)
         await withClient({ ...args, endpoints }, async (client) => {
-          const records =
-            args.group === undefined
-              ? recordsFrom(client, from, until, args)
-              : recordsOfGroup(client, args.group, from, args);
-          for await (const batch of records) {
-            for (const record of batch) {
-              if (isArray) output.beginElement();
-              print(record);
-            }
+          if (args.group !== undefined)
+            return printAsMember(client, args.group, from, { output, print }, args);
+          for await (const batch of recordsFrom(client, from, until, args)) {
+            for (const record of batch) print(record);
             await output.flush();
           }
         });
@@ -117,22 +119,47 @@ function checkGroup({ exitAtEnd, fromNode, group, until }: Arguments): void {
   throw invalidValue("--group", "a group has no end and no node of its own", "use -n, or no group");
 }
 
-/** The wanted records, one at a time: what was printed is committed when the next one is wanted. */
-async function* recordsOfGroup(
+/** How long a record that is being written may take after a signal. */
+const LAST_WRITE_MS = 1000;
+
+/** Neither a signal nor a failed output ends the process before it has committed what it printed. */
+async function printAsMember(
   client: Client,
   name: string,
   from: ReadFrom,
-  { key, count = Number.POSITIVE_INFINITY, onTrimmed }: Arguments,
-): AsyncGenerator<readonly LogRecord[]> {
-  await using group = client.group(name, { from, onTrimmed });
-  let left = count;
-  for await (const record of group) {
-    if (key !== undefined && record.key !== key) continue;
-    yield [record];
-    if (--left > 0) continue;
-    await group.commit(record);
-    return;
+  { output, print }: { readonly output: GatheredOutput; readonly print: (one: LogRecord) => void },
+  { count, key, keyPrefix, onTrimmed }: Arguments,
+): Promise<void> {
+  const [stop, abandon] = [new AbortController(), new AbortController()];
+  const stopWith = (exitCode: number) => () => {
+    if (stop.signal.aborted) process.exit(exitCode);
+    process.exitCode = exitCode;
+    stop.abort();
+    setTimeout(() => abandon.abort(), LAST_WRITE_MS).unref();
+  };
+  process.on("SIGINT", stopWith(EXIT.interrupted)).on("SIGTERM", stopWith(EXIT.terminated));
+  // The write that fails gets the error too.
+  process.stdout.removeAllListeners("error").on("error", () => {});
+  let isWriting = false;
+  const write = async (record: LogRecord): Promise<void> => {
+    print(record);
+    isWriting = true;
+    await output.flushThrough();
+    isWriting = false;
+  };
+  const reading = { from, count, key, keyPrefix, onTrimmed, onSkipped: reportSkipped };
+  const signals = { signal: stop.signal, abandon: abandon.signal };
+  try {
+    await printGroup(client, name, { write }, { ...reading, ...signals });
+  } catch (thrown) {
+    leaveWhenOutputFails();
+    if (thrown instanceof Error && "syscall" in thrown) process.stdout.emit("error", thrown);
+    // The write would keep the process alive.
+    if (isWriting) process.exit(printFailure(thrown, process.argv));
+    throw thrown;
   }
+  if (isWriting) process.exit();
+  leaveWhenOutputFails();
 }
 
 /** The wanted records, as they arrive. */
@@ -140,7 +167,7 @@ async function* recordsFrom(
   client: Client,
   from: ReadFrom,
   until: ReadUntil | undefined,
-  { key, count = Number.POSITIVE_INFINITY, exitAtEnd, fromNode, onTrimmed }: Arguments,
+  { key, keyPrefix, count = Number.POSITIVE_INFINITY, exitAtEnd, fromNode, onTrimmed }: Arguments,
 ): AsyncGenerator<readonly LogRecord[]> {
   let left = count;
   const { offset: endOffset, timestamp: endMs = Number.POSITIVE_INFINITY } = until ?? {};
@@ -150,35 +177,31 @@ async function* recordsFrom(
     from,
     to: exits ? "end" : endOffset,
     consistency: fromNode === undefined ? "linearizable" : "local",
+    // The nodes must not leave out the record whose time ends the tail.
+    keyPrefix: until?.timestamp === undefined ? keyPrefix : undefined,
     onTrimmed,
+    onSkipped: reportSkipped,
   });
-  const reportSkipped = skipReporter(log);
   const reported =
     typeof from === "object" && "offset" in from ? reportIfBeyond(client, from.offset) : undefined;
   const isAfter = (record: LogRecord) =>
     record.timestamp >= endMs || record.offset >= (endOffset ?? Number.POSITIVE_INFINITY);
+  const isWanted = (record: LogRecord) =>
+    (key === undefined || record.key === key) &&
+    (keyPrefix === undefined || hasPrefix(record, keyPrefix));
   for await (const batch of log.batches()) {
-    reportSkipped();
     const end = until === undefined ? -1 : batch.findIndex(isAfter);
     const before = end === -1 ? batch : batch.slice(0, end);
-    const wanted = key === undefined ? before : before.filter((record) => record.key === key);
+    const wanted = (key ?? keyPrefix) === undefined ? before : before.filter(isWanted);
     yield left < wanted.length ? wanted.slice(0, left) : wanted;
     left -= wanted.length;
     if (left <= 0 || end !== -1) return;
   }
-  reportSkipped();
   await reported;
 }
 
-/** Prints to stderr how many offsets the tail has skipped since the last call. */
-function skipReporter(log: Tail): () => void {
-  let reported = 0;
-  return () => {
-    const { skipped } = log;
-    if (skipped > reported)
-      say(`skipped ${skipped - reported} offsets: deleted before they were read`);
-    reported = skipped;
-  };
+function reportSkipped(offsets: number): void {
+  say(`skipped ${offsets} offsets: deleted before they were read`);
 }
 
 /** Explains why nothing is printed when the log ends before the wanted offset. */

@@ -24,10 +24,26 @@ const KEYS: readonly { readonly key: Uint8Array; readonly madeMs: number }[] = [
 export class SimulatedEncryption {
   readonly repeated: RepeatedNonce[] = [];
   readonly #used = new Set<string>();
+  /** Nodes that get every key, whenever they start. */
+  readonly #provided = new Set<NodeId>();
+  /** Nodes whose newest process lacks a key. */
+  readonly #lacking = new Set<NodeId>();
+
+  /**
+   * Gives a node every key from its next start on. The cluster changes its key once all members
+   * have the new one, and does not wait for a node that is about to be added.
+   * @returns whether its newest process lacks one
+   */
+  provide(nodeId: NodeId): boolean {
+    this.#provided.add(nodeId);
+    return this.#lacking.has(nodeId);
+  }
 
   /** What a node gets that starts now. */
   cipherOf(nodeId: NodeId, nowMs: number): PayloadCipher {
-    const known = KEYS.filter(({ madeMs }) => madeMs <= nowMs);
+    const known = KEYS.filter(({ madeMs }) => madeMs <= nowMs || this.#provided.has(nodeId));
+    if (known.length < KEYS.length) this.#lacking.add(nodeId);
+    else this.#lacking.delete(nodeId);
     return new PayloadCipher(
       known.map(({ key }) => key),
       {

@@ -60,7 +60,8 @@ export async function readLogs(simulation: Simulation): Promise<{
   const logs: ReadLog[] = [];
   const unread: string[] = [];
   let waiting = 0;
-  for (const { node } of simulation.running) {
+  for (const host of simulation.running) {
+    const { node } = host;
     if (node === undefined) continue;
     waiting++;
     readLog(node).then(
@@ -68,7 +69,10 @@ export async function readLogs(simulation: Simulation): Promise<{
         waiting--;
         logs.push(log);
       },
-      (thrown: unknown) => void unread.push(`${node.nodeId}: ${String(thrown)}`),
+      (thrown: unknown) => {
+        // A node that waits to be added, or has not heard of its removal, need not serve reads.
+        if (simulation.members.includes(host)) unread.push(`${node.nodeId}: ${String(thrown)}`);
+      },
     );
   }
   await simulation.runUntil(() => waiting === 0, READ_BACK_MS);

@@ -119,6 +119,8 @@ function giveNewDisk(injection: FaultInjection, host: SimHost): void {
 /** Adds the node as a learner; its process starts before or after that. */
 function add(injection: FaultInjection, host: SimHost, added: () => void): void {
   const { random, simulation } = injection;
+  const lacksKey = simulation.encryption?.provide(host.nodeId) === true;
+  if (lacksKey && host.process.alive) injection.endProcess(host, "kill");
   const isNew = host.disk.files().length === 0;
   if (host.wiped || host.disk.damaged || (!isNew && !host.process.alive && random.next() < 0.5))
     giveNewDisk(injection, host);

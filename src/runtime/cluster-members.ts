@@ -28,6 +28,8 @@ export class ClusterMembers {
   #nodes: ReadonlyMap<NodeId, Member> = new Map();
   /** Those whom other members name, by the member that does. */
   readonly #introduced = new Map<NodeId, readonly MemberAddress[]>();
+  /** Where to call a member instead, as long as this log has the address `logged`. */
+  readonly #alternatives = new Map<NodeId, { readonly logged: string; readonly address: string }>();
 
   constructor(options: MemberOptions) {
     this.#options = options;
@@ -68,7 +70,7 @@ export class ClusterMembers {
   /** Whether `nodeId` is another member by this log, or by the newer one of a member. */
   isMember(nodeId: NodeId): boolean {
     if (nodeId === this.#options.nodeId) return false;
-    return this.#peers.includes(nodeId) || this.#introducedAt(nodeId) !== undefined;
+    return this.#peers.includes(nodeId) || this.#introducedAt(nodeId).length > 0;
   }
 
   /** Where the other members reach one: by the log, else by the options, else by a member. */
@@ -78,7 +80,26 @@ export class ClusterMembers {
     if (known !== undefined) return known;
     if (nodeId === self) return peerAddress;
     const configured = this.#peers.includes(nodeId) ? voterAddresses?.get(nodeId) : undefined;
-    return configured ?? this.#introducedAt(nodeId);
+    return configured ?? this.#introducedAt(nodeId)[0];
+  }
+
+  /** Where a node whose log may be out of date calls a member: see {@link missed}. */
+  likelyAddress(nodeId: NodeId): string | undefined {
+    return this.#alternatives.get(nodeId)?.address ?? this.peerAddress(nodeId);
+  }
+
+  /**
+   * The member was not at its likely address: the next one is that which another member or the
+   * options give, in turn. It may have moved by an entry that this log lacks, and if it leads, it
+   * sends no entries before this node has called it.
+   */
+  missed(nodeId: NodeId): void {
+    const logged = this.#nodes.get(nodeId)?.peerAddress;
+    if (logged === undefined) return;
+    const configured = this.#options.voterAddresses?.get(nodeId) ?? logged;
+    const all = [...new Set([logged, ...this.#introducedAt(nodeId), configured])];
+    const address = all[all.indexOf(this.likelyAddress(nodeId) ?? logged) + 1] ?? logged;
+    this.#alternatives.set(nodeId, { logged, address });
   }
 
   /** Of this node: by its options, which the log follows. */
@@ -152,9 +173,9 @@ export class ClusterMembers {
     this.#notify();
   }
 
-  #introducedAt(nodeId: NodeId): string | undefined {
+  #introducedAt(nodeId: NodeId): readonly string[] {
     const introduced = [...this.#introduced.values()].flat();
-    return introduced.find((one) => one.nodeId === nodeId)?.peerAddress;
+    return introduced.filter((one) => one.nodeId === nodeId).map((one) => one.peerAddress);
   }
 
   #follow(membership: Membership): void {
@@ -163,6 +184,8 @@ export class ClusterMembers {
     this.#membership = membership;
     this.#peers = [...members];
     this.#nodes = new Map(membership.nodes?.map((node) => [node.nodeId, node]));
+    for (const [nodeId, { logged }] of this.#alternatives)
+      if (this.#nodes.get(nodeId)?.peerAddress !== logged) this.#alternatives.delete(nodeId);
     if (this.#peers.length === 0) return;
     for (const contact of this.#introduced.keys())
       if (!this.#peers.includes(contact)) this.#introduced.delete(contact);

@@ -1,7 +1,7 @@
 import type { LogIndex, NodeId } from "../common/brand.ts";
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
-import { type Membership, promoted, type Promotion } from "../common/membership.ts";
+import { type Membership, membersOf, promoted, type Promotion } from "../common/membership.ts";
 import type { Cancel } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { PeerProgressStatus } from "../raft/progress.ts";
@@ -71,6 +71,8 @@ export class MemberChanges implements MembersApi {
   }
 
   async change(wanted: Membership): Promise<void> {
+    const moved = this.#movedAlone(wanted);
+    if (moved !== undefined) await this.#needAddress(moved.logged, moved.configured);
     const present = this.present();
     const described = { ...wanted, nodes: describeMembers(this.#context, wanted) };
     const problem = voterProblem(this.#context, described);
@@ -89,6 +91,28 @@ export class MemberChanges implements MembersApi {
       const hint = "`balsa members list` shows whether it was made";
       throw new LogError(code, message, { outcome, leader, term, hint, cause: thrown });
     }
+  }
+
+  /** Both addresses of the only member, if it is to get a peer and the log has another than it. */
+  #movedAlone(
+    wanted: Membership,
+  ): { readonly logged: string; readonly configured: string } | undefined {
+    const { members, nodeId, options } = this.#context;
+    if (members.peers.length > 0 || membersOf(wanted).size === 1) return undefined;
+    const [logged, configured] = [members.node(nodeId)?.peerAddress, options.peerAddress];
+    if (logged === undefined || configured === undefined || logged === configured) return undefined;
+    return { logged, configured };
+  }
+
+  /** @throws LogError INVALID_ARGUMENT where a new member could not call this node back */
+  async #needAddress(logged: string, configured: string): Promise<void> {
+    const { nodeId } = this.#context;
+    if (await this.isAt(nodeId, logged)) return;
+    throw new LogError("INVALID_ARGUMENT", `a new member would not find ${nodeId} at ${logged}`, {
+      hint:
+        `if it has moved, first run \`balsa members update ${nodeId} ${configured}\`; ` +
+        `if not, start it with --advertise-peer ${logged}`,
+    });
   }
 
   /** Waits for the last entry of the change that began at `index`. */

@@ -35,7 +35,9 @@ export function describeMembers(context: ReplicaContext, wanted: Membership): re
 /** A voter from the founding of the cluster, which the log does not name yet. */
 function founder(context: ReplicaContext, nodeId: NodeId): Member {
   const { members, nodeId: self, options } = context;
-  const peerAddress = options.voterAddresses?.get(nodeId) ?? members.peerAddress(nodeId);
+  // After a rescue the voters in the options are those of the lost cluster.
+  const configured = members.peers.length > 0 ? options.voterAddresses?.get(nodeId) : undefined;
+  const peerAddress = configured ?? members.peerAddress(nodeId);
   if (peerAddress !== undefined)
     return { nodeId, peerAddress, diskId: foundingDisk(context, nodeId) };
   throw new LogError("INVALID_ARGUMENT", `other nodes would not find ${nodeId}`, {

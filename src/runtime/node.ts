@@ -314,7 +314,11 @@ export class LogNode implements NodeApi {
     return {
       identity: () => validation.ours(),
       isMember: (peer) => members.isMember(peer),
-      addressOf: (peer) => members.peerAddress(peer),
+      // No log is newer than the leader's.
+      addressOf: (peer) =>
+        this.#replica?.leader.role === "leader"
+          ? members.peerAddress(peer)
+          : members.likelyAddress(peer),
       strangerCalled: () => validation.meetings.askAll(),
       checkPeer: (peer, answered) => {
         if (this.#silent) return `${this.nodeId} is getting another disk id`;

@@ -2,7 +2,7 @@ import { SKIPPED_TERMS } from "../storage/disk/hard-state.ts";
 import { type LogIndex, type NodeId, Offset, Term } from "../common/brand.ts";
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { FatalError, LogError } from "../common/errors.ts";
-import { hasMajority, type Member, type Membership } from "../common/membership.ts";
+import { hasMajority, type Membership } from "../common/membership.ts";
 import { type Random, randomHex } from "../common/ports.ts";
 import type { EntryId } from "../raft/types.ts";
 import { encodeControl } from "../statemachine/control.ts";
@@ -457,15 +457,12 @@ function unlessCorrupt(thrown: unknown): void {
   if (!(thrown instanceof LogError)) throw thrown;
 }
 
+/** The entry names no address: the node may start on another machine, and its options say where. */
 async function soleMember(
   { data, log }: OpenedLog,
   nodeId: NodeId,
 ): Promise<readonly StampInput[]> {
-  const { clusterVersion, configuration } = await stateAtEnd({ data, log });
-  const { diskId } = data.identity.current;
-  const isThis = (member: Member) => member.nodeId === nodeId;
-  const nodes = configuration?.membership.nodes?.filter(isThis) ?? [];
-  const members = { voters: [nodeId], nodes: nodes.map((node) => ({ ...node, diskId })) };
+  const { clusterVersion } = await stateAtEnd({ data, log });
   const version = SINCE_VERSION.members;
   const entry = (type: "config" | "control", payload: Uint8Array): StampInput => ({
     type,
@@ -477,7 +474,7 @@ async function soleMember(
     ...(clusterVersion < version
       ? [entry("control", encodeControl({ control: "version", version }))]
       : []),
-    entry("config", encodeMembers(members)),
+    entry("config", encodeMembers({ voters: [nodeId] })),
   ];
 }
 

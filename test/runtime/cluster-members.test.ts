@@ -67,3 +67,23 @@ describe("a node that joined and has no log yet", () => {
     expect([members.isMember("n2"), members.isMember("n4")]).toEqual([true, false]);
   });
 });
+
+describe("a member that is not at its address in the log", () => {
+  it("is called at each other known address in turn, until the log has a new one", () => {
+    const members = membersOf("n1");
+    const change = (peerAddress: string) => {
+      const nodes = [{ nodeId: "n2", peerAddress }];
+      members.changed({ index: LogIndex(3), membership: { voters: ["n1", "n2", "n3"], nodes } });
+    };
+    change("old:7201");
+    members.introduced("n3", [{ nodeId: "n2", peerAddress: "heard:7201" }]);
+    const tried = [1, 2, 3, 4].map(() => {
+      members.missed("n2");
+      return members.likelyAddress("n2");
+    });
+    expect(tried).toEqual(["heard:7201", "n2:7201", "old:7201", "heard:7201"]);
+    expect(members.peerAddress("n2")).toBe("old:7201");
+    change("new:7201");
+    expect(members.likelyAddress("n2")).toBe("new:7201");
+  });
+});

@@ -231,7 +231,7 @@ describe("a rescue", () => {
     await cluster.append("k", "alone");
     expect(learner.node?.status().raft?.configuration.membership).toMatchObject({
       voters: ["n4"],
-      nodes: [{ nodeId: "n4", peerAddress: "n4" }],
+      nodes: [],
     });
   });
 

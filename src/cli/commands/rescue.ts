@@ -167,7 +167,7 @@ function nextSteps({ nodeId, log }: Survivor, clusterId: string): string {
   const [other = "n4"] = lost;
   return `${nodeId} is the only member of the new cluster ${clusterId}
 next:
-  start ${nodeId}
+  start ${nodeId}; if it has moved, with its new addresses in its configuration
   then, for ${lost.length > 1 ? `each of ${lost.join(", ")}` : "every other node"}:
     move its old data directory away, before it starts again, and start it with an empty one
     balsa members add ${other} HOST:PORT --auto-promote     # its peer address`;

@@ -207,6 +207,7 @@ describe("a simulation of three nodes", () => {
     [5, "remote"],
     [5, "members"],
     [5, "names"],
+    [5, "everything"],
   ])("is the same run when seed %i of the mix %s is repeated", async (seed, faults) => {
     const first = await run(seed, faults);
     const second = await run(seed, faults);

@@ -1,15 +1,35 @@
 // Makes the files of the page: `npm run build` writes them to dist/page, from where `balsa view`
 // serves them; `npm run build:page -- FOLDER` writes them for any static web server.
-import { copyFile, mkdir } from "node:fs/promises";
-import { join, resolve } from "node:path";
+import { copyFile, mkdir, readFile } from "node:fs/promises";
+import { join, relative, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 
 const root = resolve(import.meta.dirname, "..");
 const source = join(root, "src/view");
+/** `tsc -p .` leaves these folders out. */
+const BROWSER_ONLY = [join(source, "page", sep), join(source, "sandbox", sep)];
 
 /**
- * Bundles programs for a browser: each entry becomes one file in `folder`.
+ * Takes each module as tsc has compiled it, and so without `using`: some browsers lack that syntax,
+ * and in a loop esbuild's own code for it throws the error of an earlier round again.
+ * @type {import("esbuild").Plugin}
+ */
+const compiledModules = {
+  name: "compiled modules",
+  setup(bundler) {
+    bundler.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+      const module = relative(join(root, "src"), path);
+      if (module.startsWith("..") || BROWSER_ONLY.some((folder) => path.startsWith(folder)))
+        return undefined;
+      const compiled = join(root, "dist", module.replace(/\.ts$/, ".js"));
+      return { contents: await readFile(compiled), loader: "js" };
+    });
+  },
+};
+
+/**
+ * Bundles programs for a browser: each entry becomes one file in `folder`. tsc must have run.
  * @param {Record<string, string>} entryPoints source file by name
  * @param {string} folder
  */
@@ -24,8 +44,8 @@ export async function buildForBrowser(entryPoints, folder) {
     minify: true,
     format: "esm",
     target: "es2022",
-    // The page must not contain `using`: in a loop, esbuild's code for it throws old errors again.
-    // Left as it is, browsers refuse it, and the tests notice that.
+    plugins: [compiledModules],
+    // A `using` that tsc has not seen stays as it is, and a test finds it.
     supported: { using: true },
     jsx: "automatic",
     jsxImportSource: "preact",

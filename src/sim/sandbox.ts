@@ -1,14 +1,10 @@
-import { Offset } from "../common/brand.ts";
-import { LogError } from "../common/errors.ts";
-import type { AppendRecord, SceneRecord, StructurePicture, Subject } from "../common/scene.ts";
+import type { SceneRecord, StructurePicture, Subject } from "../common/scene.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import { inspectEntry, inspectSegment } from "../storage/hexdump/structures.ts";
-import { encodeRecordBatch } from "../wire/record-batch.ts";
-import { ClientNetwork } from "./clients/connection.ts";
-import { SimProducer } from "./clients/producer.ts";
 import { ALL_LOST } from "./disk/index.ts";
-import type { AppendOperation } from "./history.ts";
 import type { SimHost } from "./host.ts";
+import { type AppendScene, keepReading, orderOf, PlainAppender } from "./sandbox-clients.ts";
+import { ObservedProducer } from "./sandbox-producer.ts";
 import type { SandboxAction, SandboxVerb, Scenario } from "./scenario.ts";
 import { SceneObserver } from "./scene-observer.ts";
 import { Simulation } from "./simulation.ts";
@@ -18,24 +14,11 @@ const SEGMENT_BYTES = 1800;
 const RETAINED_SEGMENTS = 5;
 const DELAY_MS_MIN = 8;
 const DELAY_MS_MAX = 22;
-const APPEND_EVERY_MS = 160;
-const READ_EVERY_MS = 60;
-const FIRST_APPEND_MS = 300;
-const APPEND_TIMEOUT_MS = 2000;
-const VALUE_BYTES = 40;
-const READ_BYTES = 4096;
 /** Appends of one `append`: enough to see them travel together. */
 const APPENDS_AT_ONCE = 12;
 const SLOW_SYNC_MS = 120;
-/** So short that some appends are always on their way. */
-const RETRYING_APPEND_EVERY_MS_MAX = 60;
-/** The records of that client are larger. */
+/** The producer appends much more often. */
 const RETRYING_SEGMENT_BYTES = 9000;
-
-/** Customer 1 has every second order, customer 2 every fourth, and so on: old keys stay, too. */
-function customerOf(order: number): number {
-  return 32 - Math.clz32(order & -order);
-}
 
 /** What the log keeps. */
 function keptBy(variant: Scenario["variant"]): Partial<LogSettings> {
@@ -51,15 +34,10 @@ export class Sandbox {
   /** Receives the scene. */
   emit: (record: SceneRecord) => void;
   readonly #observer: SceneObserver;
-  readonly #clients: ClientNetwork;
-  /** The node that the appending client takes for the leader. */
-  #believed: SimHost | undefined;
-  #appends = 0;
-  readonly #variant: Scenario["variant"];
+  readonly #appender: PlainAppender;
 
   constructor({ seed, nodes, actions, variant }: Scenario, emit: (record: SceneRecord) => void) {
     this.emit = emit;
-    this.#variant = variant;
     this.simulation = new Simulation(seed, {
       nodes,
       segmentBytes: variant === "retry" ? RETRYING_SEGMENT_BYTES : SEGMENT_BYTES,
@@ -78,10 +56,20 @@ export class Sandbox {
     network.conditions = { ...network.conditions, ...delays };
     this.#observer = new SceneObserver(this.simulation, (record) => this.emit(record));
     for (const host of hosts) this.simulation.start(host);
-    this.#clients = new ClientNetwork(this.simulation);
-    if (variant === "retry") this.#keepRetrying();
-    else if (variant === undefined) void this.#keepAppending();
-    void this.#keepReading();
+    let orders = 0;
+    const scene: AppendScene = {
+      simulation: this.simulation,
+      nextOrder: () => orderOf(++orders, variant === "compact"),
+      emit: (record) => this.emit(record),
+    };
+    this.#appender = new PlainAppender(scene);
+    if (variant === "retry") void new ObservedProducer(scene).keepAppending();
+    else if (variant === undefined) void this.#appender.keepAppending();
+    const last = hosts.at(-1)?.nodeId;
+    if (last !== undefined)
+      void keepReading(this.simulation, last, (nextOffset) =>
+        this.#observer.changeReaders(last, [{ name: "reader", nextOffset }]),
+      );
     for (const action of actions) this.act(action);
   }
 
@@ -115,7 +103,8 @@ export class Sandbox {
 
   #do({ verb, node, to }: SandboxAction): void {
     if (verb === "append") {
-      for (let i = 0; i < APPENDS_AT_ONCE; i++) this.#append(this.simulation.hosts.length);
+      const attempts = this.simulation.hosts.length;
+      for (let i = 0; i < APPENDS_AT_ONCE; i++) void this.#appender.append(attempts);
       return;
     }
     if (verb === "reconnect" && node === undefined) {
@@ -197,88 +186,5 @@ export class Sandbox {
     const byte = Math.floor(host.disk.readFile(path).length / 2);
     host.disk.flip(path, byte, 4);
     this.simulation.record("bit flipped", host, { file: path, byte });
-  }
-
-  async #keepAppending(): Promise<void> {
-    await this.#clients.sleep(FIRST_APPEND_MS);
-    for (;;) {
-      this.#append();
-      await this.#clients.sleep(APPEND_EVERY_MS);
-    }
-  }
-
-  /** Sends a record; when a node refuses it, up to `attempts` nodes are asked. */
-  #append(attempts = 1, number = ++this.#appends): void {
-    const { hosts } = this.simulation;
-    const host = this.#believed ?? hosts[0];
-    if (host === undefined) return;
-    const sentMs = this.nowMs;
-    const value = new TextEncoder().encode(`order ${number}`.padEnd(VALUE_BYTES, "."));
-    const key =
-      this.#variant === "compact"
-        ? new TextEncoder().encode(`customer ${customerOf(number)}`)
-        : undefined;
-    const payload = encodeRecordBatch([{ key, value, headers: [] }]);
-    this.#clients.call<{ readonly index: number; readonly offset: number }>(
-      host,
-      APPEND_TIMEOUT_MS,
-      (node, answer) => node.append({ payload, recordCount: 1, producer: undefined }, answer),
-      (result) => {
-        const told = {
-          kind: "append",
-          timeMs: this.nowMs,
-          sentMs,
-          number,
-          to: host.nodeId,
-        } as const;
-        if (!(result instanceof LogError)) {
-          const { index, offset } = result;
-          return this.emit({ ...told, outcome: "acknowledged", index, offset });
-        }
-        const next = hosts[(hosts.indexOf(host) + 1) % hosts.length];
-        this.#believed = this.#hostNamed(result.leader) ?? next;
-        if (attempts > 1 && result.outcome === "failed") return this.#append(attempts - 1, number);
-        this.emit({ ...told, outcome: result.outcome, code: result.code });
-      },
-    );
-  }
-
-  /** A producer that finds out what became of each append, and sends the lost ones again. */
-  #keepRetrying(): void {
-    const clients = this.#clients;
-    const numbers = new Map<AppendOperation, number>();
-    const resolved = new Map<AppendOperation, AppendRecord["resolved"]>();
-    clients.report = (event, operation) => {
-      if (operation === undefined) return;
-      const number = numbers.get(operation) ?? ++this.#appends;
-      numbers.set(operation, number);
-      const { outcome, offset, invokedMs: sentMs, sentTo: to = "" } = operation;
-      const told = { kind: "append", timeMs: this.nowMs, sentMs, number, to } as const;
-      if (event === "producer.found") resolved.set(operation, "found");
-      else if (event === "producer.notFound") resolved.set(operation, "sentAgain");
-      else if (event === "append.acknowledged")
-        this.emit({ ...told, outcome, offset, resolved: resolved.get(operation) });
-      // An error may arrive after the append was found.
-      else if (outcome === "unknown")
-        this.emit({ ...told, outcome: event.startsWith("append.refused") ? "failed" : outcome });
-    };
-    const producer = new SimProducer("order", 1, clients, () => RETRYING_APPEND_EVERY_MS_MAX);
-    void producer.run();
-  }
-
-  /** A program that reads the log through the last node, record after record. */
-  async #keepReading(): Promise<void> {
-    const host = this.simulation.hosts.at(-1);
-    let nextOffset = 0;
-    while (host !== undefined) {
-      await this.#clients.sleep(READ_EVERY_MS);
-      if (host.node === undefined || host.process.paused) continue;
-      const answer = await this.#clients.ask(host, APPEND_TIMEOUT_MS, (node) =>
-        node.read(Offset(nextOffset), READ_BYTES, "local"),
-      );
-      if (answer instanceof LogError) nextOffset = answer.logStartOffset ?? nextOffset;
-      else nextOffset = answer.highWatermark;
-      this.#observer.changeReaders(host.nodeId, [{ name: "reader", nextOffset }]);
-    }
   }
 }

@@ -4,6 +4,10 @@ import { Buffer } from "buffer/";
 
 export { Buffer };
 
+// What tsc makes of `using` needs these symbols, and some browsers lack them.
+for (const name of ["dispose", "asyncDispose"])
+  if (!(name in Symbol)) Object.defineProperty(Symbol, name, { value: Symbol(`Symbol.${name}`) });
+
 /**
  * `process.nextTick` runs a call when no microtask is left, and the simulator needs that before
  * each of its steps. Browsers have no such queue, but they run all microtasks between two listeners

@@ -75,4 +75,5 @@ export const LONG_TESTS: readonly string[] = [
   "test/storage/recovery/verify.test.ts",
   "test/view/page.test.ts",
   "test/view/same-traces.test.ts",
+  "test/view/sandbox/clients.test.ts",
 ];

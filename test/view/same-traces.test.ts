@@ -8,10 +8,20 @@ import { traceFileOf, writeTrace } from "../../src/sim/campaign/trace-file.ts";
 import { FAULT_MIXES } from "../../src/sim/faults/mixes.ts";
 import { DEFAULT_RUN, type RunOptions } from "../../src/sim/options.ts";
 import { runSimulation } from "../../src/sim/run.ts";
+import type { Scenario } from "../../src/sim/scenario.ts";
 import { findChromium, openPage, serveFolder } from "./support/chromium.ts";
+import { sceneOf } from "./support/sandbox-scene.ts";
 
 /** One of each mix. */
 const SEED = 1;
+
+/** As in a browser that does not know `using`. Chromium's own symbols cannot be deleted. */
+const HIDE_DISPOSE_SYMBOLS = `{
+  const own = Symbol;
+  globalThis.Symbol = (description) => own(description);
+  for (const name of Object.getOwnPropertyNames(own))
+    if (!/dispose/i.test(name)) Object.defineProperty(Symbol, name, { value: own[name] });
+}`;
 
 const browser = await findChromium();
 
@@ -27,6 +37,7 @@ describe.skipIf(browser === undefined)("the trace of a seed in Chromium", async 
     await writeFile(join(folder, "index.html"), "<!doctype html><title>Traces</title>");
     await buildForBrowser({ traces: entry }, folder);
     await page?.goto(url);
+    await page?.addScriptTag({ content: HIDE_DISPOSE_SYMBOLS });
     await page?.addScriptTag({ url: "traces.js", type: "module" });
     await page?.waitForFunction("typeof traceSum === 'function'");
   });
@@ -44,6 +55,18 @@ describe.skipIf(browser === undefined)("the trace of a seed in Chromium", async 
       const trace = writeTrace(traceFileOf(await runSimulation(options)));
       const expected = createHash("sha256").update(trace).digest("hex");
       expect(await page?.evaluate(`traceSum(${JSON.stringify(options)})`)).toBe(expected);
+      expect(errors).toEqual([]);
+    },
+  );
+
+  it.each([undefined, "retry"] as const)(
+    "shows the same scene as `balsa lesson`, in the variant %s",
+    async (variant) => {
+      const actions = [{ atMs: 3000, verb: "kill", node: "leader" }] as const;
+      const scenario: Scenario = { seed: SEED, nodes: 3, actions, variant };
+      const scene = JSON.stringify(await sceneOf(scenario, 5000));
+      const expected = createHash("sha256").update(scene).digest("hex");
+      expect(await page?.evaluate(`sceneSum(${JSON.stringify(scenario)}, 5000)`)).toBe(expected);
       expect(errors).toEqual([]);
     },
   );

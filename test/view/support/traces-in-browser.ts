@@ -1,12 +1,20 @@
-// Runs in a browser: `traceSum(options)` is the SHA-256 of the trace that `balsa sim run` writes.
+// Runs in a browser: `traceSum(options)` is the SHA-256 of the trace that `balsa sim run` writes,
+// and `sceneSum(scenario, endMs)` that of a scene of the sandbox.
 import { traceFileOf, writeTrace } from "../../../src/sim/campaign/trace-file.ts";
 import type { RunOptions } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
+import type { Scenario } from "../../../src/sim/scenario.ts";
 import { createHash } from "../../../src/view/sandbox/node/crypto.ts";
+import { sceneOf } from "./sandbox-scene.ts";
 
 async function traceSum(options: RunOptions): Promise<string> {
   const trace = writeTrace(traceFileOf(await runSimulation(options)));
   return createHash("sha256").update(trace).digest("hex");
 }
 
-Object.assign(globalThis, { traceSum });
+async function sceneSum(scenario: Scenario, endMs: number): Promise<string> {
+  const scene = JSON.stringify(await sceneOf(scenario, endMs));
+  return createHash("sha256").update(scene).digest("hex");
+}
+
+Object.assign(globalThis, { sceneSum, traceSum });

@@ -1,0 +1,10 @@
+import type { SceneRecord } from "../../../src/common/scene.ts";
+import { Sandbox } from "../../../src/sim/sandbox.ts";
+import type { Scenario } from "../../../src/sim/scenario.ts";
+
+/** All that the sandbox shows of a scenario until `endMs`. */
+export async function sceneOf(scenario: Scenario, endMs: number): Promise<readonly SceneRecord[]> {
+  const records: SceneRecord[] = [];
+  await new Sandbox(scenario, (record) => records.push(record)).runTo(endMs);
+  return records;
+}

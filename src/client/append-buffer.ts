@@ -451,7 +451,7 @@ export function producerLimits(options: LimitOptions): ProducerLimits {
 }
 
 function between(name: string, value: number, min: number, max: number): number {
-  if (value >= min && value <= max) return value;
+  if (value >= min && value <= max) return Number(value);
   throw new LogError("INVALID_ARGUMENT", `${name} is ${value}`, {
     hint: `give a number from ${min} to ${max}`,
   });

@@ -1,6 +1,12 @@
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import {
+  checkAppendOptions,
+  checkedExpectation,
+  checkProducerOptions,
+  kindOf,
+} from "./append-arguments.ts";
+import {
   type AppendAck,
   type AppendExpectation,
   AppendBuffer,
@@ -20,7 +26,7 @@ import {
 } from "./calls.ts";
 import { FailedSequences } from "./failed-sequences.ts";
 import { ProducerSession } from "./producer-session.ts";
-import { type AppendInput, type Codec, encodeInputs, plainValues } from "./record.ts";
+import { type Appendable, type Codec, encodeInputs, plainValues } from "./record.ts";
 import { abortError, within } from "./scope.ts";
 
 export interface AppendOptions extends CallOptions {
@@ -42,9 +48,9 @@ export interface AppendOptions extends CallOptions {
 /** Appends records in order; each is written at most once, whatever connections do meanwhile. */
 export interface Producer<V = string | Uint8Array> extends AsyncDisposable {
   /** Appends one record; several share an entry of the log. */
-  append(input: AppendInput<V>, options?: AppendOptions): Promise<AppendAck>;
+  append(input: Appendable<V>, options?: AppendOptions): Promise<AppendAck>;
   /** Appends all records or none, at consecutive offsets, in one entry of the log. */
-  appendBatch(inputs: readonly AppendInput<V>[], options?: AppendOptions): Promise<AppendAck[]>;
+  appendBatch(inputs: readonly Appendable<V>[], options?: AppendOptions): Promise<AppendAck[]>;
   /**
    * Opens the name of the producer, and resolves with the sequence of the last record that was
    * appended under it before. A program that crashed continues after it. `undefined`: none was.
@@ -100,6 +106,7 @@ export class LogProducer<V> implements Producer<V> {
   #cancelTimer: Cancel | undefined;
 
   constructor(context: ClientContext, options: ProducerOptions<V>, onClosed: () => void) {
+    checkProducerOptions(options);
     this.#context = context;
     this.#onClosed = onClosed;
     this.#codec = options.codec ?? (plainValues as unknown as Codec<V>);
@@ -120,7 +127,7 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   // One promise an append: whatever its executor throws rejects it.
-  append(input: AppendInput<V>, options: AppendOptions = {}): Promise<AppendAck> {
+  append(input: Appendable<V>, options: AppendOptions = {}): Promise<AppendAck> {
     return new Promise((resolve, reject) => {
       this.#submit([input], options, reject, (offset, term, index, duplicate) =>
         resolve({ offset, term, index, duplicate }),
@@ -128,12 +135,9 @@ export class LogProducer<V> implements Producer<V> {
     });
   }
 
-  appendBatch(
-    inputs: readonly AppendInput<V>[],
-    options: AppendOptions = {},
-  ): Promise<AppendAck[]> {
+  appendBatch(inputs: readonly Appendable<V>[], options: AppendOptions = {}): Promise<AppendAck[]> {
     return new Promise((resolve, reject) => {
-      const { length } = inputs;
+      const length = inputs?.length;
       const settle: PendingAppend["resolve"] = (first, term, index, duplicate) => {
         const offsetOf = (at: number) => (first < 0 ? first : first + at);
         resolve(
@@ -169,7 +173,7 @@ export class LogProducer<V> implements Producer<V> {
 
   /** An append that is refused at once has failed like any other. */
   #submit(
-    inputs: readonly AppendInput<V>[],
+    inputs: readonly Appendable<V>[],
     options: AppendOptions,
     reject: PendingAppend["reject"],
     resolve: PendingAppend["resolve"],
@@ -178,7 +182,8 @@ export class LogProducer<V> implements Producer<V> {
     if (ended !== undefined) throw ended;
     let sequence: number | undefined;
     try {
-      sequence = this.#checkedSequence(options.sequence);
+      sequence = this.#checkedSequence(options?.sequence);
+      checkAppendOptions(options);
       if (sequence !== undefined) this.#checkNoneIsMissing(sequence);
       this.#enqueue(encodeInputs(inputs, this.#codec), inputs.length, options, reject, resolve);
     } catch (thrown) {
@@ -195,8 +200,9 @@ export class LogProducer<V> implements Producer<V> {
     resolve: PendingAppend["resolve"],
   ): void {
     checkCallOptions(options);
-    const { expect, sequence } = options;
-    if (expect) checkExpectation(expect);
+    const { sequence } = options;
+    const isConditional = options.expect !== undefined && options.expect !== null;
+    const expect = isConditional ? checkedExpectation(options.expect) : undefined;
     const bytes = payload.length + APPEND_OVERHEAD_BYTES;
     this.#checkRoom(bytes);
     this.#isNumbered = sequence !== undefined;
@@ -210,7 +216,7 @@ export class LogProducer<V> implements Producer<V> {
       payload,
       recordCount,
       bytes,
-      deadlineMs: this.#context.clock.nowMs() + timeoutMs,
+      deadlineMs: this.#context.clock.nowMs() + Number(timeoutMs),
       sequence,
       expect,
       resolve: (offset, term, index, duplicate) => {
@@ -264,7 +270,7 @@ export class LogProducer<V> implements Producer<V> {
     const free = sequence < this.#nextSequence ? this.#lowestFree() : 0;
     const lowest = Math.min(free, this.#failed.lowest ?? free);
     if (Number.isSafeInteger(sequence) && sequence >= lowest) return sequence;
-    throw new LogError("INVALID_ARGUMENT", `the sequence is ${sequence}`, {
+    throw new LogError("INVALID_ARGUMENT", `the sequence is ${kindOf(sequence)}`, {
       hint: `give a whole number from ${lowest} on: sequences rise`,
     });
   }
@@ -400,13 +406,4 @@ function needsName(what: string): LogError {
   return new LogError("INVALID_ARGUMENT", `only a named producer has ${what}`, {
     hint: 'give it one: client.producer({ name: "importer" })',
   });
-}
-
-/** @throws LogError INVALID_ARGUMENT */
-function checkExpectation({ nextOffset, lastKeyOffset }: AppendExpectation): void {
-  for (const [name, offset] of Object.entries({ nextOffset, lastKeyOffset }))
-    if (!(Number.isSafeInteger(offset ?? 0) && (offset ?? 0) >= 0))
-      throw new LogError("INVALID_ARGUMENT", `expect.${name} is ${offset}`, {
-        hint: "give an offset: client.offsets() has the next one as highWatermark",
-      });
 }

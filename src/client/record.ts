@@ -5,9 +5,11 @@ import { frameBatch } from "../wire/frame-records.ts";
 import {
   type BatchRecord,
   encodeRecordBatch,
+  hasLoneSurrogate,
   type RecordHeader,
   recordSize,
 } from "../wire/record-batch.ts";
+import { classOf, invalid, kindOf } from "./append-arguments.ts";
 
 /** A record of the log. */
 export interface LogRecord<V = Uint8Array> {
@@ -27,13 +29,16 @@ export interface LogRecord<V = Uint8Array> {
   readonly producer: ProducerStamp | undefined;
 }
 
-/** A record to append. */
+/** A record to append. A record that was read is one, too. */
 export interface AppendInput<V = string | Uint8Array> {
-  readonly key?: string | Uint8Array | undefined;
+  readonly key?: string | Uint8Array | null | undefined;
   /** `null`: a tombstone, which deletes the key where the log is compacted. */
   readonly value: V | null;
-  readonly headers?: { readonly [name: string]: string } | undefined;
+  readonly headers?: { readonly [name: string]: string } | ReadonlyMap<string, string> | undefined;
 }
+
+/** A record to append, or only its value if that is a string or bytes. */
+export type Appendable<V = string | Uint8Array> = AppendInput<V> | (V & (string | Uint8Array));
 
 const NO_HEADERS: ReadonlyMap<string, string> = new Map();
 const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
@@ -43,12 +48,29 @@ const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
  * would burden V8.
  * @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE
  */
-export function encodeInputs<V>(inputs: readonly AppendInput<V>[], codec: Codec<V>): Uint8Array {
+export function encodeInputs<V>(inputs: readonly Appendable<V>[], codec: Codec<V>): Uint8Array {
+  if (!Array.isArray(inputs))
+    throw invalid(`the batch is ${kindOf(inputs)}, not an array`, "give [{ value }, { value }]");
   if (inputs.length === 0 || inputs.length > MAX_BATCH_RECORDS)
     throw new LogError("INVALID_ARGUMENT", `a batch of ${inputs.length} records`, {
       hint: `a batch has 1 to ${MAX_BATCH_RECORDS} records`,
     });
-  const records = inputs.map((input) => toBatchRecord(input, codec));
+  // A program's codec may write every value into the same buffer.
+  const copies = inputs.length > 1 && codec !== (plainValues as unknown);
+  const records: BatchRecord[] = [];
+  try {
+    for (const input of inputs) {
+      const record = toBatchRecord(input, codec);
+      records.push(
+        copies ? { ...record, value: record.value && Buffer.from(record.value) } : record,
+      );
+    }
+  } catch (thrown) {
+    if (inputs.length === 1) throw thrown;
+    const { message, hint, cause } = LogError.from(thrown);
+    const where = `record ${records.length + 1} of the batch`;
+    throw new LogError("INVALID_ARGUMENT", `${where}: ${message}`, { hint, cause });
+  }
   records.forEach(checkRecord);
   const payload = encodeRecordBatch(records);
   if (payload.length > MAX_BATCH_BYTES) throw batchTooLarge(payload.length);
@@ -74,23 +96,56 @@ function batchTooLarge(bytes: number): LogError {
   );
 }
 
-/** @throws LogError INVALID_ARGUMENT when the value or the key cannot be turned into bytes */
-export function toBatchRecord<V>(input: AppendInput<V>, codec: Codec<V>): BatchRecord {
-  const value = input.value === null ? undefined : encode(input.value, codec);
-  if (value !== undefined && !(value instanceof Uint8Array))
-    throw new LogError("INVALID_ARGUMENT", "the value is neither a string nor bytes", {
-      hint: "give the producer a codec: codecs.json(), codecs.text, or your own",
-    });
-  return { key: keyBytes(input.key), value, headers: wireHeaders(input.headers) };
+const RECORD_HINT = "a record is { key, value, headers }; only the value is needed";
+
+/**
+ * Other properties are ignored, such as the offset of a record that was read. These are not: they
+ * are misspelt, or belong to the options.
+ */
+const MISPLACED = /^(keys?|headers?|sequence|expect|ifOffset)$/i;
+
+/** @throws LogError INVALID_ARGUMENT unless the log would hold what the caller gave */
+export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRecord {
+  if (typeof input === "string" || input instanceof Uint8Array)
+    return { key: undefined, value: encode(input as V, codec), headers: NO_WIRE_HEADERS };
+  if (Array.isArray(input))
+    throw invalid("the record is an array", "appendBatch(records) appends several records");
+  if (typeof input !== "object" || input === null || isOtherBytes(input))
+    throw invalid(`the record is ${kindOf(input)}`, isOtherBytes(input) ? BYTES_HINT : RECORD_HINT);
+  const { key, value, headers } = input;
+  if (value === undefined) throw noValue(input);
+  for (const name in input)
+    if (name !== "value" && name !== "key" && name !== "headers" && MISPLACED.test(name))
+      throw invalid(`a record has no "${name}"`, `${RECORD_HINT}; options are the second argument`);
+  return {
+    key: key === undefined || key === null ? undefined : bytesOf(key, "the key"),
+    value: value === null ? undefined : encode(value, codec),
+    headers: wireHeaders(headers),
+  };
+}
+
+function noValue(input: object): LogError {
+  if ("value" in input)
+    return invalid("the value is undefined", "give a value; null deletes the key");
+  const names = Object.keys(input).slice(0, 5).join(", ");
+  const found = names === "" ? `it is ${kindOf(input)} without properties` : `it has ${names}`;
+  return invalid(`the record has no value: ${found}`, RECORD_HINT);
 }
 
 function encode<V>(value: V, codec: Codec<V>): Uint8Array {
+  let encoded: unknown;
   try {
-    return codec.encode(value);
+    encoded = codec.encode(value);
   } catch (cause) {
+    if (cause instanceof LogError && cause.code === "INVALID_ARGUMENT") throw cause;
     const message = `the codec cannot encode the value: ${reasonOf(cause)}`;
     throw new LogError("INVALID_ARGUMENT", message, { cause });
   }
+  if (encoded instanceof Uint8Array) return encoded;
+  throw invalid(
+    `the codec made ${kindOf(encoded)} of the value`,
+    "encode must return a Uint8Array",
+  );
 }
 
 /** @throws LogError INVALID_ARGUMENT when the codec cannot read the value */
@@ -110,15 +165,43 @@ function reasonOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
-function keyBytes(key: string | Uint8Array | undefined): Uint8Array | undefined {
-  if (key === undefined || key instanceof Uint8Array) return key;
-  if (typeof key === "string") return Buffer.from(key);
-  throw new LogError("INVALID_ARGUMENT", "a key is a string or bytes");
+const BYTES_HINT = "bytes are a Uint8Array or a Buffer: new Uint8Array(arrayBuffer)";
+
+function isOtherBytes(value: unknown): boolean {
+  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
 }
 
-function wireHeaders(headers: AppendInput["headers"]): readonly RecordHeader[] {
-  if (headers === undefined) return NO_WIRE_HEADERS;
-  return Object.entries(headers).map(([name, value]) => ({ name, value: Buffer.from(value) }));
+/** @param what for the error: `the key` */
+function bytesOf(given: unknown, what: string, hint = "convert it with String()"): Uint8Array {
+  if (given instanceof Uint8Array) return given;
+  if (typeof given === "string") return Buffer.from(wellFormed(given, what));
+  const message = `${what} is ${kindOf(given)}, neither a string nor bytes`;
+  throw invalid(message, isOtherBytes(given) ? BYTES_HINT : hint);
+}
+
+function wellFormed(string: string, what: string): string {
+  if (!hasLoneSurrogate(string)) return string;
+  throw invalid(
+    `${what} has half of a surrogate pair, which UTF-8 cannot store`,
+    "was the string cut in the middle of a character? toWellFormed() replaces the half",
+  );
+}
+
+function wireHeaders(headers: unknown): readonly RecordHeader[] {
+  if (headers === undefined || headers === null) return NO_WIRE_HEADERS;
+  const hint = 'headers are an object or a Map: { source: "shop" }';
+  if (typeof headers !== "object" || !(Symbol.iterator in headers || classOf(headers) === "Object"))
+    throw invalid(`the headers are ${kindOf(headers)}`, hint);
+  const pairs: unknown[] =
+    Symbol.iterator in headers ? [...(headers as Iterable<unknown>)] : Object.entries(headers);
+  return pairs.map((pair) => {
+    const [name, value] = Array.isArray(pair) ? (pair as unknown[]) : [];
+    if (typeof name !== "string") throw invalid("a header has no string as its name", hint);
+    return {
+      name: wellFormed(name, "the name of a header"),
+      value: bytesOf(value, `the header "${name}"`),
+    };
+  });
 }
 
 /**
@@ -176,29 +259,54 @@ export interface Codec<T> {
   decode(bytes: Uint8Array): T;
 }
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
+function plainBytes(value: unknown): Uint8Array {
+  return bytesOf(value, "the value", "other values need a codec: codecs.json(), or your own");
+}
+
 const text: Codec<string> = {
-  encode: (value) => encoder.encode(value),
+  encode(value: unknown) {
+    const hasOneText = Number.isFinite(value) || ["bigint", "boolean"].includes(typeof value);
+    return plainBytes(hasOneText ? String(value) : value);
+  },
   decode: (bytes) => decoder.decode(bytes),
 };
 
-const bytes: Codec<Uint8Array> = {
-  encode: (value) => value,
-  decode: (value) => value,
-};
+const bytes: Codec<Uint8Array> = { encode: plainBytes, decode: (value) => value };
 
 /** For producers without a codec. */
-export const plainValues: Codec<string | Uint8Array> = {
-  encode: (value) => (typeof value === "string" ? encoder.encode(value) : value),
-  decode: (value) => value,
-};
+export const plainValues: Codec<string | Uint8Array> = bytes;
+
+/** Classes whose content JSON keeps. */
+const JSON_CLASSES = new Set(["Object", "Array", "String", "Number", "Boolean"]);
+
+/**
+ * A replacer that refuses what JSON would drop, or turn into `null` or `{}`. A property that is
+ * undefined may be dropped: it is undefined again when it is read.
+ */
+function refuseLoss(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  if (isKeptByJson(value, this, name)) return value;
+  const where = name === "" ? "the value" : `"${name}" in the value`;
+  const what = value === null ? "an invalid Date" : kindOf(value);
+  throw invalid(
+    `${where} is ${what}, which JSON cannot store`,
+    "convert it to plain objects, arrays, strings and finite numbers, or use your own codec",
+  );
+}
+
+function isKeptByJson(value: unknown, holder: Record<string, unknown>, name: string): boolean {
+  if (typeof value === "string" || typeof value === "boolean") return true;
+  if (typeof value === "number") return Number.isFinite(value);
+  if (value === undefined) return name !== "" && !Array.isArray(holder);
+  if (value === null) return !(holder[name] instanceof Date);
+  return typeof value === "object" && JSON_CLASSES.has(classOf(value));
+}
 
 /** Codecs for values: `json` for objects, `text` for UTF-8 strings, `bytes` for bytes. */
 export const codecs = {
   json: <T>(): Codec<T> => ({
-    encode: (value) => encoder.encode(JSON.stringify(value)),
+    encode: (value) => Buffer.from(JSON.stringify(value, refuseLoss)),
     decode: (encoded) => JSON.parse(decoder.decode(encoded)) as T,
   }),
   text,

@@ -74,6 +74,11 @@ export function encodeRecordBatch(records: readonly BatchRecord[]): Buffer {
   return bytes;
 }
 
+/** Whether UTF-8 would store U+FFFD in the place of a character. */
+export function hasLoneSurrogate(text: string): boolean {
+  return /\p{Surrogate}/u.test(text);
+}
+
 function writeField(bytes: Buffer, at: number, tag: number, value: Uint8Array): number {
   bytes[at] = tag;
   return writeBytes(bytes, writeVarint(bytes, at + 1, value.length), value);

@@ -1,7 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import { LogError } from "../common/errors.ts";
 import type { ProducerStamp } from "../common/frame.ts";
-import type { BatchRecord } from "./record-batch.ts";
+import { type BatchRecord, hasLoneSurrogate } from "./record-batch.ts";
 
 /** Records as lines of text: what the command line and HTTP read and write. */
 
@@ -58,11 +58,15 @@ export function parseRecordJson(text: string, name: string): RecordInput {
     new LogError("INVALID_ARGUMENT", `${name} ${fault}`, {
       hint: 'such as {"key":"o-1","value":"42"}, or what `balsa tail -w ndjson` prints',
     });
+  const wellFormed = (field: string, string: string): string => {
+    if (hasLoneSurrogate(string)) throw refuse(`has half of a surrogate pair in a ${field}`);
+    return string;
+  };
   const bytesIn = (field: string, json: unknown): Buffer | undefined => {
     if (json === undefined || json === null) return undefined;
-    if (typeof json === "string") return Buffer.from(json);
+    if (typeof json === "string") return Buffer.from(wellFormed(field, json));
     const { base64 } = json as { readonly base64?: unknown };
-    if (typeof base64 === "string") return Buffer.from(base64, "base64");
+    if (typeof base64 === "string" && BASE64.test(base64)) return Buffer.from(base64, "base64");
     throw refuse(`has a ${field} that is neither a text nor {"base64":"…"}`);
   };
   let record: Partial<Record<string, unknown>>;
@@ -73,15 +77,22 @@ export function parseRecordJson(text: string, name: string): RecordInput {
   }
   const { key, value, headers } = record;
   if (value === undefined) throw refuse("has no value");
+  if (typeof (headers ?? {}) !== "object" || Array.isArray(headers))
+    throw refuse("has headers that are no object");
   const texts = Object.values(Object(headers) as object);
   if (!texts.every((header) => typeof header === "string"))
     throw refuse("has a header that is no text");
+  for (const part of [...Object.keys(Object(headers) as object), ...texts])
+    wellFormed("header", part);
   return {
     key: bytesIn("key", key),
     value: bytesIn("value", value),
     headers: texts.length === 0 ? undefined : (headers as RecordInput["headers"]),
   };
 }
+
+/** A decoder skips other characters, and stops at the first `=`. */
+const BASE64 = /^[\w+/\s-]*(=\s*){0,2}$/;
 
 const NO_HEADERS: BatchRecord["headers"] = [];
 

@@ -1,0 +1,71 @@
+import { LogError } from "../common/errors.ts";
+import type { AppendExpectation, ProducerOptions } from "./append-buffer.ts";
+
+// Plain JavaScript has no compiler that finds an argument of the wrong type, or in the wrong place.
+
+export function invalid(message: string, hint: string): LogError {
+  return new LogError("INVALID_ARGUMENT", message, { hint });
+}
+
+/** What a value is, for a message: `undefined`, `42`, `a string`, `an Array`. */
+export function kindOf(value: unknown): string {
+  if (value === undefined || value === null || typeof value === "number") return String(value);
+  const kind = typeof value === "object" ? classOf(value) : typeof value;
+  return `${/^[aeio]/i.test(kind) ? "an" : "a"} ${kind}`;
+}
+
+/** The built-in class of an object; `Object` for those of a program's own classes. */
+export function classOf(value: object): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === "object" && value !== null;
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkProducerOptions<V>(options: ProducerOptions<V>): void {
+  const example = 'client.producer({ name: "importer" })';
+  if (!isObject(options))
+    throw invalid(`the options of the producer are ${kindOf(options)}`, example);
+  const { name, codec } = options;
+  if (name !== undefined && typeof name !== "string")
+    throw invalid(`the name of the producer is ${kindOf(name)}, not a string`, example);
+  if (codec !== undefined && codec !== null && typeof codec.encode !== "function")
+    throw invalid(
+      `the codec is ${kindOf(codec)} without an encode function`,
+      "give codecs.json() with its parentheses, codecs.text, or your own { encode, decode }",
+    );
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkAppendOptions(options: unknown): void {
+  const example = "append({ key, value, headers }, { sequence, expect, signal, timeoutMs })";
+  if (!isObject(options) || options instanceof Uint8Array)
+    throw invalid(`the options of the append are ${kindOf(options)}`, example);
+  const { key, value, headers, signal } = options as Record<string, unknown>;
+  if ((key ?? value ?? headers) !== undefined)
+    throw invalid("key, value and headers belong to the record, not to the options", example);
+  if (signal !== undefined && !("aborted" in Object(signal)))
+    throw invalid(`the signal is ${kindOf(signal)}`, "give an AbortSignal: controller.signal");
+}
+
+/**
+ * A copy, because the caller may change its object before the append is sent.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function checkedExpectation(expect: AppendExpectation): AppendExpectation {
+  const example = "expect: { nextOffset } or expect: { lastKeyOffset }";
+  if (!isObject(expect)) throw invalid(`expect is ${kindOf(expect)}`, example);
+  for (const [name, offset] of Object.entries(expect) as [string, unknown][]) {
+    if (name !== "nextOffset" && name !== "lastKeyOffset")
+      throw invalid(`there is no condition "${name}"`, example);
+    if (offset === undefined || (offset === null && name === "lastKeyOffset")) continue;
+    if (!Number.isSafeInteger(offset) || (offset as number) < 0)
+      throw invalid(
+        `expect.${name} is ${kindOf(offset)}`,
+        "give an offset: client.offsets() has the next one as highWatermark",
+      );
+  }
+  return { nextOffset: expect.nextOffset, lastKeyOffset: expect.lastKeyOffset };
+}

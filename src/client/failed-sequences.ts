@@ -1,6 +1,6 @@
 import { countHolding } from "../common/binary-search.ts";
 
-/** More than a full buffer has appends; a program that ignores its errors must not fill the memory. */
+/** More than a full buffer holds. A program that ignores its errors must not fill the memory. */
 const MAX_SEQUENCES = 1 << 20;
 
 /** The sequences of numbered appends that failed, and that the program has not repeated yet. */

@@ -24,6 +24,11 @@ export interface ImportOptions {
   readonly recordsPerSecond?: number | undefined;
   /** No input is read while so many bytes wait for their acknowledgement. Default 16 MiB. */
   readonly maxBufferedBytes?: number | undefined;
+  /**
+   * The import fails when appends wait and none is acknowledged for this long. Default: each append
+   * has the client's time, however many others are acknowledged meanwhile.
+   */
+  readonly silenceMs?: number | undefined;
   /** Ends the reading. What was read may still be acknowledged for two seconds. */
   readonly signal?: AbortSignal | undefined;
   /** Called for each batch, in the order of the input. */
@@ -91,6 +96,8 @@ class Import {
   readonly #waiting = new Scope();
   /** One for each batch without an outcome; it resolves when the outcome has been counted. */
   readonly #pending: Promise<void>[] = [];
+  /** Measures the time without an acknowledgement. */
+  #silence: Scope | undefined;
   #startedMs = 0;
   #firstSequence: number | undefined;
   #knownEnd: number | undefined;
@@ -120,7 +127,7 @@ class Import {
     // Also after bad input: the records before it are appended.
     await this.#outcomes();
     const isComplete = isRead && this.#failure === undefined;
-    const failure = this.#waiting.error === undefined ? this.#failure : undefined;
+    const failure = this.#waiting.error?.code === "ABORTED" ? undefined : this.#failure;
     const error = failure ?? refused?.thrown;
     const hasFailed = failure !== undefined || refused !== undefined;
     return {
@@ -193,7 +200,7 @@ class Import {
   }
 
   #send(batch: Batch): void {
-    const { expectNextOffset: nextOffset } = this.#options;
+    const { expectNextOffset: nextOffset, silenceMs } = this.#options;
     // If the first record was skipped, what was expected of it was true when it was appended.
     const isFirst = this.#skipped + this.#sent === 0;
     const outcome = this.#producer
@@ -201,10 +208,22 @@ class Import {
         expect: isFirst && nextOffset !== undefined ? { nextOffset } : undefined,
         sequence: this.#nextSequence,
         signal: this.#waiting.signal,
+        timeoutMs: silenceMs === undefined ? undefined : Number.POSITIVE_INFINITY,
       })
       .catch((thrown: unknown) => LogError.from(thrown));
     this.#sent += batch.length;
     this.#pending.push(this.#count(outcome, sizeOf(batch), this.#pending.at(-1)));
+    if (this.#pending.length === 1) this.#restartSilence();
+  }
+
+  #restartSilence(): void {
+    const { scheduler, silenceMs } = this.#options;
+    this.#silence?.[Symbol.dispose]();
+    if (silenceMs === undefined || this.#pending.length === 0) return;
+    this.#silence = new Scope().limit(scheduler, silenceMs);
+    this.#silence.signal.addEventListener("abort", () =>
+      this.#waiting.end(new LogError("TIMEOUT", "no acknowledgement came in the time allowed")),
+    );
   }
 
   /** Counts an outcome after that of the batch before. */
@@ -216,6 +235,7 @@ class Import {
     await before;
     const acks = await outcome;
     void this.#pending.shift();
+    this.#restartSilence();
     if (this.#failure === undefined && !(acks instanceof LogError)) {
       this.#acknowledged += size.records;
       return this.#options.onAcknowledged?.(acks, size);

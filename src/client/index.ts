@@ -24,7 +24,7 @@ export type { Client, LogOffsets } from "./log-client.ts";
 export { type ClientOptions, connect } from "./client.ts";
 export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./group.ts";
 export type { AppendOptions, Producer } from "./producer.ts";
-export { type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";
+export { type Appendable, type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";
 export type { CallOptions, RetryOptions } from "./calls.ts";
 export type { TlsFiles } from "../wire/tls.ts";
 export type { From, ReadOptions, Tail, TailOptions } from "./tail.ts";

@@ -15,7 +15,7 @@ async function valuesOf(key: string): Promise<string> {
 }
 
 describe("balsa append", () => {
-  it("leaves a prefix when its node is paused for too long, and completes it when repeated", async () => {
+  it("leaves a prefix when its node is paused, and completes it when repeated", async () => {
     const lines = Array.from({ length: 24_000 }, (_, at) => `${`${at}`.padEnd(1000)}\n`);
     const words = ["append", "-k", "paused", "--producer", "paused", "--sequence", "0"];
     const running = single.run([...words, "--timeout", "3s", "--print-acks"]);
@@ -32,7 +32,7 @@ describe("balsa append", () => {
     expect((await valuesOf("paused")) === input).toBe(true);
   });
 
-  it("says after SIGTERM which number continues an import that had a name and no numbers", async () => {
+  it("says after SIGTERM which --sequence continues an import that had none", async () => {
     const words = ["append", "-k", "ended", "--producer", "ended"];
     await single.balsa([...words, "before"]);
     const running = single.run([...words, "--json"]);
@@ -57,7 +57,7 @@ describe("balsa append", () => {
     expect([code, stderr]).toEqual([3, expect.stringContaining("continue with record 3")]);
   });
 
-  it("warns, even with -q, of an input that is shorter than what the log knows, or begins later", async () => {
+  it("warns of an input that is shorter than what the log knows, or begins later", async () => {
     const words = ["append", "-q", "--producer", "short", "--sequence"];
     await single.balsa([...words, "0", "a", "b", "c"]);
     const short = await single.balsa([...words, "0", "x"]);

@@ -144,6 +144,36 @@ describe("An import", () => {
     expect(await result).toMatchObject({ end: "interrupted", acknowledged: 0, unknown: 2 });
   });
 
+  it("begins its time again with every acknowledgement, and fails when none comes", async () => {
+    const timers = new Set<() => void>();
+    const after = (_: number, due: () => void) => {
+      timers.add(due);
+      return () => void timers.delete(due);
+    };
+    const expire = (due: () => void) => timers.delete(due) && due();
+    n1.autoCommit = false;
+    const acknowledged = deferred<void>();
+    async function* input() {
+      yield* numbers(1);
+      await until(() => n1.nextOffset === 1);
+      yield* numbers(1);
+      // Only the first one has reached the node.
+      n1.commitAll();
+    }
+    const result = run(input(), {
+      scheduler: { ...systemScheduler, after },
+      silenceMs: 1000,
+      onAcknowledged: () => acknowledged.resolve(),
+    });
+    await until(() => timers.size === 1);
+    const [first] = timers;
+    await acknowledged.promise;
+    await until(() => n1.nextOffset === 2);
+    expect(timers.has(first as () => void)).toBe(false);
+    timers.forEach(expire);
+    expect(await result).toMatchObject({ error: { code: "TIMEOUT" }, acknowledged: 1, unknown: 1 });
+  });
+
   it("skips what the log knows, and counts what it knows beyond the input", async () => {
     for (const { names } of cluster.nodes) await names.open("producer", "imp", { next: 3 });
     const named = { name: "imp", sequence: 0 };

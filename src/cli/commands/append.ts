@@ -146,6 +146,7 @@ class AppendRun {
       sequence: args.sequence,
       expectNextOffset: args.expectNextOffset,
       recordsPerSecond: args.rate,
+      silenceMs: args.timeout,
       signal,
       onAcknowledged: (acks, size) => this.#acknowledged(acks, size),
     }).finally(stopProgress);

@@ -42,6 +42,7 @@ const SHORT_FOR_A_REASON: ReadonlyMap<string, string> = new Map([
   ["src/runtime/segment-at-time.ts", "a rule that is tested by itself"],
   ["src/runtime/system-metrics.ts", "an adapter: what only a real process can measure"],
   ["src/sim/checkers/stamps.ts", "a check, which is tested by itself"],
+  ["src/sim/create-simulation.ts", "the draw of features, which is tested by itself"],
   ["src/wire/error-info.ts", "a format"],
 ]);
 

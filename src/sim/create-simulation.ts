@@ -14,7 +14,7 @@ const SPARE_HOSTS = 4;
 /** Share of the simulations that have as many features as a cluster can have at once. */
 const ALL_FEATURES_SHARE = 1 / 3;
 
-/** The cluster of a run, with the features of its mix and sizes drawn from its seed. No node runs yet. */
+/** The cluster of a run, with the features of its mix and the sizes of its seed. No node runs. */
 export function createSimulation(
   { seed, nodes, faults }: RunOptions,
   planted: Planted = {},

@@ -95,7 +95,7 @@ export class SimRemoteStore {
     return new Promise((reached) => this.#stops.set(process, { side, reached }));
   }
 
-  /** No later call goes wrong or ends its process. Slow calls go on at once, and hanging ones fail. */
+  /** No later call goes wrong or ends its process. Slow calls go on, and hanging ones fail. */
   clearFaults(): void {
     this.faultRate = 0;
     this.#stops.clear();

@@ -59,7 +59,8 @@ describe("a node that is closed writes nothing more", () => {
   ])("while it $work", async ({ draw }) => {
     for (let seed = 1; seed <= 12; seed++) {
       const random = seededRandom(seed);
-      const drawn: SimulationOptions = draw(random, drawSimulationOptions(random, 3), true);
+      const sizes = drawSimulationOptions(random, 3);
+      const drawn: SimulationOptions = draw(random, sizes, { always: true, compacted: false });
       const simulation = new Simulation(seed, { ...drawn, compression: seed % 2 === 0 });
       for (const host of simulation.hosts) simulation.start(host);
       const workload = new Workload(simulation);

@@ -2,10 +2,15 @@ import type { LogIndex, NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { listed } from "../common/event-text.ts";
 import { majorityOf } from "../common/membership.ts";
+import type { LogState } from "../statemachine/log-state.ts";
+import type { CompactedLog } from "../storage/compaction/index.ts";
+import type { DataDirectory } from "../storage/data-directory.ts";
 import { LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../storage/disk/layout.ts";
+import type { WriteAheadLog } from "../storage/log/write-ahead-log.ts";
+import type { RemoteLog } from "../storage/remote/remote-log.ts";
 import type { FaultyEntry, RecordLocation } from "../storage/types.ts";
+import type { ClusterMembers } from "./cluster-members.ts";
 import type { CorruptionStatus } from "./node-api.ts";
-import type { ReplicaContext } from "./replica-context.ts";
 
 /** The result of a search for a corrupt entry that found no intact copy. */
 export interface FailedSearch {
@@ -16,10 +21,15 @@ export interface FailedSearch {
   readonly records: Pick<RecordLocation, "baseOffset" | "recordCount">;
 }
 
-type Parts = Pick<
-  ReplicaContext,
-  "compacted" | "directory" | "log" | "members" | "nodeId" | "remote" | "state"
->;
+interface Parts {
+  readonly nodeId: NodeId;
+  readonly members: ClusterMembers;
+  readonly directory: DataDirectory;
+  readonly log: WriteAheadLog;
+  readonly compacted: CompactedLog;
+  readonly remote: RemoteLog;
+  readonly state: LogState;
+}
 
 /**
  * Corruption for which this node has asked all others in vain, and what follows from it
@@ -145,7 +155,7 @@ export class Unrepaired {
         stopsLog,
       };
     const fix = stopsLog
-      ? "the log cannot go on: restore a backup, or end the log before the entry with `balsa rescue`"
+      ? "the log cannot go on: restore a backup, or end it before the entry with `balsa rescue`"
       : fixOf(path, records.baseOffset + records.recordCount, this.#endOfSegment(entry));
     return { what: `${what}, and no other node has it intact`, fix, isLost: true, stopsLog };
   }
@@ -179,8 +189,8 @@ export class Unrepaired {
 
 function fixOf(file: string, readFrom: number, trimBefore: Offset): string {
   return (
-    `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a backup; ` +
-    `or delete all older records: \`balsa segments trim --before-offset ${trimBefore}\``
+    `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a ` +
+    `backup; or delete all older records: \`balsa segments trim --before-offset ${trimBefore}\``
   );
 }
 

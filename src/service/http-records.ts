@@ -225,7 +225,9 @@ export class HttpRecords {
     const tail = { ...LOCAL_TAIL, fromOffset: from };
     let left = limit;
     for await (const { message } of tailMessages(context, tail, signal)) {
-      // The first message has no records: `from` is valid.
+      // Until the first record is read, an error can still be the answer.
+      const hasNone = message.records.length === 0;
+      if (hasNone && left > 0 && message.nextOffset < ends.highWatermark) continue;
       if (!response.headersSent) output.begin(from);
       const records = message.records.filter(({ offset }) => offset < end).slice(0, left);
       left -= records.length;
@@ -250,6 +252,8 @@ export class HttpRecords {
     error: LogError,
     upload?: Upload,
   ): Promise<void> {
+    // The client gets the records before the corrupt one, and the cause when it asks for the next.
+    if (response.headersSent && error.code === "CORRUPT") return response.socket?.destroySoon();
     // The answer has begun: the client notices that it is not complete. Or the client is gone.
     if (response.headersSent || response.destroyed) return void response.destroy();
     const { code, message, outcome, retryable, hint = HINTS[code] } = error;

@@ -63,6 +63,7 @@ function ownStatus(context: ServiceContext, status: NodeStatus): WireNodeStatus 
     segments: status.segments,
     uptimeMs: Math.floor(status.uptimeMs),
     waiting: status.waiting ?? "",
+    corruption: status.corruption,
     clientAddress,
     httpAddress: httpAddress === undefined ? "" : reachable(httpAddress, clientAddress),
     version,

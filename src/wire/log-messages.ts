@@ -276,6 +276,13 @@ export interface StatusResponse {
   readonly nodes: readonly WireNodeStatus[];
 }
 
+export interface WireCorruption {
+  readonly what: string;
+  readonly fix: string;
+  readonly isLost: boolean;
+  readonly stopsLog: boolean;
+}
+
 /** `NodeStatus` of the file; the runtime has a type of that name. */
 export interface WireNodeStatus {
   readonly nodeId: string;
@@ -297,6 +304,8 @@ export interface WireNodeStatus {
   readonly clientAddress: string;
   /** Empty: it serves no HTTP that others reach. */
   readonly httpAddress: string;
+  /** Absent: nothing is corrupt, or its repair is under way. */
+  readonly corruption?: WireCorruption | null | undefined;
   readonly version: string;
   readonly error: string;
   /** Last entry of the newest snapshot; 0: none. */

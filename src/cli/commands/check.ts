@@ -87,6 +87,9 @@ const EXPIRES_NOW_DAYS = 3;
 export const CHECKS: Readonly<Record<string, Check>> = {
   leader({ members, nodes, unconfirmed }) {
     const leader = leaderOf(nodes);
+    const asked = leader === undefined ? nodes : [leader];
+    if (asked.some(({ corruption }) => corruption?.stopsLog === true && corruption.isLost))
+      return [critical("no node takes appends: an entry is corrupt", "see the check `corruption`")];
     if (leader === undefined) {
       const down = nodes.filter(isDown).map(({ nodeId }) => nodeId);
       const voters = members.filter(({ role }) => role === "voter").map(({ nodeId }) => nodeId);
@@ -156,6 +159,11 @@ export const CHECKS: Readonly<Record<string, Check>> = {
 
   corruption(cluster) {
     return ofMetrics(cluster, "no entry waits for its repair", (nodeId, page) => {
+      const { corruption } = cluster.nodes.find((node) => node.nodeId === nodeId) ?? {};
+      if (corruption) {
+        const level = corruption.isLost || corruption.stopsLog ? critical : warning;
+        return [level(`${nodeId}: ${corruption.what}`, corruption.fix)];
+      }
       if (valuesIn(page, "balsa_raft_damaged")[0] !== 1) return [];
       const fix = "start the other nodes: one of them has it";
       return [warning(`${nodeId} has a corrupt entry that is not repaired yet`, fix)];

@@ -100,8 +100,11 @@ function planText({ majority, survivors }: Rescue, { best, log, why }: RescuePla
     majority === undefined
       ? `The voters are ${voters}. Name the directories of all that can still be read. If a ` +
         "majority can still run, start it instead: then nothing is lost."
-      : `STOP: no rescue seems to be needed. The voters are ${voters}, and a majority is here: ` +
-        `start ${majority.join(", ")}.`,
+      : log.cutAt === undefined
+        ? `STOP: no rescue seems to be needed. The voters are ${voters}, and a majority is here: ` +
+          `start ${majority.join(", ")}.`
+        : `The voters are ${voters}. A majority is here, but a corrupt entry stops its log. ` +
+          "Name the directory of every node: one of them may have the entry.",
     "",
     `Best log: ${path} (${why}).`,
     "If you go on:",

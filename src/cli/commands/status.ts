@@ -42,6 +42,9 @@ export const status = defineCommand({
     if (writeOut === "table") await write(statusText(nodes));
     else if (writeOut === "json") await printObject("json", statusSummary(nodes), "");
     else await printRows(writeOut, nodes, columnsFor(leaderOf(nodes)));
+    const { corruption } = leaderOf(nodes) ?? nodes.find(isStopped) ?? {};
+    if (corruption?.stopsLog === true && corruption.isLost)
+      throw new Failure(EXIT.corruption, "CORRUPT", corruption.what, corruption.fix);
     if (leaderOf(nodes) === undefined)
       throw new Failure(
         EXIT.noQuorum,
@@ -51,6 +54,10 @@ export const status = defineCommand({
       );
   },
 });
+
+function isStopped({ corruption }: WireNodeStatus): boolean {
+  return corruption?.stopsLog === true;
+}
 
 /** Shorter intervals would put load on the nodes. */
 const MIN_INTERVAL_MS = 100;
@@ -161,10 +168,12 @@ function segmentsText(segments: WireNodeStatus["segments"]): string {
   return `${segments.length} (${sealed} sealed)`;
 }
 
-/** Why the node does not serve, or its transfers. */
-function noteOn({ waiting, error, transfers }: WireNodeStatus): string {
+/** Why the node does not serve, what is corrupt, and its transfers. */
+function noteOn({ corruption, waiting, error, transfers }: WireNodeStatus): string {
   // gRPC's message about a refused connection is long; `--json` has all of it.
   if (error !== "") return /ECONNREFUSED/.test(error) ? "connection refused" : error;
   const running = transfers.map((transfer) => transferText(transfer.nodeId, transfer));
-  return [...(waiting === "" ? [] : [waiting]), ...running].join("; ");
+  // Where the corruption stops the log, it is the reason for `waiting`.
+  const corrupt = corruption?.stopsLog === false ? `CORRUPT: ${corruption.what}` : "";
+  return [waiting, corrupt, ...running].filter((note) => note !== "").join("; ");
 }

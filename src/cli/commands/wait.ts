@@ -106,7 +106,8 @@ async function look(
   try {
     const nodes = await askStatus(endpoints, timeoutMs);
     const leader = leaderOf(nodes);
-    if (leader === undefined) return "no node leads";
+    const stopped = whyStopped(condition === "healthy" || leader === undefined ? nodes : [leader]);
+    if (leader === undefined || stopped !== undefined) return stopped ?? "no node leads";
     const unhealthy = condition === "healthy" ? whyUnhealthy(nodes, leader) : undefined;
     if (unhealthy !== undefined) return unhealthy;
     const { connect } = await import("../../client/index.ts");
@@ -143,6 +144,11 @@ function whyNot(
   return role === "voter" || found.catchUp?.close === true
     ? undefined
     : noteOn(found) || "no progress is known";
+}
+
+function whyStopped(nodes: readonly WireNodeStatus[]): string | undefined {
+  const stopped = nodes.find(({ corruption }) => corruption?.stopsLog === true);
+  return stopped && `${stopped.nodeId}: ${stopped.waiting}`;
 }
 
 function whyUnhealthy(

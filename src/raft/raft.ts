@@ -316,7 +316,8 @@ function nextDeadlineMs(state: RaftState): number {
   switch (role.role) {
     case "follower": {
       const readsMs = role.leader?.reads.nextExpiryMs ?? Number.POSITIVE_INFINITY;
-      return mayLead(state) ? Math.min(readsMs, role.electionDeadlineMs) : readsMs;
+      const isWaiting = mayLead(state) || mayForgetLeader(state, role);
+      return isWaiting ? Math.min(readsMs, role.electionDeadlineMs) : readsMs;
     }
     case "preCandidate":
     case "candidate":
@@ -347,7 +348,14 @@ function timedOut(state: RaftState): void {
 
 function followerTimedOut(state: RaftState, follower: FollowerState): void {
   if (follower.leader !== undefined) expireForwardedReads(state, follower.leader);
-  if (mayLead(state) && state.nowMs >= follower.electionDeadlineMs) campaign(state);
+  if (state.nowMs < follower.electionDeadlineMs) return;
+  if (mayLead(state)) campaign(state);
+  else if (mayForgetLeader(state, follower)) stepDown(state);
+}
+
+/** A node that does not vote must not send clients to a leader that it no longer hears. */
+function mayForgetLeader({ installing }: RaftState, { leader }: FollowerState): boolean {
+  return leader !== undefined && installing === undefined;
 }
 
 /** A node whose disk hangs, or whose log is being replaced, does not campaign. */

@@ -111,10 +111,20 @@ export async function keepHistory(
 /** The lines of `history.ndjson`, without newlines: docs/checkers.md. */
 export function* writeHistory(record: RunRecord): Iterable<string> {
   const { nodes, recovery, mayBeEmpty, timing, delays, retention, clocks, bounds } = record;
-  const { keyReads, names, repeatedNonces } = record;
+  const { keyReads, names, refusals, repeatedNonces } = record;
   const limits = bounds?.limits;
   const line = (kind: string, item: object) => JSON.stringify({ line: kind, ...item });
-  const judged = { recovery, timing, delays, retention, clocks, names, keyReads, repeatedNonces };
+  const judged = {
+    recovery,
+    timing,
+    delays,
+    retention,
+    clocks,
+    names,
+    keyReads,
+    repeatedNonces,
+    refusals,
+  };
   yield line("run", { nodes, mayBeEmpty, ...judged, limits });
   for (const append of record.appends) yield line("append", append);
   for (const read of record.reads) yield line("read", read);

@@ -183,7 +183,11 @@ export interface Fault {
   readonly mayHalt?: readonly NodeId[] | undefined;
   /** Nodes whose disk lost its data: they are not voters any more. */
   readonly wiped?: readonly NodeId[] | undefined;
-  /** A majority is not affected and must make progress. */
+  /** Nodes that got an older copy of their disk: once that is noticed, they do not vote. */
+  readonly wentBack?: readonly NodeId[] | undefined;
+  /** Nodes whose disk did not answer during a lasting fault. */
+  readonly stuck?: readonly NodeId[] | undefined;
+  /** If a majority is not affected, it must make progress. */
   readonly lasting?: boolean | undefined;
   /** The cluster may make no progress meanwhile: message loss, long delays, slow or full disks. */
   readonly hinders?: boolean | undefined;
@@ -211,6 +215,17 @@ export interface Recovery {
   readonly unread?: readonly string[] | undefined;
   /** The states of the nodes at the end, as text. */
   readonly states?: string | undefined;
+}
+
+/** How a node answered after faults that its cluster may not survive. */
+export interface Refusal {
+  readonly nodeId: NodeId;
+  /** What the node reports as lost, or that the faults have left no majority. */
+  readonly cause: "none" | "lost records" | "stopped log" | "no majority";
+  readonly healthy: boolean;
+  /** `ok`, the code of an error, or what else happened. */
+  readonly append: string;
+  readonly read: string;
 }
 
 /** How long things take when nothing is wrong: the median of several measurements. */
@@ -250,6 +265,7 @@ export interface RunRecord {
   /** The events of all nodes by time. Empty if the nodes have no common clock. */
   readonly trace: readonly TraceEvent[];
   readonly faults?: readonly Fault[] | undefined;
+  readonly refusals?: readonly Refusal[] | undefined;
   readonly recovery?: Recovery | undefined;
   readonly delays?: Delays | undefined;
   readonly bounds?:

@@ -19,19 +19,10 @@ const SCRUB_MS = 120_000;
  */
 export async function recover(simulation: Simulation, workload: Workload): Promise<Recovery> {
   const healedMs = simulation.time.nowMs;
-  const { clients, last } = workload;
   const leads = (host: SimHost) => isLeader(host) && host.node?.healthy === true;
   const led = await simulation.runUntil(() => simulation.running.some(leads), LIMIT_MS);
   const leaderMs = led ? simulation.time.nowMs : undefined;
-  let acknowledgedMs: number | undefined;
-  void (async () => {
-    while (acknowledgedMs === undefined) {
-      const { outcome, settledMs } = await last.appendOne();
-      if (outcome === "acknowledged") acknowledgedMs = settledMs;
-      else await clients.sleep(20);
-    }
-  })();
-  await simulation.runUntil(() => acknowledgedMs !== undefined, LIMIT_MS);
+  const acknowledgedMs = await appendUntilAcknowledged(simulation, workload);
   workload.stop();
   const equal = await simulation.runUntil(
     () => workload.done && haveEqualCommits(simulation),
@@ -45,6 +36,25 @@ export async function recover(simulation: Simulation, workload: Workload): Promi
     equalMs: equal ? simulation.time.nowMs : undefined,
     states: statesOf(simulation),
   };
+}
+
+/** @returns when an append was acknowledged; absent: none was in time */
+export async function appendUntilAcknowledged(
+  simulation: Simulation,
+  { clients, last }: Workload,
+): Promise<number | undefined> {
+  let acknowledgedMs: number | undefined;
+  let isOver = false;
+  void (async () => {
+    while (acknowledgedMs === undefined && !isOver) {
+      const { outcome, settledMs } = await last.appendOne();
+      if (outcome === "acknowledged") acknowledgedMs = settledMs;
+      else await clients.sleep(20);
+    }
+  })();
+  await simulation.runUntil(() => acknowledgedMs !== undefined, LIMIT_MS);
+  isOver = true;
+  return acknowledgedMs;
 }
 
 const ROUNDS = 9;
@@ -92,7 +102,7 @@ export async function measureDelays(
  * Waits until every running node has read all its files twice. What the first round found is
  * repaired when the second ends.
  */
-export async function scrubAll(simulation: Simulation): Promise<void> {
+export async function scrubAll(simulation: Simulation, limitMs = SCRUB_MS): Promise<void> {
   const rounds = new Map<SimHost, number>();
   simulation.watchers.push({
     traced: ({ event }, host) => {
@@ -101,7 +111,7 @@ export async function scrubAll(simulation: Simulation): Promise<void> {
   });
   await simulation.runUntil(
     () => simulation.running.every((host) => (rounds.get(host) ?? 0) >= SCRUB_ROUNDS),
-    SCRUB_MS,
+    limitMs,
   );
 }
 

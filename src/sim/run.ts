@@ -10,7 +10,14 @@ import type { RunRecord } from "./history.ts";
 import type { SimHost } from "./host.ts";
 import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
-import { measureDelays, recover, repairAll, scrubAll } from "./recovery.ts";
+import {
+  appendUntilAcknowledged,
+  measureDelays,
+  recover,
+  repairAll,
+  scrubAll,
+} from "./recovery.ts";
+import { lacksMajority, refusalsWithoutMajority, surviveLosses } from "./refusals.ts";
 import { RetentionWatch } from "./retention-watch.ts";
 import { boundsOf, namesOf, readLogs, sampleBounds, sealedFiles } from "./run-record.ts";
 import type { Simulation, SimulationEvent } from "./simulation.ts";
@@ -81,10 +88,13 @@ export async function runSimulation(
   rareStates.watchFaults(nemesis.faults);
   await simulation.runFor(faultsMs);
   nemesis.stop();
+  const appended = async () => (await appendUntilAcknowledged(simulation, workload)) !== undefined;
+  const refusals = [...(await surviveLosses(nemesis, appended))];
   const recovered = await recover(simulation, workload);
   const isEqual = recovered.equalMs !== undefined;
-  // If corruption has stopped a majority for good, only safety can be checked.
-  const mustRecover = simulation.hasMajority && !simulation.flooded;
+  const mustRefuse = lacksMajority(nemesis) && !simulation.flooded;
+  const mustRecover = !mustRefuse && !simulation.flooded;
+  if (mustRefuse) refusals.push(...(await refusalsWithoutMajority(simulation)));
   const happened = ({ name }: FaultKind) => (nemesis.counts[name] ?? 0) > 0;
   const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
   const hasCorruption = corruptSnapshots || CORRUPTION_FAULTS.some(happened);
@@ -106,6 +116,7 @@ export async function runSimulation(
     sealed: sealedFiles(simulation),
     trace: simulation.trace,
     faults: nemesis.faults,
+    refusals,
     recovery: mustRecover
       ? { ...recovered, unmended, unread, unanswered: clients.unanswered }
       : undefined,

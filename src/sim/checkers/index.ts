@@ -18,7 +18,7 @@ import { newestOfKey, realTime } from "./real-time.ts";
 import { members } from "./members.ts";
 import { conditions, names } from "./names.ts";
 import { monotone, sessionOrder, staleBound } from "./sessions.ts";
-import { liveness, promptness, stability } from "./stability.ts";
+import { liveness, promptness, refusals, stability } from "./stability.ts";
 import { stamps } from "./stamps.ts";
 
 const notEmpty = defineCheck({
@@ -108,6 +108,7 @@ export const ALL_CHECKS: readonly Check[] = [
   names,
   conditions,
   newestOfKey,
+  refusals,
 ];
 
 /** Something that could not be checked. */

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import type { Fault, Recovery, RunRecord } from "../history.ts";
+import type { Fault, Recovery, Refusal, RunRecord } from "../history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
 import { leaderships } from "./leaders.ts";
@@ -174,8 +174,9 @@ function isOneWay({ cut = [] }: Fault): boolean {
 }
 
 function hasMajority(nodes: readonly NodeId[], stretch: Stretch): boolean {
-  const heard = new Map(nodes.map((node) => [node, reaches(node, nodes, stretch)]));
-  return nodes.some((node) => {
+  const able = nodes.filter((node) => !stretch.faults.some(({ stuck }) => stuck?.includes(node)));
+  const heard = new Map(able.map((node) => [node, reaches(node, able, stretch)]));
+  return able.some((node) => {
     const group = [node];
     for (const other of heard.get(node) ?? [])
       if (other !== node && group.every((member) => heard.get(member)?.includes(other) === true))
@@ -217,6 +218,55 @@ export const liveness = defineCheck({
     for (const file of recovery.unmended ?? [])
       found.add(`${file} is still corrupt, and another node could repair it`, {});
     for (const reason of recovery.unread ?? []) found.add(`cannot read the log of ${reason}`, {});
+  },
+});
+
+interface Expected {
+  readonly state: string;
+  readonly healthy: boolean;
+  readonly append: string;
+  readonly reads: readonly string[];
+}
+
+/** A read of the whole log succeeds if the corrupt entry has no record that can be asked for. */
+const EXPECTED: Readonly<Record<Refusal["cause"], Expected>> = {
+  none: { state: "reports no loss", healthy: true, append: "ok", reads: ["ok"] },
+  "lost records": {
+    state: "has lost an entry",
+    healthy: true,
+    append: "ok",
+    reads: ["CORRUPT", "ok"],
+  },
+  "stopped log": {
+    state: "is stopped by a corrupt entry",
+    healthy: false,
+    append: "CORRUPT",
+    reads: ["CORRUPT", "ok"],
+  },
+  "no majority": {
+    state: "has no majority",
+    healthy: false,
+    append: "NO_QUORUM",
+    reads: ["NO_QUORUM"],
+  },
+};
+
+export const refusals = defineCheck({
+  id: "K29",
+  name: "refusals",
+  sentence:
+    "After faults that the cluster cannot survive, each node refuses what it cannot do with the " +
+    "documented error, does the rest, and reports its health truthfully.",
+  skips: (record) => (record.refusals === undefined ? ["the run did not record refusals"] : []),
+  check(record, found) {
+    for (const { nodeId, cause, healthy, append, read } of record.refusals ?? []) {
+      const expected = EXPECTED[cause];
+      const add = (what: string) =>
+        found.add(`${nodeId} ${expected.state}, but ${what}`, { nodes: [nodeId] });
+      if (healthy !== expected.healthy) add(`it is ${healthy ? "healthy" : "not healthy"}`);
+      if (append !== expected.append) add(`an append ends with ${append}, not ${expected.append}`);
+      if (!expected.reads.includes(read)) add(`a read ends with ${read}, not ${expected.reads[0]}`);
+    }
   },
 });
 

@@ -5,6 +5,7 @@ import type { SimHost } from "../host.ts";
 import type { Simulation } from "../simulation.ts";
 import { isNothingChanging } from "./maintenance-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
+import { withBackup } from "./operator-backup.ts";
 
 /**
  * Files change, vanish or are cut at rest. Checksums find it, and other nodes' copies repair it.
@@ -69,7 +70,9 @@ function corruptFile(injection: FaultInjection): void {
 function corruptAnywhere(injection: FaultInjection, found: FoundFile | undefined): void {
   const size = found?.host.disk.readFile(found.path).length ?? 0;
   if (found === undefined || size === 0) return injection.skip();
-  injection.corrupt(found.host, found.path, randomInteger(injection.random, 0, size - 1));
+  const { host, path } = found;
+  const byte = randomInteger(injection.random, 0, size - 1);
+  withBackup(host, path, () => injection.corrupt(host, path, byte));
 }
 
 function removeFile(injection: FaultInjection): void {
@@ -78,7 +81,7 @@ function removeFile(injection: FaultInjection): void {
 
 function lose(injection: FaultInjection, found: FoundFile | undefined): void {
   if (found === undefined) return injection.skip();
-  found.host.disk.remove(found.path);
+  withBackup(found.host, found.path, () => found.host.disk.remove(found.path));
   injection.simulation.record("file lost", found.host, { file: found.path });
   injection.begin({ mayHalt: [found.host.nodeId] })();
 }
@@ -88,7 +91,7 @@ function truncateFile(injection: FaultInjection): void {
   if (found === undefined) return injection.skip();
   const { host, path } = found;
   const length = randomInteger(injection.random, 0, host.disk.readFile(path).length);
-  host.disk.cut(path, length);
+  withBackup(host, path, () => host.disk.cut(path, length));
   injection.simulation.record("file cut", host, { file: path, length });
   injection.begin({ mayHalt: [host.nodeId] })();
 }

@@ -137,7 +137,7 @@ function stuckDisk(injection: FaultInjection): void {
 /** Hangs the leader's disk until all faults end: the others must elect a new leader. */
 function lastingStuckDisk(injection: FaultInjection): void {
   const leader = injection.simulation.running.find(isLeader);
-  if (leader !== undefined) hang(injection, leader, { lasting: true });
+  if (leader !== undefined) hang(injection, leader, { lasting: true, stuck: [leader.nodeId] });
 }
 
 /** A hanging operation never returns, so at the end the process is killed and started again. */

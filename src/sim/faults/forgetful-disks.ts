@@ -44,6 +44,7 @@ function restoreBackup(injection: FaultInjection): void {
     injection.endProcess(host, "kill");
     restore(host, backup);
     simulation.record("old backup put in place", host);
+    injection.begin({ wentBack: [host.nodeId] })();
     injection.restartSoon(host);
   });
 }

@@ -69,6 +69,7 @@ export function goodRun(): BreakableRun {
     retention: { orders: [], trims: [], sizes: [] },
     clocks: { stamps: [], apartMs: 0 },
     repeatedNonces: [],
+    refusals: [],
     names: NODES.map((nodeId) => ({ nodeId, appliedIndex: 6, names: NAMES })),
     keyReads: [
       keyRead([220, 230], { offset: 0, value: "a@k" }),

@@ -412,6 +412,28 @@ const CLUSTER: readonly Planted[] = [
     plant: withTrace((trace) => trace.add(END, "n3", 2, "entry.damaged", { index: 2 })),
     message: "n3 finds entry 2 corrupt, and no fault has corrupted its disk",
   },
+  {
+    check: "K29",
+    title: "a node whose log has stopped calls itself healthy",
+    plant: () => ({
+      ...goodRun(),
+      refusals: [
+        { nodeId: "n1", cause: "stopped log", healthy: true, append: "CORRUPT", read: "CORRUPT" },
+      ],
+    }),
+    message: "n1 is stopped by a corrupt entry, but it is healthy",
+  },
+  {
+    check: "K29",
+    title: "a reader of a lost record is told to come again",
+    plant: () => ({
+      ...goodRun(),
+      refusals: [
+        { nodeId: "n1", cause: "lost records", healthy: true, append: "ok", read: "UNAVAILABLE" },
+      ],
+    }),
+    message: "n1 has lost an entry, but a read ends with UNAVAILABLE, not CORRUPT",
+  },
 ];
 
 export const PLANTED: readonly Planted[] = [

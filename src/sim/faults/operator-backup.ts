@@ -1,0 +1,64 @@
+import type { SimHost } from "../host.ts";
+
+/** A file as it was before a fault corrupted it, and as it was right after that. */
+interface Copy {
+  readonly path: string;
+  readonly intact: Uint8Array;
+  /** Absent: the file was deleted. */
+  readonly corrupt: Uint8Array | undefined;
+}
+
+const COPIES = new WeakMap<SimHost, Copy[]>();
+
+/** A changed byte is recognized by so many bytes before it: those after it may have changed. */
+const CONTEXT_BYTES = 32;
+
+/** Lets `corrupt` change, cut or delete a file, and keeps a copy as an operator's backup would. */
+export function withBackup(host: SimHost, path: string, corrupt: () => void): void {
+  const intact = host.disk.readFile(path).slice();
+  corrupt();
+  COPIES.set(host, [...(COPIES.get(host) ?? []), { path, intact, corrupt: contentOf(host, path) }]);
+}
+
+export function hasBackup(host: SimHost): boolean {
+  return COPIES.has(host);
+}
+
+/**
+ * Undoes the corruption that is still on the disk of a host whose process is down.
+ * @param isMissed whether the node still needs a file that was deleted
+ */
+export function restoreBackup(host: SimHost, isMissed: boolean): void {
+  for (const copy of (COPIES.get(host) ?? []).toReversed()) {
+    const restored = restoredFrom(copy, contentOf(host, copy.path), isMissed);
+    if (restored !== undefined) host.disk.put(copy.path, restored);
+  }
+  COPIES.delete(host);
+}
+
+/** The file without this corruption; absent: the node has repaired, replaced or deleted it. */
+function restoredFrom(
+  { corrupt, intact }: Copy,
+  now: Uint8Array | undefined,
+  isMissed: boolean,
+): Uint8Array | undefined {
+  if (corrupt === undefined) return now === undefined && isMissed ? intact : undefined;
+  if (now === undefined) return undefined;
+  if (corrupt.length < intact.length) {
+    // The node may have written on behind the place where the file ended.
+    const lost = now.subarray(corrupt.length, intact.length);
+    const isCut = isEqual(now, corrupt, 0, corrupt.length) && lost.every((byte) => byte === 0);
+    return isCut ? Buffer.concat([intact, now.subarray(intact.length)]) : undefined;
+  }
+  const at = intact.findIndex((byte, position) => byte !== corrupt[position]);
+  if (at < 0 || !isEqual(now, corrupt, Math.max(0, at - CONTEXT_BYTES), at + 1)) return undefined;
+  return now.with(at, intact[at] ?? 0);
+}
+
+function isEqual(one: Uint8Array, other: Uint8Array, from: number, to: number): boolean {
+  return Buffer.compare(one.subarray(from, to), other.subarray(from, to)) === 0;
+}
+
+function contentOf({ disk }: SimHost, path: string): Uint8Array | undefined {
+  return disk.files().includes(path) ? disk.readFile(path).slice() : undefined;
+}

@@ -1,0 +1,117 @@
+import { Offset } from "../common/brand.ts";
+import { LogError } from "../common/errors.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
+import { FaultInjection, type Nemesis } from "./faults/nemesis.ts";
+import { hasBackup, restoreBackup } from "./faults/operator-backup.ts";
+import type { Refusal } from "./history.ts";
+import type { SimHost } from "./host.ts";
+import { payloadOf } from "./matrix/cluster-image.ts";
+import { readLog } from "./read-log.ts";
+import { scrubAll } from "./recovery.ts";
+import type { Simulation } from "./simulation.ts";
+
+/** In this time the nodes start, find what is corrupt, and ask each other for it. */
+const NOTICE_MS = 5000;
+/** A node that refuses does so sooner. */
+const ANSWER_MS = 10_000;
+
+const UNANSWERED = "no answer";
+
+/**
+ * A node that founded its cluster alone may have the only copy of what a fault has corrupted. After
+ * the faults, this notes how the nodes answer. Then it puts the intact bytes back, as an operator
+ * does from a backup, so that the cluster must recover and all records can be checked.
+ * @param appended appends through a client until that is acknowledged; false if it never is
+ */
+export async function surviveLosses(
+  nemesis: Nemesis,
+  appended: () => Promise<boolean>,
+): Promise<readonly Refusal[]> {
+  const { simulation } = nemesis;
+  const { founders, nodes } = simulation.options;
+  const corrupt = simulation.hosts.filter(hasBackup);
+  if ((founders ?? nodes) > 1 || corrupt.length === 0) return [];
+  await simulation.runFor(NOTICE_MS);
+  await scrubAll(simulation, NOTICE_MS);
+  const goesOn = simulation.hasMajority && !simulation.running.some(({ node }) => isStopped(node));
+  const append = goesOn && (await appended()) ? "ok" : UNANSWERED;
+  const refusals: Refusal[] = [];
+  for (const { node, nodeId } of corrupt) {
+    if (node === undefined || !simulation.members.some((one) => one.nodeId === nodeId)) continue;
+    const read = await outcomeOf(simulation, readLog(node));
+    // The read or the append may have found more.
+    await simulation.runFor(NOTICE_MS);
+    const { healthy } = node;
+    if (isStopped(node)) {
+      const refused = await outcomeOf(simulation, appendTo(node));
+      refusals.push({ nodeId, cause: "stopped log", healthy, append: refused, read });
+    } else if (goesOn) {
+      const cause = node.status().corruption?.isLost === true ? "lost records" : "none";
+      refusals.push({ nodeId, cause, healthy, append, read });
+    }
+  }
+  for (const host of corrupt) restore(nemesis, host);
+  return refusals;
+}
+
+function isStopped(node: NodeApi | undefined): boolean {
+  const { isLost = false, stopsLog = false } = node?.status().corruption ?? {};
+  return isLost && stopsLog;
+}
+
+function restore(nemesis: Nemesis, host: SimHost): void {
+  const { simulation } = nemesis;
+  const hasHalted = host.halted?.kind === "corruption";
+  if (!hasHalted && !host.process.alive) return;
+  if (!hasHalted)
+    new FaultInjection(nemesis, "restore", simulation.fork()).endProcess(host, "kill");
+  restoreBackup(host, hasHalted);
+  simulation.record("files restored from a backup", host);
+  simulation.start(host);
+}
+
+/** Whether so many voters have halted, or were given older disks, that none can be elected. */
+export function lacksMajority({ simulation, faults }: Nemesis): boolean {
+  if (!simulation.hasMajority) return true;
+  const { voters } = simulation.membership;
+  const wentBack = new Set(faults.flatMap(({ wentBack: nodeIds = [] }) => nodeIds));
+  const voting = simulation.running.filter(
+    ({ node, nodeId }) =>
+      voters.includes(nodeId) && (!wentBack.has(nodeId) || node?.status().voter !== false),
+  );
+  return 2 * voting.length <= voters.length;
+}
+
+/** How the members answer that still run, when no majority is left. */
+export async function refusalsWithoutMajority(simulation: Simulation): Promise<readonly Refusal[]> {
+  const refusals: Refusal[] = [];
+  for (const { node, nodeId } of simulation.members) {
+    if (node?.status().raft === undefined) continue;
+    const { healthy } = node;
+    const append = await outcomeOf(simulation, appendTo(node));
+    const read = await outcomeOf(simulation, node.read(Offset(0), 1, "linearizable"));
+    refusals.push({ nodeId, cause: "no majority", healthy, append, read });
+  }
+  return refusals;
+}
+
+function appendTo(node: NodeApi): Promise<void> {
+  const batch = { payload: payloadOf("refused"), recordCount: 1, producer: undefined };
+  return new Promise((resolve, reject) =>
+    node.append(batch, (result) => (result instanceof LogError ? reject(result) : resolve())),
+  );
+}
+
+/** `ok`, or the code of the error with which the call fails for certain. */
+async function outcomeOf(simulation: Simulation, call: Promise<unknown>): Promise<string> {
+  let outcome = UNANSWERED;
+  call.then(
+    () => (outcome = "ok"),
+    (thrown: unknown) => {
+      const error = LogError.from(thrown);
+      outcome = error.outcome === "failed" ? error.code : `${error.code}, outcome unknown`;
+    },
+  );
+  await simulation.runUntil(() => outcome !== UNANSWERED, ANSWER_MS);
+  return outcome;
+}

@@ -52,6 +52,7 @@ export async function buildForBrowser(entryPoints, folder) {
     // Browsers lack these modules of Node; the storage uses a few functions of each.
     alias: {
       "node:crypto": join(source, "sandbox/node/crypto.ts"),
+      "node:events": join(source, "sandbox/node/events.ts"),
       "node:zlib": join(source, "sandbox/node/zlib.ts"),
     },
     inject: [join(source, "sandbox/node/globals.ts")],

@@ -1,4 +1,3 @@
-import { setMaxListeners } from "node:events";
 import { LogError } from "../common/errors.ts";
 import {
   backgroundScheduler,
@@ -39,10 +38,7 @@ export async function connect(
     network: new NodeConnections(await accessOf(given)),
     startSpan: startAppend,
   };
-  const closing = new AbortController();
-  // Every call under way adds a listener: many are no leak.
-  setMaxListeners(0, closing.signal);
-  return openClient(ports, endpoints, given, call, closing);
+  return openClient(ports, endpoints, given, call);
 }
 
 function checkClusterId(clusterId: unknown): void {

@@ -1,3 +1,4 @@
+import { setMaxListeners } from "node:events";
 import { LogError, NO_TLS } from "../common/errors.ts";
 import { randomInteger } from "../common/ports.ts";
 import { type Admin, createAdmin } from "./admin.ts";
@@ -66,11 +67,13 @@ export async function openClient(
   endpoints: readonly string[],
   { clusterId, retry }: ClientSettings,
   call: CallOptions = {},
-  closing: AbortController = new AbortController(),
 ): Promise<Client> {
   const policy = retryPolicy(retry);
   const { random, scheduler } = ports;
   const view = new ClusterView(endpoints, randomInteger(random, 0, endpoints.length - 1));
+  const closing = new AbortController();
+  // Every call under way adds a listener: many are no leak.
+  setMaxListeners(0, closing.signal);
   const end = (error: LogError): void => {
     closing.abort(error);
     network.close();

@@ -37,6 +37,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/containers/cluster.test.ts",
   "test/containers/deployed.test.ts",
   "test/embedding/exact-state.test.ts",
+  "test/embedding/test-programs.test.ts",
   "test/examples/examples.test.ts",
   "test/maelstrom/faults.test.ts",
   "test/maelstrom/protocol.test.ts",

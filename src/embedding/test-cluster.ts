@@ -1,24 +1,31 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import { deferred } from "../common/promises.ts";
-import type { Client } from "../client/log-client.ts";
+import type { Cancel, Random } from "../common/ports.ts";
+import type { LogSettings } from "../client/admin.ts";
+import type { Client, ClientSettings } from "../client/log-client.ts";
 import type { Producer } from "../client/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../client/record.ts";
+import type { EmbeddedState } from "../runtime/embedded-state.ts";
 import { ClientProcess } from "../sim/calls/client-process.ts";
 import { ALL_LOST } from "../sim/disk/index.ts";
-import { isLeader, type SimHost, type SimProcess } from "../sim/host.ts";
+import { isLeader, type SimHost } from "../sim/host.ts";
 import { Simulation } from "../sim/simulation.ts";
-import { stepByStep } from "../sim/virtual-time.ts";
 import {
   ReplicatedState,
   type StateCallOptions,
   type StateMachine,
   type StateNode,
 } from "./replicated-state.ts";
+import { withTime } from "./test-client.ts";
+import { faultKinds, injectInRounds, type TestFault } from "./test-faults.ts";
+import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./test-program.ts";
+import { TestTime } from "./test-time.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
 export type { StateMachine, StateNode } from "./replicated-state.ts";
+export type { TestFault } from "./test-faults.ts";
+export type { TestProgram } from "./test-program.ts";
 
 /** On disk, synced, on a majority. */
 export interface AppendAck {
@@ -33,6 +40,13 @@ export interface TestClusterOptions<Machine extends StateMachine = StateMachine>
   readonly stateMachine?: ((nodeId: string) => Machine) | undefined;
   /** Bytes of records after which the state is saved in the log. Default 16 KiB. */
   readonly snapshotEveryBytes?: number | undefined;
+  /** As for `admin.changeSettings`. A view needs `cleanupPolicy: "compact"`. */
+  readonly settings?: Partial<LogSettings> | undefined;
+  /**
+   * The test fails so long after its first `connect`, `start` or `startFaults`: it probably waits
+   * for something that never comes. Default 300 000.
+   */
+  readonly maxSimulatedMs?: number | undefined;
 }
 
 /** A running node of the cluster, with the state machine that it has since its last start. */
@@ -55,6 +69,7 @@ export interface TestReadOptions extends StateCallOptions {
 }
 
 const DEFAULT_TIMEOUT_MS = 30_000;
+const MAX_SIMULATED_MS = 300_000;
 const ONE_ATTEMPT = { timeoutMs: 1500 };
 const PAUSE_MS = 20;
 const SNAPSHOT_EVERY_BYTES = 16 << 10;
@@ -80,7 +95,7 @@ export async function createTestCluster<Machine extends StateMachine>(
   nodes: number,
   options: TestClusterOptions<Machine>,
 ): Promise<TestCluster<Machine>> {
-  const { seed } = options;
+  const { maxSimulatedMs, seed } = { ...options };
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES)
     throw new LogError("INVALID_ARGUMENT", `a cluster of ${nodes} nodes`, {
       hint: `give 1 to ${MAX_NODES}; three survive the loss of one`,
@@ -89,34 +104,60 @@ export async function createTestCluster<Machine extends StateMachine>(
     throw new LogError("INVALID_ARGUMENT", `the seed is ${seed}`, {
       hint: "give an integer, as in createTestCluster(3, { seed: 1 })",
     });
-  const cluster = new TestCluster(nodes, options);
-  await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
-  await cluster.leader();
-  return cluster;
+  if (maxSimulatedMs !== undefined) checkDuration("maxSimulatedMs", maxSimulatedMs);
+  return TestCluster.form(nodes, options);
 }
 
 /**
- * A simulated cluster, and its only client. Time passes only while a call of this object is waited
- * for; between the calls the cluster stands still.
+ * A simulated cluster. Time passes only while the test waits for a call of this object, or of a
+ * client from `connect`; between the calls the cluster and its programs stand still.
  */
-export class TestCluster<Machine extends StateMachine = StateMachine> {
+export class TestCluster<Machine extends StateMachine = StateMachine> implements AsyncDisposable {
   readonly #simulation: Simulation;
+  readonly #time: TestTime;
+  /** The process of the test. */
   readonly #own: ClientProcess;
-  #producer: Promise<Producer> | undefined;
+  readonly #random: Random;
   readonly #options: TestClusterOptions<Machine>;
   readonly #states = new Map<SimHost, TestNode<Machine>>();
-  /** Calls that wait: time passes for them. */
-  #waiting = 0;
-  #isRunning = false;
-  /** Rejected when a node ends itself, which only a bug can cause here. */
-  readonly #broken = deferred<never>();
+  /** What the present process of each node knows of its state machine. */
+  readonly #embedded = new Map<NodeId, EmbeddedState>();
+  readonly #programs: Program[] = [];
+  /** Nodes that were wiped and have not started since. */
+  readonly #empty = new Set<SimHost>();
+  #producer: Producer | undefined;
+  #stopFaults: Cancel | undefined;
 
   constructor(nodes: number, options: TestClusterOptions<Machine>) {
     this.#options = options;
-    this.#simulation = new Simulation(options.seed, { nodes, ...SIZES });
-    this.#own = new ClientProcess(this.#simulation, this.#simulation.fork());
-    // Without a call that waits nobody is there to hear of it.
-    this.#broken.promise.catch(() => undefined);
+    const simulation = new Simulation(options.seed, {
+      nodes,
+      ...SIZES,
+      ports: (nodeId, ports) => ({ ...ports, embedded: this.#embedded.get(nodeId) }),
+    });
+    this.#simulation = simulation;
+    this.#own = new ClientProcess(simulation, simulation.fork());
+    this.#random = simulation.fork();
+    this.#time = new TestTime({
+      time: simulation.time,
+      check: () => this.#checkNodes(),
+      describe: () => this.#describe(),
+    });
+    simulation.watchers.push({
+      started: (host) => void this.#addState(host).catch((thrown) => this.#time.fail(thrown)),
+    });
+  }
+
+  /** What `createTestCluster` does after it has checked its arguments. */
+  static async form<Machine extends StateMachine>(
+    nodes: number,
+    options: TestClusterOptions<Machine>,
+  ): Promise<TestCluster<Machine>> {
+    const cluster = new TestCluster(nodes, options);
+    await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
+    await cluster.leader();
+    await cluster.#openProducer(options.settings);
+    return cluster;
   }
 
   /** `n1`, `n2` … */
@@ -129,18 +170,68 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
     return this.#simulation.time.nowMs;
   }
 
-  /** What the nodes did, a line for each event: two runs with the same seed have the same lines. */
+  /** What happened, a line for each event: two runs with the same seed have the same lines. */
   get trace(): readonly string[] {
-    return this.#simulation.trace.map(
-      ({ time, node, event, facts }) =>
-        `${time.toFixed(3)} ${node} ${event} ${JSON.stringify(facts ?? {})}`,
-    );
+    return this.#simulation.events.map((event) => {
+      const { time, node = "-", facts = {} } = event;
+      const what = "world" in event ? event.world : event.event;
+      return `${time.toFixed(3)} ${node} ${what} ${JSON.stringify(facts)}`;
+    });
+  }
+
+  /** As `Math.random`, but the seed decides. */
+  random(): number {
+    return this.#random.next();
+  }
+
+  /** The client that `connect` of `balsa` returns, for this cluster. Waits until a node answers. */
+  async connect(settings?: ClientSettings): Promise<Client> {
+    this.#limitTime();
+    const { clusterId, retry } = settings ?? {};
+    const connecting = connectWhenUp(this.#caller, { clusterId, retry });
+    return withTime(this.#time, "client", await this.#time.wait("cluster.connect()", connecting));
+  }
+
+  /**
+   * Starts a program in a process of its own, which can crash. It runs while the test waits. An
+   * error that it throws fails the test's calls.
+   */
+  start<Result>(name: string, code: ProgramCode<Result>): TestProgram<Result> {
+    if (typeof name !== "string" || typeof code !== "function")
+      throw new LogError("INVALID_ARGUMENT", "start needs a name and a function", {
+        hint: 'write cluster.start("billing", async (client) => { … })',
+      });
+    this.#limitTime();
+    const program = new Program(this.#simulation, this.#time, name, code);
+    this.#programs.push(program as Program);
+    return program;
+  }
+
+  /** From now on, faults of these kinds begin and end at random. Default: all kinds. */
+  startFaults(faults?: readonly TestFault[]): void {
+    const kinds = faultKinds(faults, this.#programs);
+    if (this.#stopFaults !== undefined)
+      throw new LogError("INVALID_ARGUMENT", "the faults have started already", {
+        hint: "await cluster.stopFaults() ends them",
+      });
+    this.#limitTime();
+    this.#stopFaults = injectInRounds(this.#simulation, kinds);
+  }
+
+  /**
+   * Ends the random faults: restores all links, and starts all nodes and the programs that a fault
+   * has crashed. Resolves when the nodes have a leader.
+   */
+  async stopFaults(): Promise<void> {
+    this.#stopFaults?.();
+    this.#stopFaults = undefined;
+    await Promise.all(this.#simulation.hosts.map((host) => this.#started(host)));
+    await this.leader();
   }
 
   /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
   async append(input: AppendInput, options?: StateCallOptions): Promise<AppendAck> {
-    const producer = await this.#ownProducer();
-    const { offset, term } = await this.#whileTimePasses(producer.append(input, options));
+    const { offset, term } = await (this.#producer as Producer).append(input, options);
     return { offset, term };
   }
 
@@ -148,7 +239,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
     const { node, timeoutMs } = options;
     const hosts = node === undefined ? this.#simulation.hosts : [this.#host(node)];
-    return this.#whileTimePasses(
+    return this.#time.wait(
+      "cluster.read()",
       this.#askAny(hosts, timeoutMs, (host) =>
         this.#at(host, (client) => readAll(client, options)),
       ),
@@ -158,7 +250,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
   /** The node that leads, confirmed by a majority. Waits for it. */
   leader({ timeoutMs }: StateCallOptions = {}): Promise<string> {
     const { hosts } = this.#simulation;
-    return this.#whileTimePasses(
+    return this.#time.wait(
+      "cluster.leader()",
       this.#askAny(hosts, timeoutMs, async (host) => {
         if (isLeader(host)) await this.#at(host, (client) => client.offsets(ONE_ATTEMPT));
         if (isLeader(host)) return host.nodeId;
@@ -179,9 +272,26 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
     });
   }
 
-  /** Lets time pass. */
-  sleep(ms: number): Promise<void> {
-    return this.#whileTimePasses(this.#own.sleep(ms));
+  /** Lets time pass. A program uses it in place of a real timer. */
+  async sleep(ms: number): Promise<void> {
+    checkDuration("the time to sleep", ms);
+    await this.#time.wait("cluster.sleep()", this.#caller.sleep(ms));
+  }
+
+  /** Lets time pass until the condition is true. @throws LogError TIMEOUT */
+  async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
+    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    checkDuration("timeoutMs", timeoutMs);
+    const endMs = this.nowMs + timeoutMs;
+    while (!(await condition())) {
+      if (this.nowMs >= endMs) {
+        const message = `${String(condition)} is not true within ${timeoutMs} ms`;
+        throw new LogError("TIMEOUT", `${message}; ${this.#describe()}`, {
+          hint: "if it needs longer, give the option timeoutMs",
+        });
+      }
+      await this.#time.wait("cluster.until()", this.#caller.sleep(PAUSE_MS));
+    }
   }
 
   /** Ends the node's process as a power failure does: its disk loses what was not synced. */
@@ -205,6 +315,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
         hint: `cluster.kill("${node}") ends it`,
       });
     host.disk.wipe();
+    this.#empty.add(host);
   }
 
   /** Starts a node that is down. Resolves when it listens to the others. */
@@ -214,10 +325,12 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
       throw new LogError("INVALID_ARGUMENT", `${node} is running`, {
         hint: `cluster.kill("${node}") ends it`,
       });
+    const isNewCluster = this.#empty.size === this.nodes.length;
+    this.#empty.delete(host);
     this.#simulation.start(host);
-    await this.#whileTimePasses(this.#started(host));
-    // A client connects only while a node runs, and the test may kill all before its first append.
-    if (host.process.alive) await this.#ownProducer();
+    await this.#started(host);
+    // A client stays with the cluster that it has met.
+    if (isNewCluster) await this.#openProducer();
   }
 
   /**
@@ -244,6 +357,32 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
     this.#simulation.network.restoreAll();
   }
 
+  /** Stops time for good. A test needs it only if it leaves a loop over a tail or group behind. */
+  async close(): Promise<void> {
+    this.#time.stop(new LogError("CLOSED", "the cluster is closed"));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** The process of the program that calls, or that of the test. */
+  get #caller(): ClientProcess {
+    return this.#time.program ?? this.#own;
+  }
+
+  async #openProducer(settings?: Partial<LogSettings>): Promise<void> {
+    const connected = await this.#time.wait("cluster.append()", connectWhenUp(this.#own));
+    const client = withTime(this.#time, "cluster", connected);
+    // With a name, the log recognises a repetition also where it is trimmed or compacted.
+    this.#producer = client.producer({ name: "test-cluster", maxInFlight: 1 });
+    if (settings !== undefined) await client.admin.changeSettings(settings);
+  }
+
+  #limitTime(): void {
+    this.#time.limit(this.#options.maxSimulatedMs ?? MAX_SIMULATED_MS);
+  }
+
   #host(node: string): SimHost {
     const host = this.#simulation.hosts.find(({ nodeId }) => nodeId === node);
     if (host !== undefined) return host;
@@ -252,22 +391,30 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
     });
   }
 
+  /** Resolves when the node listens and has its state machine, or when its process has ended. */
   async #started(host: SimHost): Promise<void> {
     const { process } = host;
-    while (process.alive && host.node === undefined) await this.#own.sleep(1);
-    if (process.alive) await Promise.race([this.#addState(host), ended(process)]);
+    const isPlain = this.#options.stateMachine === undefined;
+    while (process.alive && !(isPlain ? host.node : this.#states.get(host)))
+      await this.#time.wait(`the start of ${host.nodeId}`, this.#own.sleep(1));
   }
 
+  /** Gives a process that has just begun its state machine, as `createNode` does. */
   async #addState(host: SimHost): Promise<void> {
-    const { node, nodeId, process } = host;
+    const { nodeId, process } = host;
     const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES, stateMachine } = this.#options;
-    if (node === undefined || stateMachine === undefined) return;
-    const program = new ClientProcess(this.#simulation, this.#simulation.fork(), process);
-    program.link.isCut = (other) => this.#simulation.isCut(nodeId, other);
-    const client = await program.connect({ endpoints: [nodeId] });
+    if (stateMachine === undefined) return;
+    const embedded = { savedTo: 0, isLost: false };
+    this.#embedded.set(nodeId, embedded);
+    const inside = new ClientProcess(this.#simulation, this.#simulation.fork(), process);
+    inside.link.isCut = (other) => this.#simulation.isCut(nodeId, other);
+    const client = await connectWhenUp(inside, { endpoints: [nodeId] });
+    const { node } = host;
+    if (node === undefined) return;
     const machine = stateMachine(nodeId);
     const state = new ReplicatedState<ResultOf<Machine>>({
       node,
+      embedded,
       machine: machine as StateMachine<ResultOf<Machine>>,
       producer: client.producer(),
       clock: this.#simulation.time.clock(() => 0),
@@ -275,13 +422,14 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
       random: this.#simulation.fork(),
       snapshotEveryBytes,
       pieceBytes: PIECE_BYTES,
-      fail: (error) => this.#broken.reject(error),
+      fail: (error) => this.#time.fail(error),
     });
     this.#states.set(host, {
       nodeId,
       stateMachine: machine,
-      append: (input, options) => this.#whileTimePasses(state.append(input, options)),
-      readable: (options) => this.#whileTimePasses(state.readable(options)),
+      append: (input, options) =>
+        this.#time.wait(`append() of ${nodeId}`, state.append(input, options)),
+      readable: (options) => this.#time.wait(`readable() of ${nodeId}`, state.readable(options)),
     });
     process.onEnd.add(() => {
       this.#states.delete(host);
@@ -315,42 +463,16 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
 
   /** Uses a client that asks no other node. */
   async #at<T>({ nodeId }: SimHost, use: (client: Client) => Promise<T>): Promise<T> {
-    await using client = await this.#own.connect(
-      { endpoints: [nodeId], retry: false },
-      ONE_ATTEMPT,
-    );
+    const caller = new ClientProcess(this.#simulation, this.#simulation.fork(), this.#own.process);
+    await using client = await caller.connect({ endpoints: [nodeId], retry: false }, ONE_ATTEMPT);
     return await use(client);
   }
 
-  /** It has a name, so the log recognises a repetition also where it is trimmed or compacted. */
-  #ownProducer(): Promise<Producer> {
-    return (this.#producer ??= this.#whileTimePasses(this.#own.connect()).then((client) =>
-      client.producer({ name: "test-cluster", maxInFlight: 1 }),
-    ));
-  }
-
-  /** Lets time pass until the call has ended. */
-  async #whileTimePasses<T>(call: Promise<T>): Promise<T> {
-    this.#waiting++;
-    if (!this.#isRunning) this.#run();
-    try {
-      return await Promise.race([call, this.#broken.promise]);
-    } finally {
-      this.#waiting--;
-    }
-  }
-
-  #run(): void {
-    this.#isRunning = true;
-    stepByStep(() => {
-      this.#isRunning = this.#waiting > 0 && this.#simulation.time.advance();
-      for (const { nodeId, halted } of this.#simulation.hosts)
-        if (halted !== undefined) throw new Error(`${nodeId} ended: ${halted.message}`);
-      return this.#isRunning;
-    }).catch((thrown: unknown) => {
-      const message = thrown instanceof Error ? thrown.message : String(thrown);
-      this.#broken.reject(new Error(`${message}; ${this.#describe()}`, { cause: thrown }));
-    });
+  /** Only a bug ends a node here, unless the test has removed it. */
+  #checkNodes(): void {
+    for (const { nodeId, halted } of this.#simulation.hosts)
+      if (halted !== undefined && halted.kind !== "removed")
+        throw new Error(`${nodeId} ended: ${halted.message}`);
   }
 
   /** The run and its state, for the messages of errors. */
@@ -360,12 +482,14 @@ export class TestCluster<Machine extends StateMachine = StateMachine> {
       const { role = "starting", currentTerm = 0 } = node?.status().raft ?? {};
       return process.alive ? `${nodeId} ${role} in term ${currentTerm}` : `${nodeId} down`;
     });
+    for (const { name, state } of this.#programs) states.push(`${name} ${state}`);
     return `seed ${seed}, after ${Math.round(this.nowMs)} ms: ${states.join(", ")}`;
   }
 }
 
-function ended(process: SimProcess): Promise<void> {
-  return new Promise((resolve) => process.onEnd.add(resolve));
+function checkDuration(name: string, ms: number): void {
+  if (!Number.isNaN(Number(ms))) return;
+  throw new LogError("INVALID_ARGUMENT", `${name} is ${ms}`, { hint: "give milliseconds" });
 }
 
 async function readAll(

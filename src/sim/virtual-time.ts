@@ -50,7 +50,8 @@ export class VirtualTime {
   }
 
   plan(delayMs: number, run: () => void, process?: Process): void {
-    const atMs = this.#nowMs + Math.max(0, delayMs);
+    // Not `Math.max`: one NaN would put the heap out of order.
+    const atMs = this.#nowMs + (delayMs > 0 ? delayMs : 0);
     this.#heap.push({ atMs, order: this.#order++, run, process });
     this.#siftUp(this.#heap.length - 1);
   }
@@ -128,9 +129,12 @@ export function stepByStep(step: () => boolean): Promise<void> {
   });
 }
 
+/** The real one, also after a user's test has installed fake timers. */
+const nextTurn = setImmediate;
+
 /** Lets the machine's event loop run timers, signal handlers and messages of other threads. */
 export function letMachineTurn(): Promise<void> {
   return new Promise((resolve) => {
-    setImmediate(resolve);
+    nextTurn(resolve);
   });
 }

@@ -77,6 +77,16 @@ describe("A test cluster", () => {
     expect((await valuesOf(cluster)).at(-1)).toBe("kept");
   });
 
+  it("appends to the new cluster after every disk was wiped", async () => {
+    const cluster = await createTestCluster(3, { seed: 1 });
+    await cluster.append({ value: "old" });
+    for (const node of cluster.nodes) cluster.kill(node);
+    for (const node of cluster.nodes) cluster.wipe(node);
+    for (const node of cluster.nodes) await cluster.restart(node);
+    await cluster.append({ value: "new" });
+    expect(await valuesOf(cluster)).toEqual(["new"]);
+  });
+
   it("names the mistake when it is used in the wrong way", async () => {
     await expect(createTestCluster(0, { seed: 1 })).rejects.toThrow("a cluster of 0 nodes");
     await expect(createTestCluster(3, { seed: 0.5 })).rejects.toThrow("the seed is 0.5");

@@ -55,6 +55,13 @@ describe("The examples of nodes inside a program", () => {
     expect(stdout).toContain("# pass 3");
   });
 
+  it("find the consumer that commits too early, and no fault in the right one", async () => {
+    const args = ["--test-reporter=tap", `${PROGRAMS}/9-faults.js`];
+    const { stdout } = await run(process.execPath, args, { cwd });
+    expect(stdout).toMatch(/# seed \d+ loses order \d+/);
+    expect(stdout).toContain("# pass 5");
+  });
+
   it("keep balances on three nodes, also when the leader is killed", async () => {
     const directory = mkdtempSync(join(tmpdir(), "balsa-accounts-"));
     const cluster = await LocalCluster.create({ directory });

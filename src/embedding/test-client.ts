@@ -1,0 +1,30 @@
+import type { TestTime } from "./test-time.ts";
+
+/** Methods that clean up. After the end of a run they do nothing, so that they hide no error. */
+const CLOSING: ReadonlySet<PropertyKey> = new Set(["close", "return", Symbol.asyncDispose]);
+
+/**
+ * The same object, but `time` learns of every promise that it gives out. So does it for the objects
+ * that come from this one: for a client its producers, groups, tails, views and their iterators.
+ * @param path how the test got the object, as in `client.tail()`
+ */
+export function withTime<T extends object>(time: TestTime, path: string, object: T): T {
+  const follow = (value: unknown, what: string): unknown => {
+    if (value === object) return proxy;
+    if (value instanceof Promise) return time.wait(what, value);
+    const isData = typeof value !== "object" || value === null || Array.isArray(value);
+    return isData ? value : withTime(time, what, value);
+  };
+  const proxy: T = new Proxy(object, {
+    get(_, key) {
+      const value: unknown = Reflect.get(object, key);
+      const what = typeof key === "string" ? `${path}.${key}` : path;
+      if (typeof value !== "function" || key === "constructor") return follow(value, what);
+      return (...args: unknown[]) =>
+        time.hasEnded && CLOSING.has(key)
+          ? Promise.resolve({ done: true })
+          : follow(Reflect.apply(value, object, args), what === path ? path : `${what}()`);
+    },
+  });
+  return proxy;
+}

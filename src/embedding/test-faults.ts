@@ -1,0 +1,125 @@
+import { LogError } from "../common/errors.ts";
+import { type Cancel, randomInteger } from "../common/ports.ts";
+import {
+  durationMs,
+  type FaultInjection,
+  type FaultKind,
+  Nemesis,
+  pick,
+} from "../sim/faults/nemesis.ts";
+import { NETWORK_FAULTS } from "../sim/faults/network-faults.ts";
+import { PROCESS_FAULTS } from "../sim/faults/process-faults.ts";
+import { SimProcess } from "../sim/host.ts";
+import type { Simulation } from "../sim/simulation.ts";
+import type { Program } from "./test-program.ts";
+
+const FAULT_NAMES = [
+  "kill",
+  "power-loss",
+  "pause",
+  "network",
+  "program-crash",
+  "program-pause",
+  "program-cut",
+] as const;
+
+/** A kind of random faults. A cluster survives them all, and a program has to. */
+export type TestFault = (typeof FAULT_NAMES)[number];
+
+/**
+ * The simulator's faults for these names; all if there are none.
+ * @param programs is read at each fault, so it may grow
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function faultKinds(
+  names: readonly TestFault[] = FAULT_NAMES,
+  programs: readonly Program[],
+): readonly FaultKind[] {
+  if (!Array.isArray(names) || !names.every((name: TestFault) => FAULT_NAMES.includes(name)))
+    throw new LogError("INVALID_ARGUMENT", `the faults are ${JSON.stringify(names)}`, {
+      hint: `give an array with some of ${FAULT_NAMES.join(", ")}`,
+    });
+  const kinds: Record<TestFault, readonly FaultKind[]> = {
+    kill: ofNodes("kill", "kill-of-all"),
+    "power-loss": ofNodes("power-loss", "power-loss-of-all"),
+    pause: ofNodes("pause", "stall"),
+    // A lasting fault would be the only one of its run.
+    network: NETWORK_FAULTS.filter(({ lasting }) => lasting !== true),
+    "program-crash": [ofProgram("program-crash", 15, programs, crash)],
+    "program-pause": [ofProgram("program-pause", 5, programs, pause)],
+    "program-cut": [ofProgram("program-cut", 5, programs, cut)],
+  };
+  return names.flatMap((name: TestFault) => kinds[name]);
+}
+
+const ROUND_MS = 8000;
+/** Enough for an election, and for clients to notice their dead connections. */
+const CALM_MS = 5000;
+
+/**
+ * Injects faults until the result is called. Between rounds everything heals: unbroken faults can
+ * keep a cluster down for longer than a client waits, and would fail programs that are right.
+ */
+export function injectInRounds(simulation: Simulation, kinds: readonly FaultKind[]): Cancel {
+  const random = simulation.fork();
+  const { scheduler } = new SimProcess(simulation.time);
+  let nemesis: Nemesis;
+  let cancel: Cancel;
+  const round = (): void => {
+    const seed = randomInteger(random, 0, 0x7fff_ffff);
+    nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set() });
+    cancel = scheduler.after(ROUND_MS, () => {
+      nemesis.stop();
+      cancel = scheduler.after(CALM_MS, round);
+    });
+  };
+  round();
+  return () => {
+    cancel();
+    nemesis.stop();
+  };
+}
+
+function ofNodes(...names: readonly string[]): readonly FaultKind[] {
+  return PROCESS_FAULTS.filter(({ name }) => names.includes(name));
+}
+
+/** Begins a fault of a program, and returns the function that ends it. */
+type ProgramFault = (program: Program) => () => void;
+
+function ofProgram(
+  name: TestFault,
+  weight: number,
+  programs: readonly Program[],
+  begin: ProgramFault,
+): FaultKind {
+  const inject = (injection: FaultInjection): void => {
+    const running = programs.filter(({ state }) => state === "running");
+    const victim = pick(injection.random, running);
+    if (victim === undefined) return injection.skip();
+    injection.after(durationMs(injection.random), injection.begin({}, begin(victim)));
+  };
+  return { name, weight, inject };
+}
+
+function crash(program: Program): () => void {
+  const crashed = program.current;
+  program.crash();
+  return () => {
+    // The test may have started it meanwhile.
+    if (program.current === crashed) program.restart();
+  };
+}
+
+function pause({ current: { process } }: Program): () => void {
+  process.pause();
+  return () => process.resume();
+}
+
+/** Of cuts that overlap, the first to end restores the link. */
+function cut({ current: { link } }: Program): () => void {
+  link.isCut = () => true;
+  return () => {
+    link.isCut = () => false;
+  };
+}

@@ -1,5 +1,4 @@
 import { LogError } from "../common/errors.ts";
-import type { AppendExpectation, ProducerOptions } from "./append-buffer.ts";
 
 // Plain JavaScript has no compiler that finds an argument of the wrong type, or in the wrong place.
 
@@ -24,7 +23,10 @@ function isObject(value: unknown): boolean {
 }
 
 /** @throws LogError INVALID_ARGUMENT */
-export function checkProducerOptions<V>(options: ProducerOptions<V>): void {
+export function checkProducerOptions(options: {
+  readonly name?: unknown;
+  readonly codec?: { readonly encode: unknown } | undefined;
+}): void {
   const example = 'client.producer({ name: "importer" })';
   if (!isObject(options))
     throw invalid(`the options of the producer are ${kindOf(options)}`, example);
@@ -54,7 +56,7 @@ export function checkAppendOptions(options: unknown): void {
  * A copy, because the caller may change its object before the append is sent.
  * @throws LogError INVALID_ARGUMENT
  */
-export function checkedExpectation(expect: AppendExpectation): AppendExpectation {
+export function checkedExpectation<Expectation extends object>(expect: Expectation): Expectation {
   const example = "expect: { nextOffset } or expect: { lastKeyOffset }";
   if (!isObject(expect)) throw invalid(`expect is ${kindOf(expect)}`, example);
   for (const [name, offset] of Object.entries(expect) as [string, unknown][]) {
@@ -67,5 +69,5 @@ export function checkedExpectation(expect: AppendExpectation): AppendExpectation
         "give an offset: client.offsets() has the next one as highWatermark",
       );
   }
-  return { nextOffset: expect.nextOffset, lastKeyOffset: expect.lastKeyOffset };
+  return { ...expect };
 }

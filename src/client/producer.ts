@@ -1,3 +1,4 @@
+import { countHolding } from "../common/binary-search.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import {
@@ -24,7 +25,6 @@ import {
   openScope,
   sawEnd,
 } from "./calls.ts";
-import { FailedSequences } from "./failed-sequences.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type Appendable, type Codec, encodeInputs, plainValues } from "./record.ts";
 import { abortError, within } from "./scope.ts";
@@ -399,6 +399,35 @@ export class LogProducer<V> implements Producer<V> {
     if (condition()) return;
     using scope = openScope(this.#context, options);
     await this.#buffer.when(condition, scope.signal);
+  }
+}
+
+/** More than a full buffer holds. A program that ignores its errors must not fill the memory. */
+const MAX_SEQUENCES = 1 << 20;
+
+/** The sequences of numbered appends that failed, and that the program has not repeated yet. */
+class FailedSequences {
+  /** In rising order. */
+  #sequences: number[] = [];
+  /** Position of the lowest one: shifting the array would cost by its length. */
+  #head = 0;
+
+  get lowest(): number | undefined {
+    return this.#sequences[this.#head];
+  }
+
+  add(sequence: number): void {
+    if (this.#head > 0) this.#sequences = this.#sequences.slice(this.#head);
+    this.#head = 0;
+    const all = this.#sequences;
+    const at = countHolding(all.length, (i) => (all[i] as number) < sequence);
+    if (all[at] !== sequence) all.splice(at, 0, sequence);
+    if (all.length > MAX_SEQUENCES) all.pop();
+  }
+
+  /** The program has repeated all that are below `end`. */
+  repeated(end: number): void {
+    while ((this.lowest ?? end) < end) this.#head++;
   }
 }
 

@@ -155,10 +155,10 @@ export class Rescue {
         await retire(fileSystem, other.path, goneOnWithout(other, best, clusterId));
     await retire(fileSystem, path, "its rescue was interrupted; next: run `balsa rescue` again");
     const opened = await openLog(unlocked(fileSystem), random, path, nodeId);
-    const { data, events, log } = opened;
     try {
       const term = this.#nextTerm();
       await renew(opened, best, this.#logsBeside(best), term);
+      const { data, events, log } = opened;
       await log.close();
       if (events.failure !== undefined) throw events.failure;
       await data.hardState.beginCluster(term);
@@ -167,7 +167,7 @@ export class Rescue {
       await data.identity.save(withNewCluster(data.identity.current, clusterId));
       return clusterId;
     } finally {
-      await data.close();
+      await opened.data.close();
     }
   }
 
@@ -233,9 +233,11 @@ function clusterOfAll(identities: ReadonlyMap<string, JoinedIdentity>): string {
 
 /** A log that is open although no node runs. */
 interface OpenedLog {
-  readonly data: DataDirectory;
-  readonly log: WriteAheadLog;
-  readonly events: LogFailure;
+  data: DataDirectory;
+  log: WriteAheadLog;
+  events: LogFailure;
+  /** To open it again. */
+  readonly place: RescuePorts & { readonly path: string; readonly nodeId: NodeId };
 }
 
 /** A start that leaves the disk as it is; `opened` is absent where it failed. */
@@ -274,7 +276,8 @@ async function openLog(
   const data = await openDataDirectory(fileSystem, path, { nodeId, random, forRescue: true });
   const events = new LogFailure();
   try {
-    return { data, events, log: await data.openLog(events) };
+    const place = { fileSystem, random, path, nodeId };
+    return { data, events, log: await data.openLog(events), place };
   } catch (thrown) {
     await data.close();
     throw thrown;
@@ -401,17 +404,19 @@ async function renew(
   others: readonly WriteAheadLog[],
   term: Term,
 ): Promise<RescuedLog> {
-  const { log } = opened;
   const repaired: FaultyEntry[] = [];
   const unreadable: FaultyEntry[] = [];
   for (const entry of found.corrupt) {
-    const isRepaired = await repairFrom(others, log, entry);
+    const isRepaired = await repairFrom(others, opened.log, entry);
     (isRepaired ? repaired : unreadable).push(entry);
   }
-  const cutAt = lostEnd(log, unreadable);
+  const cutAt = lostEnd(opened.log, unreadable);
+  const wasSealed = cutAt !== undefined && (await unsealBefore(opened, cutAt, unreadable));
+  const { log } = opened;
   if (cutAt !== undefined) log.truncateSuffix(cutAt.index);
   const { nextOffset } = log.tail;
-  const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
+  // A segment that was sealed keeps its end.
+  const rolling = { segmentBytes: wasSealed ? 1 : Number.MAX_SAFE_INTEGER, segmentMs: undefined };
   const entries = await soleMember(opened, nodeId);
   // The clock of this machine may be wrong; the log's last time is not.
   log.append(stampBlock(log.tail, rolling, term, 0, entries));
@@ -421,19 +426,44 @@ async function renew(
 /**
  * The corrupt entry before which the log has to end. A sealed segment may keep one: readers stop
  * there, and the log goes on. With any other a leader cannot begin.
- * @throws FatalError("corruption") when the log cannot end there: a footer proves that entry
  */
 function lostEnd(log: WriteAheadLog, unreadable: readonly FaultyEntry[]): FaultyEntry | undefined {
-  const segments = log.segments();
-  const sealedTo = segments.findLast(({ state }) => state === "sealed")?.lastIndex ?? 0;
-  const open = segments.filter(({ state }) => state !== "sealed").map(({ file }) => file);
-  const entry = unreadable.find(({ file }) => open.includes(file));
-  if (entry === undefined || sealedTo === 0 || entry.index > sealedTo + 1) return entry;
-  throw new FatalError(
-    "corruption",
-    `${entry.file}: entry ${entry.index} is corrupt, no other directory has it, and the log ` +
-      "cannot end there; next: name more directories, leave this one out, or restore a backup",
-  );
+  const open = log.segments().filter(({ state }) => state !== "sealed");
+  return unreadable.find(({ file }) => open.some((segment) => segment.file === file));
+}
+
+/**
+ * A footer proves that the next entry was committed. So that the log can end before `entry`, this
+ * removes the footer before it, and its checkpoint. A node writes both again.
+ * @returns whether there was such a footer
+ * @throws FatalError("corruption") when the log cannot end there
+ */
+async function unsealBefore(
+  opened: OpenedLog,
+  entry: FaultyEntry,
+  unreadable: readonly FaultyEntry[],
+): Promise<boolean> {
+  const { data, log, place } = opened;
+  const sealed = log.segments().findLast(({ state }) => state === "sealed");
+  if (sealed === undefined || entry.index > sealed.lastIndex + 1) return false;
+  const { file, lastIndex, storedBytes } = sealed;
+  const last = await log.locateEntry(lastIndex);
+  const isIntact = unreadable.every((one) => one.file !== file);
+  if (entry.index <= lastIndex || last === undefined || storedBytes !== undefined || !isIntact)
+    throw new FatalError(
+      "corruption",
+      `${entry.file}: entry ${entry.index} is corrupt, no other directory has it, and the log ` +
+        "cannot end there; next: name more directories, leave this one out, or restore a backup",
+    );
+  await data.checkpoints.prune((index) => index !== lastIndex);
+  await data.close();
+  const { fileSystem, nodeId, path, random } = place;
+  await withFile(fileSystem, join(join(path, LOG_DIRECTORY), file), "write", async (segment) => {
+    await segment.truncate(last.position + last.length);
+    await segment.sync();
+  });
+  Object.assign(opened, await openLog(fileSystem, random, path, nodeId));
+  return true;
 }
 
 async function repairFrom(

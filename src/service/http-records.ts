@@ -253,7 +253,7 @@ export class HttpRecords {
     upload?: Upload,
   ): Promise<void> {
     // The client gets the records before the corrupt one, and the cause when it asks for the next.
-    if (response.headersSent && error.code === "CORRUPT") return response.socket?.destroySoon();
+    if (response.headersSent && error.code === "CORRUPT") return breakOff(response);
     // The answer has begun: the client notices that it is not complete. Or the client is gone.
     if (response.headersSent || response.destroyed) return void response.destroy();
     const { code, message, outcome, retryable, hint = HINTS[code] } = error;
@@ -480,6 +480,12 @@ class RecordOutput {
     });
     this.#signal.addEventListener("abort", cancel, { once: true });
   }
+}
+
+/** Node's `fetch` takes the end of the connection for the end of the answer, but no bad chunk. */
+function breakOff({ chunkedEncoding, socket }: ServerResponse): void {
+  if (chunkedEncoding) socket?.write("!CORRUPT\r\n");
+  socket?.destroySoon();
 }
 
 function printed(record: LogRecord) {

@@ -279,25 +279,27 @@ describe("a rescue", () => {
     expect(other.why).toContain("more corruption");
   });
 
-  it("ends the log before a corrupt entry of an open segment that no directory has", async () => {
+  // Offset 28 is the first of its segment: the footer of the segment before proves it.
+  it.each([28, 29])("ends the log before offset %i, which no directory has", async (lost) => {
     const { cluster, ahead } = await twoLogs(15);
     // Its start moves the newest entries from the journal into the segment.
     await cluster.restarted(ahead);
     cluster.simulation.kill(ahead);
     const disk = gathered([ahead]);
-    const first = disk.fork();
-    corrupt(first, ahead.nodeId, "28|xx");
-    const refused = rescued(first, [ahead.nodeId]);
-    await expect(refused).rejects.toThrow(/entry 31 is corrupt.* the log cannot end there/);
-
-    corrupt(disk, ahead.nodeId, "29|xx");
+    corrupt(disk, ahead.nodeId, `${lost}|xx`);
     const { log } = await rescued(disk, [ahead.nodeId]);
-    expect(log).toMatchObject({ nextOffset: 29, repaired: [], unreadable: [log.cutAt] });
+    expect(log).toMatchObject({ nextOffset: lost, repaired: [], unreadable: [log.cutAt] });
     putBack(disk, ahead);
     await cluster.restarted(ahead);
     await cluster.append("k", "after");
     const records = await cluster.records(await cluster.leader());
-    expect(records.slice(-2).map(({ value }) => value?.slice(0, 5))).toEqual(["28|xx", "after"]);
+    expect(records.slice(-2).map(({ value }) => value?.slice(0, 5))).toEqual([
+      `${lost - 1}|xx`,
+      "after",
+    ]);
+    await cluster.fill(30);
+    cluster.simulation.kill(ahead);
+    expect(lines(await verify(gathered([ahead]), ahead.nodeId))).toEqual([]);
   });
 
   it("keeps what follows a corrupt entry of a sealed segment that no directory has", async () => {

@@ -1,0 +1,32 @@
+import { describe, expect, it } from "vitest";
+import { runSimulation } from "../../src/sim/run.ts";
+
+/** Runs seeds until each of the causes was met; none of the runs may have a violation. */
+async function meet(nodes: number, faults: string, causes: readonly string[]): Promise<void> {
+  const missing = new Set(causes);
+  for (let seed = 1; seed <= 100 && missing.size > 0; seed++) {
+    const result = await runSimulation({ seed, nodes, faults, faultsMs: 14_000, skip: [] });
+    expect({ seed, violations: result.violations }).toEqual({ seed, violations: [] });
+    for (const { cause } of result.record.refusals ?? []) missing.delete(cause);
+    // The intact bytes were put back, so the records are checked as in any other run.
+    if (nodes === 1) expect(result.unchecked).toEqual([]);
+  }
+  expect([...missing]).toEqual([]);
+}
+
+describe("faults that so few nodes cannot survive", { timeout: 120_000 }, () => {
+  it("make a single node refuse with CORRUPT, until its files are restored", async () => {
+    await meet(1, "bit-rot,kill", ["lost records", "stopped log"]);
+  });
+
+  it("make both nodes refuse with NO_QUORUM when one got an old disk", async () => {
+    await meet(2, "old-backup", ["no majority"]);
+  });
+
+  it.each([1, 2])("stop appends while one of %i disks is stuck, and no longer", async (nodes) => {
+    const options = { seed: 1, nodes, faults: "lasting-stuck-disk", faultsMs: 22_000, skip: [] };
+    const { violations, record } = await runSimulation(options);
+    expect(violations).toEqual([]);
+    expect(record.recovery?.acknowledgedMs).toBeDefined();
+  });
+});

@@ -43,7 +43,7 @@ export async function withWorkers<Q, A>(
 /** A process that answers questions one by one. */
 class WorkerProcess<Q, A> {
   readonly #process: ChildProcess;
-  readonly #gone: Promise<never>;
+  readonly #gone = new AbortController();
   #cpuSeconds = 0;
 
   constructor(file: string) {
@@ -51,13 +51,13 @@ class WorkerProcess<Q, A> {
       execArgv: [...process.execArgv, ...ENGINE_OPTIONS],
       serialization: "advanced",
     });
-    this.#gone = once(this.#process, "exit").then(([code, signal]: (string | number | null)[]) => {
-      throw new Error(
+    this.#process.once("error", (error) => this.#gone.abort(error));
+    this.#process.once("exit", (code, signal) => {
+      const message =
         `a worker process ended (${signal ?? `exit code ${code}`}) before it had answered: ` +
-          `where memory is short, fewer workers may do`,
-      );
+        `where memory is short, fewer workers may do`;
+      this.#gone.abort(new Error(message));
     });
-    this.#gone.catch(() => undefined);
   }
 
   get cpuSeconds(): number {
@@ -66,9 +66,13 @@ class WorkerProcess<Q, A> {
 
   /** Rejects when the process ends first; its error is on stderr. */
   async ask(question: Q): Promise<A> {
-    const answered = once(this.#process, "message");
-    this.#process.send(question as object);
-    const [{ answer, cpuSeconds }] = (await Promise.race([answered, this.#gone])) as [Answered<A>];
+    // A race with a promise of the exit would keep every answer until then.
+    const { signal } = this.#gone;
+    const answered = once(this.#process, "message", { signal }).catch((thrown: unknown) => {
+      throw signal.aborted ? signal.reason : thrown;
+    });
+    if (!signal.aborted) this.#process.send(question as object);
+    const [{ answer, cpuSeconds }] = (await answered) as [Answered<A>];
     this.#cpuSeconds = cpuSeconds;
     return answer;
   }

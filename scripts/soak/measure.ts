@@ -1,0 +1,53 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { Rig } from "./rig.ts";
+
+/** One pass through a loop; `round` counts from 0. */
+export type Round = (round: number) => Promise<unknown>;
+
+/** Something that a program or a node repeats for as long as it runs. */
+export interface Loop {
+  readonly name: string;
+  start(rig: Rig): Promise<Round>;
+}
+
+export interface Verdict {
+  /** What is alive after each quarter of the rounds. */
+  readonly heapBytes: readonly number[];
+  /** In the second half: in the first one caches fill. */
+  readonly bytesPerRound: number;
+  readonly isFlat: boolean;
+}
+
+/** More than a heap varies by itself. With 200 000 rounds it is about ten bytes for each. */
+export const MAX_GROWTH_BYTES = 1 << 20;
+
+/** Runs `loop`. Its clients and its node are in this process, so one heap shows both sides. */
+export async function soak(loop: Loop, rounds: number): Promise<Verdict> {
+  await using rig = new Rig();
+  const run = await loop.start(rig);
+  const heapBytes: number[] = [];
+  let round = 0;
+  for (const quarter of [1, 2, 3, 4]) {
+    while (round < (rounds * quarter) / 4) await run(round++);
+    heapBytes.push(await liveBytes());
+  }
+  const [, half = 0, , end = 0] = heapBytes;
+  const growth = end - half;
+  return { heapBytes, bytesPerRound: growth / (rounds / 2), isFlat: growth <= MAX_GROWTH_BYTES };
+}
+
+/** Without compiled code, which comes and goes. */
+async function liveBytes(): Promise<number> {
+  setFlagsFromString("--expose-gc");
+  const collect = runInNewContext("gc") as () => void;
+  // Finalizers run between two collections, and release more.
+  for (let i = 0; i < 3; i++) {
+    await nextTurn();
+    collect();
+  }
+  return getHeapSpaceStatistics()
+    .filter((space) => !space.space_name.startsWith("code"))
+    .reduce((sum, space) => sum + space.space_used_size, 0);
+}

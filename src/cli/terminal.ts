@@ -23,18 +23,21 @@ export function say(line: string): void {
   process.stderr.write(`${line}\n`);
 }
 
-/**
- * Ends the process when its output cannot be written: without an error when the reader has gone
- * away (`| head`), else with a message, for example when the disk is full.
- */
+/** Ends the process when its output cannot be written. */
 export function leaveWhenOutputFails(): void {
-  process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-    if (error.code === "EPIPE") process.exit(0);
-    say(`balsa: the output cannot be written: ${error.message}`);
-    process.exit(EXIT.io);
-  });
+  process.stdout.on("error", leaveForOutput);
   // Messages that cannot be printed are lost.
   process.stderr.on("error", () => {});
+}
+
+/**
+ * Ends the process: without an error when the reader has gone away (`| head`), else with a message,
+ * for example when the disk is full.
+ */
+export function leaveForOutput(error: NodeJS.ErrnoException): never {
+  if (error.code === "EPIPE") process.exit(0);
+  say(`balsa: the output cannot be written: ${error.message}`);
+  process.exit(EXIT.io);
 }
 
 /**

@@ -80,6 +80,8 @@ export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions
 export interface InnerTailOptions<V> extends TailOptions<V> {
   /** The loop has asked for the next record, and there is none for it before this offset. */
   readonly onPassed?: ((position: number) => void) | undefined;
+  /** Sees each message that moves the tail on from `position`; what it throws ends the loop. */
+  readonly check?: ((message: TailResponse, position: number) => void) | undefined;
   /**
    * Only the newest record of each key, and no tombstones. The tail ends later than `to` where a
    * key has a newer record after it.
@@ -340,6 +342,8 @@ export class LogTail<V> implements Tail<V> {
       this.#heard(message.highWatermark);
       if (this.#end !== undefined) this.#end = Math.max(this.#end, message.supersededTo ?? 0);
       this.#begun = true;
+      const position = this.#position ?? 0;
+      if (message.nextOffset > position) this.#options.check?.(message, position);
       const records: LogRecord[] = [];
       let fault: LogError | undefined;
       try {

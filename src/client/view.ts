@@ -1,5 +1,5 @@
 import { LogError } from "../common/errors.ts";
-import type { GetResponse } from "../wire/log-messages.ts";
+import type { GetResponse, TailResponse } from "../wire/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
 import type { Producer } from "./producer.ts";
@@ -68,7 +68,11 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
    * meanwhile may come again with its newer value.
    */
   entries(options?: ScanOptions): AsyncIterable<[key: string, value: V, offset: number]>;
-  /** All changes from `position` on, in order, until it is stopped. */
+  /**
+   * All changes from `position` on, in order, until it is stopped.
+   * @throws LogError OFFSET_TRIMMED when the log has lost changes that the program needs: it must
+   *   drop what it knows, and call `entries` again
+   */
   watch(options?: WatchOptions): AsyncIterable<KeyChange<V>>;
   /** Resolves when a node can answer `get`: after a start, nodes read the whole log first. */
   ready(options?: CallOptions): Promise<void>;
@@ -166,12 +170,19 @@ export class LogView<V> implements View<V> {
       ...options,
       signal: stop.signal,
       from: offset === undefined ? "end" : { offset },
+      check: deletionCheck(offset === 0),
     });
-    for await (const { key, value, offset } of tail)
-      if (typeof key === "string")
-        yield value === null
-          ? { type: "del", key, value: null, offset }
-          : { type: "put", key, value, offset };
+    try {
+      for await (const { key, value, offset } of tail)
+        if (typeof key === "string")
+          yield value === null
+            ? { type: "del", key, value: null, offset }
+            : { type: "put", key, value, offset };
+    } catch (thrown) {
+      if (!(thrown instanceof LogError) || thrown.code !== "OFFSET_TRIMMED") throw thrown;
+      const { code, logStartOffset, message } = thrown;
+      throw new LogError(code, message, { logStartOffset, hint: LIST_AGAIN, cause: thrown });
+    }
   }
 
   async ready(options: CallOptions = {}): Promise<void> {
@@ -223,4 +234,26 @@ export class LogView<V> implements View<V> {
       { hint: "a view with a prefix is about the keys that begin with it" },
     );
   }
+}
+
+const LIST_AGAIN =
+  "drop what you know of the keys, list them again (`entries`, or `balsa kv ls`), " +
+  "and watch from there";
+
+/**
+ * Ends a watch that is behind a tombstone that compaction has dropped. A watch from the first
+ * offset needs no tombstone that was gone when it began: the older values of its key were gone too.
+ */
+function deletionCheck(isFromFirst: boolean): (message: TailResponse, position: number) => void {
+  let neverNeededTo = isFromFirst ? Number.POSITIVE_INFINITY : 0;
+  return ({ deletionsDroppedTo: droppedTo = 0 }, position) => {
+    // Another node may have compacted less.
+    neverNeededTo = Math.min(neverNeededTo, droppedTo);
+    if (droppedTo <= Math.max(position, neverNeededTo)) return;
+    throw new LogError(
+      "OFFSET_TRIMMED",
+      `the watch at offset ${position} may miss a deletion: compaction has dropped those ` +
+        `before offset ${droppedTo}, which were older than delete.retention.ms`,
+    );
+  };
 }

@@ -152,6 +152,8 @@ export interface ReadAnswer {
   readonly highWatermark: Offset;
   /** Offsets below it may have holes: they are compacted. Absent: none are. */
   readonly compactedTo?: Offset;
+  /** Compaction may have dropped tombstones below it. Absent: none. */
+  readonly deletionsDroppedTo?: Offset;
   /** Where to continue if offsets are missing after the run. Absent: after the run. */
   readonly nextOffset?: Offset;
 }

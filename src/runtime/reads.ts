@@ -104,7 +104,7 @@ export class LogReader {
     return this.#retried(async () => {
       const { highWatermark, appliedIndex } = this.#context.state;
       this.#checkRange(from);
-      const { run, nextOffset } =
+      const found: SourcedRun =
         from === highWatermark
           ? { run: this.#emptyRun(appliedIndex), nextOffset: from }
           : await this.#readUnlessTrimmed(from, maxBytes, appliedIndex);
@@ -118,8 +118,9 @@ export class LogReader {
         encryption === undefined &&
         state.keys.length === 0 &&
         compacted.segments().every(({ keyId }) => keyId === undefined);
-      const plain = isPlain ? run : await this.#decrypter.decrypt(run);
-      return { run: plain, nextOffset, compactedTo, logStartOffset, highWatermark };
+      const run = isPlain ? found.run : await this.#decrypter.decrypt(found.run);
+      const { nextOffset, deletionsDroppedTo = Offset(0) } = found;
+      return { run, nextOffset, compactedTo, deletionsDroppedTo, logStartOffset, highWatermark };
     });
   }
 
@@ -359,6 +360,7 @@ const MAX_CONTINUATIONS = 64;
 interface SourcedRun {
   readonly run: FrameRun;
   readonly nextOffset: Offset;
+  readonly deletionsDroppedTo?: Offset;
 }
 
 /** Finds committed records in the log, or before it in the compacted log or the remote store. */

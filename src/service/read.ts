@@ -122,7 +122,8 @@ export function readConsistency(wire: unknown): Consistency {
 /** The fields that every answer with records has. */
 export function endsOf(answer: SelectedAnswer): Ends {
   const { highWatermark, logStartOffset, compactedTo = 0, supersededTo } = answer;
-  return { highWatermark, logStartOffset, compactedTo, supersededTo };
+  const deletionsDroppedTo = answer.deletionsDroppedTo || undefined;
+  return { highWatermark, logStartOffset, compactedTo, supersededTo, deletionsDroppedTo };
 }
 
 /** An answer, perhaps with some of its records only. */
@@ -131,7 +132,7 @@ export interface SelectedAnswer extends ReadAnswer {
   readonly supersededTo?: number | undefined;
 }
 
-type Ends = Pick<TailResponse, "highWatermark" | "logStartOffset" | "compactedTo" | "supersededTo">;
+type Ends = Omit<TailResponse, "records" | "frames" | "nextOffset">;
 
 /** The frames of an answer in one piece of memory, copied only if necessary. */
 export function frameBytes({ run }: ReadAnswer): Uint8Array {

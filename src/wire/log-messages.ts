@@ -190,6 +190,8 @@ export interface TailRequest extends ReadRequest {
 export interface TailResponse extends ReadResponse {
   /** A record was left out because its key has a newer one, below this offset. */
   readonly supersededTo?: number | undefined;
+  /** Compaction has dropped tombstones below it. Absent: this message lacks none. */
+  readonly deletionsDroppedTo?: number | undefined;
 }
 
 export interface GetRequest {

@@ -65,6 +65,55 @@ function compactToTen(node: FakeNode): void {
   node.compactedTo = Offset(10);
 }
 
+describe("Tail and the program's code", () => {
+  /** Synchronous work, longer than a time slice. */
+  const work = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6);
+
+  it.each(["body", "codec"])("lets timers run while a slow %s handles one batch", async (slow) => {
+    await append(..."abcd");
+    const events: string[] = [];
+    const step = () => {
+      events.push("work");
+      setTimeout(() => events.push("timer"), 1);
+      work();
+    };
+    const codec = { ...codecs.text, decode: () => (slow === "codec" && step(), "") };
+    for await (const _ of client.tail({ to: "end", codec })) if (slow === "body") step();
+    expect(events.slice(0, 7).join(" ")).toBe("work timer work timer work timer work");
+  });
+
+  it("gets no record after its signal, and stays before the first that it has not got", async () => {
+    await append(..."abcd");
+    const stop = new AbortController();
+    const tail = client.tail({ signal: stop.signal });
+    let count = 0;
+    for await (const _ of tail) if (++count === 2) stop.abort();
+    expect([count, tail.position]).toEqual([2, 2]);
+  });
+
+  it("decodes only records with its key prefix", async () => {
+    const values = { "in/1": "1", out: "{", "in/2": "2" };
+    const inputs = Object.entries(values).map(([key, value]) => ({ key, value }));
+    await client.producer().appendBatch([...inputs, { value: "{" }]);
+    for (const follower of cluster.nodes.slice(1)) follower.copyLog(n1);
+    const tail = client.tail({ to: "end", keyPrefix: "in/", codec: codecs.json() });
+    const got = [];
+    for await (const { value } of tail) got.push(value);
+    expect([got, tail.position]).toEqual([[1, 2], 4]);
+  });
+
+  it("reports undecodable records between the batches around them", async () => {
+    await append("1", "2", "{", "4", "{");
+    const seen: unknown[] = [];
+    const onUndecodable = ({ offset }: { offset: number }) => seen.push(offset);
+    for await (const batch of client
+      .tail({ to: "end", codec: codecs.json(), onUndecodable })
+      .batches())
+      seen.push(batch.map(({ value }) => value));
+    expect(seen).toEqual([[1, 2], 2, [4], 4]);
+  });
+});
+
 describe("Tail of a compacted log", () => {
   beforeEach(async () => {
     await append(..."abcdefghij");

@@ -167,3 +167,29 @@ describe("a view", () => {
     await expect(json.put("a", null)).rejects.toMatchObject({ hint: "del deletes a key" });
   });
 });
+
+describe("a watch on a log whose compaction has dropped a deletion", () => {
+  const listAgain = { code: "OFFSET_TRIMMED", hint: expect.stringContaining("list them again") };
+  const watching = (from: number) => view.watch({ from })[Symbol.asyncIterator]();
+
+  beforeEach(async () => {
+    for (const change of ["a=1", "b=1", "c=1", "d=1"]) await append(change);
+    node.deletionsDroppedTo = Offset(2);
+  });
+
+  it("must list again if it resumes before the deletion", async () => {
+    await expect(watching(1).next()).rejects.toMatchObject(listAgain);
+  });
+
+  it.each([0, 2, 3])("goes on from offset %i", async (from) => {
+    expect((await watching(from).next()).value).toMatchObject({ offset: from });
+  });
+
+  it("must list again if a deletion ahead of it is dropped while it runs", async () => {
+    const changes = watching(0);
+    for (const _ of "abcd") await changes.next();
+    node.deletionsDroppedTo = Offset(5);
+    await append("e=1", "f=1");
+    await expect(changes.next()).rejects.toMatchObject(listAgain);
+  });
+});

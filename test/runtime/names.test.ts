@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import type { ProducerStamp } from "../../src/common/frame.ts";
+import { Group } from "../../src/runtime/group.ts";
 import type {
   AppendAck,
   Expectation,
@@ -363,6 +364,45 @@ describe("a group", () => {
     await expect(cluster.result(leader.names.move(id, epoch, Offset(0)))).rejects.toMatchObject({
       code: "PRODUCER_FENCED",
     });
+  });
+
+  it("hands over at once when its member leaves, also directly after an election", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const leader = await cluster.leader();
+    const first = new Member().join(leader);
+    await cluster.until("one is active", () => first.opened !== undefined);
+    first.place?.leave();
+    const next = new Member().join(leader);
+    await cluster.simulation.runFor(next.leaseMs / 5);
+    expect(next.opened).toBeDefined();
+  });
+
+  it("reads the heartbeats that came while the leader was paused before it ends a lease", async () => {
+    let nowMs = 0;
+    let timer = (): void => {};
+    let epoch = 0;
+    const group = new Group(
+      {
+        clock: { nowMs: () => nowMs, wallMs: () => nowMs },
+        scheduler: { after: (_, run) => ((timer = run), () => {}), defer: () => {} },
+      },
+      {
+        find: () => undefined,
+        move: async () => {},
+        open: async () => ({ id: 1, epoch: ++epoch, next: 0 }) as NameOpened,
+      },
+      "billing",
+      undefined,
+    );
+    const active = group.join(new Member());
+    await Promise.resolve();
+    group.join(new Member());
+    nowMs = 5000;
+    timer();
+    active.heard();
+    nowMs += 100;
+    timer();
+    expect(epoch).toBe(1);
   });
 
   it("does not go back when a commit is late", async () => {

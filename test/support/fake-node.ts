@@ -54,6 +54,7 @@ export class FakeNode implements NodeApi {
   logStartOffset = 0;
   /** Below it {@link frames} may have holes. */
   compactedTo: Offset | undefined;
+  deletionsDroppedTo = Offset(0);
   healthy = true;
   clusterId: string | undefined = "c0ffee";
   membership: Membership;
@@ -235,7 +236,13 @@ export class FakeNode implements NodeApi {
     const first = LogIndex(Math.max(0, start) + 1);
     const last = { index: LogIndex(Math.max(0, start) + chunks.length), term: Term(this.term) };
     const run = { first, last, prevChain: 0, chunks, byteLength };
-    const answer = { run, logStartOffset: Offset(logStartOffset), highWatermark };
+    const { deletionsDroppedTo } = this;
+    const answer = {
+      run,
+      logStartOffset: Offset(logStartOffset),
+      highWatermark,
+      deletionsDroppedTo,
+    };
     const { compactedTo } = this;
     if (compactedTo === undefined) return answer;
     return byteLength > 0

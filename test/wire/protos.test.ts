@@ -305,6 +305,7 @@ const logMessages: Record<string, object> = {
     nextOffset: 3,
     compactedTo: 4,
     supersededTo: 5,
+    deletionsDroppedTo: 6,
   } satisfies log.TailResponse,
   GetRequest: {
     key: Buffer.from("k"),

@@ -7,7 +7,7 @@ import { EXIT, invalidValue } from "../failure.ts";
 import { GatheredOutput } from "../output.ts";
 import { type ReadFrom, readFromIn, recordJson } from "../../wire/record-lines.ts";
 import { parseTemplate } from "../record-text.ts";
-import { leaveWhenOutputFails, printFailure, say } from "../terminal.ts";
+import { leaveForOutput, printFailure, say } from "../terminal.ts";
 
 const flags = {
   offset: {
@@ -139,7 +139,7 @@ async function printAsMember(
   };
   process.on("SIGINT", stopWith(EXIT.interrupted)).on("SIGTERM", stopWith(EXIT.terminated));
   // The write that fails gets the error too.
-  process.stdout.removeAllListeners("error").on("error", () => {});
+  process.stdout.on("error", () => {}).off("error", leaveForOutput);
   let isWriting = false;
   const write = async (record: LogRecord): Promise<void> => {
     print(record);
@@ -152,14 +152,13 @@ async function printAsMember(
   try {
     await printGroup(client, name, { write }, { ...reading, ...signals });
   } catch (thrown) {
-    leaveWhenOutputFails();
-    if (thrown instanceof Error && "syscall" in thrown) process.stdout.emit("error", thrown);
+    if (thrown instanceof Error && "syscall" in thrown) leaveForOutput(thrown as Error);
     // The write would keep the process alive.
     if (isWriting) process.exit(printFailure(thrown, process.argv));
     throw thrown;
   }
   if (isWriting) process.exit();
-  leaveWhenOutputFails();
+  process.stdout.on("error", leaveForOutput);
 }
 
 /** The wanted records, as they arrive. */

@@ -16,6 +16,7 @@ import {
 import { compactedInput, type CompactionTask, type MergeInput } from "./inputs.ts";
 import {
   type CompactedFile,
+  deletionsDroppedTo,
   firstEndingAfter,
   fragmentationOf,
   type Manifest,
@@ -172,12 +173,13 @@ export class CompactedLog {
   async read(from: Offset, maxBytes: number): Promise<CompactedRun> {
     const { files, index, nextOffset } = this.#manifest;
     assert(from < nextOffset, "the compacted log is read below its end");
+    const dropped = { deletionsDroppedTo: deletionsDroppedTo(this.#manifest) };
     const found = await this.#firstFrames(files, from, maxBytes);
-    if (found === undefined) return { run: emptyRun(index), nextOffset };
+    if (found === undefined) return { run: emptyRun(index), nextOffset, ...dropped };
     const { at, frames } = found;
     const isLast = frames.end.position === files[at]?.frameBytes;
     const next = isLast ? (files[at + 1]?.baseOffset ?? nextOffset) : frames.nextOffset;
-    return { run: frames.run, nextOffset: next };
+    return { run: frames.run, nextOffset: next, ...dropped };
   }
 
   /** Finds the frame with the first record from `offset` on; absent: there is none here. */
@@ -473,6 +475,7 @@ export class CompactedLog {
       nextOffset: last.nextOffset,
       cleanTo,
       covers,
+      deletionsDroppedTo: deletionsDroppedTo(this.#manifest),
       keyTableBytes,
       bytesPerSecond,
     };

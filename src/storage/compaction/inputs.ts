@@ -25,6 +25,7 @@ export interface CompactionTask {
   /** No record below this offset is superseded by another one below it. */
   readonly cleanTo: Offset;
   readonly covers: readonly Cover[];
+  readonly deletionsDroppedTo: Offset;
   /** The most memory for the key table: more keys take more passes. */
   readonly keyTableBytes: number;
   /** Read and written together; 0: no limit. */

@@ -59,6 +59,8 @@ export interface Manifest {
   readonly logStartOffset: Offset;
   /** Ascending. A tombstone ages from the first cover above it. */
   readonly covers: readonly Cover[];
+  /** Absent in manifests of older programs: read it by {@link deletionsDroppedTo}. */
+  readonly deletionsDroppedTo?: Offset;
   /** Ascending, disjoint. */
   readonly files: readonly CompactedFile[];
 }
@@ -109,7 +111,8 @@ const MANIFEST_COUNTS = ["index", "nextOffset", "cleanTo", "logStartOffset"] as 
 
 function isManifest(body: unknown): body is Manifest {
   if (!isPlainObject(body) || !hasCounts(body, MANIFEST_COUNTS)) return false;
-  const { covers, files } = body;
+  const { covers, deletionsDroppedTo: droppedTo = 0, files } = body;
+  if (!isCount(droppedTo)) return false;
   if (!Array.isArray(covers) || !Array.isArray(files)) return false;
   return covers.every(isCover) && files.every(isFile);
 }
@@ -131,6 +134,15 @@ function isFile(file: unknown): boolean {
 
 function hasCounts(fields: JsonFields, names: readonly string[]): boolean {
   return names.every((name) => isCount(fields[name]));
+}
+
+/**
+ * Offset after the last tombstone that compaction has dropped for its age: a reader that continues
+ * below it may miss a deletion. Older programs did not note it, but they dropped none after the
+ * first cover that they kept.
+ */
+export function deletionsDroppedTo(manifest: Manifest): Offset {
+  return manifest.deletionsDroppedTo ?? manifest.covers[0]?.nextOffset ?? (0 as Offset);
 }
 
 /** Position of the first file that covers offsets after `from`; `files.length`: there is none. */

@@ -60,12 +60,19 @@ export class Merger {
   readonly #task: CompactionTask;
   readonly #limiter: RateLimiter;
   readonly #files: UnfinishedFiles;
+  #deletionsDroppedTo: Offset;
 
   constructor(ports: RunPorts, task: CompactionTask, limiter: RateLimiter, files: UnfinishedFiles) {
     this.#ports = ports;
     this.#task = task;
     this.#limiter = limiter;
     this.#files = files;
+    this.#deletionsDroppedTo = task.deletionsDroppedTo;
+  }
+
+  /** As in the manifest, with the merges so far. */
+  get deletionsDroppedTo(): Offset {
+    return this.#deletionsDroppedTo;
   }
 
   /**
@@ -90,6 +97,8 @@ export class Merger {
       await this.#removeReplaced(read, pass.outputs);
       recordsDropped += pass.dropped;
       firstSuperseded = Math.min(firstSuperseded, filter.firstSuperseded);
+      const droppedTo = Math.max(this.#deletionsDroppedTo, filter.deletionsDroppedTo);
+      this.#deletionsDroppedTo = droppedTo as Offset;
       inputs = [...pass.outputs, ...inputs.slice(read.length)];
       if (knownTo === undefined) break;
       from = knownTo;

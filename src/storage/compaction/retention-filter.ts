@@ -14,6 +14,7 @@ export class RetentionFilter {
   readonly #expiredBelow: number;
   /** Offset of the first record that stays although a newer one has its key. */
   #firstSuperseded = Number.POSITIVE_INFINITY;
+  #deletionsDroppedTo = 0;
 
   /**
    * @param covers ascending; the last one is that of `order`
@@ -38,6 +39,11 @@ export class RetentionFilter {
     return this.#firstSuperseded;
   }
 
+  /** Offset after the last tombstone that was dropped for its age; 0: none was. */
+  get deletionsDroppedTo(): number {
+    return this.#deletionsDroppedTo;
+  }
+
   /** The time at which the records of an entry count as written. */
   writtenMs({ index, timestamp }: Pick<FrameHeader, "index" | "timestamp">): number {
     return writtenMs(this.#order.period, index, timestamp);
@@ -58,7 +64,9 @@ export class RetentionFilter {
       return true;
     }
     if (!record.tombstone || young || offset >= this.#expiredBelow) return true;
-    return entry >= 0 && table.isPinned(entry);
+    if (entry >= 0 && table.isPinned(entry)) return true;
+    this.#deletionsDroppedTo = Math.max(this.#deletionsDroppedTo, offset + 1);
+    return false;
   }
 }
 

@@ -77,6 +77,7 @@ export async function runCompaction(
       cleanTo: merged.cleanTo,
       logStartOffset: Math.min(order.logStartOffset, nextOffset) as Offset,
       covers: pruned(covers, order),
+      deletionsDroppedTo: merger.deletionsDroppedTo,
       files: await nameFiles(files, merged.outputs, order),
     };
     await writeManifest(ports.fileSystem, directory, manifest);

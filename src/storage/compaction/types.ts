@@ -58,6 +58,8 @@ export interface CompactedRun {
   readonly run: FrameRun;
   /** Where the next read continues: after the last frame and the holes that follow it. */
   readonly nextOffset: Offset;
+  /** The files that were read may lack tombstones below it. Absent: they lack none. */
+  readonly deletionsDroppedTo?: Offset;
 }
 
 /** Sums over all compactions since the node started, for status and metrics. */

@@ -1,7 +1,11 @@
 import { describe, expect, it } from "vitest";
 import type { Offset } from "../../../src/common/brand.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
-import { decodeManifest } from "../../../src/storage/compaction/manifest.ts";
+import {
+  decodeManifest,
+  deletionsDroppedTo,
+  NOT_COMPACTED,
+} from "../../../src/storage/compaction/manifest.ts";
 import {
   compactAll,
   FakeHardState,
@@ -77,6 +81,31 @@ describe("the compacted log", () => {
     source.seal(disk);
     await compactAll(compacted, source, rules);
     expect(offsets(await readAll(compacted))).toEqual([2, 3]);
+  });
+
+  it("tells readers where the last dropped tombstone was, also after a restart", async () => {
+    const { disk, source, compacted, hardState } = await bench();
+    const droppedTo = async (log = compacted) =>
+      (await log.read(0 as Offset, 1)).deletionsDroppedTo;
+    // The first tombstone has a newer record: a reader that misses it misses nothing.
+    source.entry(remove("b"), put("a", "1"), remove("a"), put("b", "1"), put("b", "2"));
+    source.seal(disk);
+    await compactAll(compacted, source, { deleteRetentionMs: 500 });
+    expect(await droppedTo()).toBe(0);
+    for (const deleteRetentionMs of [0, 500]) {
+      source.entry(put("b", "3"));
+      source.seal(disk);
+      await compactAll(compacted, source, { deleteRetentionMs });
+      expect(await droppedTo()).toBe(3);
+    }
+    disk.kill();
+    expect(await droppedTo((await openOn(disk.mount(), hardState)).compacted)).toBe(3);
+  });
+
+  it("assumes that an older program has dropped the tombstones of its first cover", () => {
+    const covers = [7, 9].map((nextOffset) => ({ nextOffset: nextOffset as Offset, timestamp: 1 }));
+    expect(deletionsDroppedTo({ ...NOT_COMPACTED, covers })).toBe(7);
+    expect(deletionsDroppedTo(NOT_COMPACTED)).toBe(0);
   });
 
   it("keeps a superseded record that is younger than the lag, and drops it later", async () => {

@@ -1,0 +1,24 @@
+import { expect, it } from "vitest";
+import { codecs, connect } from "../../src/index.ts";
+import { eventually } from "../support/until.ts";
+import { SingleNode } from "./single-node.ts";
+
+it("kv watch says to list again behind a dropped deletion, and only there", async () => {
+  const rules = ["--delete-retention-ms", "0", "--min-cleanable-dirty-ratio", "0"];
+  await using node = await SingleNode.start("--cleanup-policy", "compact", ...rules);
+  await using client = await connect(node.address);
+  const view = client.view({ codec: codecs.text });
+  await view.put("a", "1");
+  await view.del("a");
+  await view.put("b", "old");
+  await view.put("b", "new");
+  await client.admin.triggerSnapshot();
+  await eventually("the log is compacted", async () => {
+    for await (const { offset } of client.tail()) return offset === 3;
+    return false;
+  });
+  const watch = (from: string) => node.balsa(["kv", "watch", "-o", from, "-n", "1"]);
+  const { code, stderr } = await watch("1");
+  expect([code, stderr]).toEqual([3, expect.stringContaining("list them again")]);
+  for (const from of ["0", "2"]) expect(String((await watch(from)).stdout)).toBe("put\tb\tnew\n");
+});

@@ -6,6 +6,8 @@ import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings
 /** The size of a simulation. Limits are so small that short runs reach them. */
 export interface SimulationOptions {
   readonly nodes: number;
+  /** Default: `n1`, `n2` … */
+  readonly nodeIds?: readonly NodeId[];
   /** The first so many found the cluster; the others join it when they are added. Default: all. */
   readonly founders?: number;
   readonly segmentBytes: number;

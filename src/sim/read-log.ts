@@ -3,6 +3,7 @@ import { LogError } from "../common/errors.ts";
 import { payloadOf } from "../common/frame.ts";
 import type { NodeApi, ReadAnswer } from "../runtime/node-api.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
+import type { ReadResponse } from "../wire/log-messages.ts";
 import { type BatchRecord, decodeRecordBatch } from "../wire/record-batch.ts";
 import type { ReadEntry, ReadLog, ReadOperation } from "./history.ts";
 
@@ -90,8 +91,15 @@ async function readFrom(node: NodeApi, from: number): Promise<LogPage | undefine
   }
 }
 
-export function pageOf({ run, ...ends }: ReadAnswer): LogPage {
+function pageOf({ run, ...ends }: ReadAnswer): LogPage {
   return { ...ends, entries: [...entriesOf(run.chunks)] };
+}
+
+/** The answer to a call of `Read` with raw frames. */
+export function pageOfResponse(response: ReadResponse): LogPage {
+  const { frames, highWatermark, logStartOffset, compactedTo, nextOffset } = response;
+  const entries = [...entriesOf([frames])];
+  return { entries, highWatermark, logStartOffset, compactedTo, nextOffset };
 }
 
 /** The records of a page from offset `from` on, as a history holds them. */

@@ -10,6 +10,7 @@ import { NodeMetrics } from "../runtime/metrics.ts";
 import { LogNode } from "../runtime/node.ts";
 import { NodeService } from "../service/handlers.ts";
 import { inflatingFileSystem } from "../storage/compression/inflating-file-system.ts";
+import type { ClientProcess } from "./calls/client-process.ts";
 import type { Listener } from "./calls/connection.ts";
 import { SimCallNetwork } from "./calls/network.ts";
 import { type BoundarySide, type CrashPolicy, SimDisk } from "./disk/index.ts";
@@ -17,6 +18,7 @@ import { SimulatedEncryption } from "./encryption.ts";
 import { type SimHost, SimProcess } from "./host.ts";
 import { SimNetwork } from "./network.ts";
 import { nodeOptions, type SimulationOptions } from "./options.ts";
+import type { MisdirectedCall } from "./programs-record.ts";
 import { SimRemoteStore } from "./remote-store.ts";
 import { SimTransport } from "./transport.ts";
 import { stepByStep, VirtualTime } from "./virtual-time.ts";
@@ -61,6 +63,9 @@ export class Simulation {
   /** From clients to the nodes. */
   readonly calls: SimCallNetwork;
   readonly hosts: readonly SimHost[];
+  /** The running programs that faults may hit. */
+  readonly programs = new Set<ClientProcess>();
+  readonly misdirected: MisdirectedCall[] = [];
   /** Absent: old segments stay on the nodes. */
   readonly remoteStore: SimRemoteStore | undefined;
   /** Everything that happened, in order: events of the nodes and of the simulation. */
@@ -77,6 +82,7 @@ export class Simulation {
   readonly #randoms = new Map<NodeId, Random>();
   /** The newest members that any node knows to be committed. */
   #configuration: Configuration;
+  #clusterId: string | undefined;
 
   /** @param time that of another simulation, for a second cluster beside it */
   constructor(seed: number, options: SimulationOptions, time = new VirtualTime()) {
@@ -90,11 +96,17 @@ export class Simulation {
     this.calls = new SimCallNetwork(this.time, delays, (address) => this.listenerAt(address));
     if (options.remoteStorage === true)
       this.remoteStore = new SimRemoteStore(this.time, this.fork());
-    const names = Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
+    const names = options.nodeIds ?? Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
     const founders = names.slice(0, options.founders);
     this.#configuration = { index: LogIndex(0), membership: { voters: founders } };
     this.hosts = names.map((nodeId) => this.#createHost(nodeId));
     for (const host of this.hosts) host.joins = host.retired = !founders.includes(host.nodeId);
+  }
+
+  /** Absent until the cluster has had a leader. */
+  get clusterId(): string | undefined {
+    this.#clusterId ??= this.hosts.find(({ node }) => node?.healthy)?.node?.status().clusterId;
+    return this.#clusterId;
   }
 
   get running(): readonly SimHost[] {

@@ -116,8 +116,7 @@ class NodeSide implements ServerDuplex<object, object> {
     const { service } = this.#connection.listener;
     const handler: unknown = service.handlers[this.#headers.name];
     if (request === undefined) return (handler as (call: NodeSide) => void)(this);
-    const admitted = service.admit(request, this.#headers.clusterId);
-    (handler as SingleRequestHandler)(admitted, this)?.then(
+    (handler as SingleRequestHandler)(this.#admit(request), this)?.then(
       (response) => this.#finish(response, undefined),
       (thrown: unknown) => this.end(thrown),
     );
@@ -125,11 +124,10 @@ class NodeSide implements ServerDuplex<object, object> {
 
   /** @param request absent: the caller sends no more */
   received(request: object | undefined, taken?: () => void): void {
-    const { service } = this.#connection.listener;
     this.#unread.push(() => {
       taken?.();
       if (request === undefined) this.#listener?.end();
-      else this.#listener?.message(service.admit(request, this.#headers.clusterId));
+      else this.#listener?.message(this.#admit(request));
     });
     this.#read();
   }
@@ -175,6 +173,13 @@ class NodeSide implements ServerDuplex<object, object> {
 
   get #isOpen(): boolean {
     return !this.cancelled && this.#connection.listener.process.alive;
+  }
+
+  #admit(request: object): object {
+    const { served, service } = this.#connection.listener;
+    const admitted = service.admit(request, this.#headers.clusterId);
+    if (admitted === request) served?.(this.#headers.name);
+    return admitted;
   }
 
   #finish(response: object | undefined, error: LogError | undefined): void {

@@ -16,6 +16,8 @@ export interface Route {
 export interface Listener {
   readonly process: SimProcess;
   readonly service: NodeService;
+  /** Is called with the name of each call whose request the node lets through. */
+  readonly served?: (name: string) => void;
 }
 
 /** TCP sends again after this long, until a cut link is restored. */

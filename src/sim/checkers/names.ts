@@ -1,4 +1,4 @@
-import { GROUP_NAME, GROUP_SOURCE } from "../clients/programs.ts";
+import { GROUP_NAME, GROUP_SOURCE } from "../clients/groups.ts";
 import type { AppendOperation, RunRecord } from "../history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { type FinalLog, finalLog, withoutFinalLog } from "./final-log.ts";

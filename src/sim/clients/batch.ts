@@ -1,5 +1,5 @@
+import { type AppendInput, type LogRecord, plainValues, toBatchRecord } from "../../client/record.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { type BatchRecord, encodeRecordBatch } from "../../wire/record-batch.ts";
 import { nameOfRecord } from "../read-log.ts";
 
 /** Share of records with a key, where records have keys, and share of those that delete it. */
@@ -11,7 +11,7 @@ export interface DrawnBatch {
   readonly values: readonly string[];
   readonly keys: readonly (string | undefined)[] | undefined;
   readonly deletes: readonly boolean[] | undefined;
-  readonly payload: Uint8Array;
+  readonly inputs: readonly AppendInput[];
 }
 
 /**
@@ -28,12 +28,12 @@ export function drawBatch(
   const names = Array.from({ length: count }, (_, i) => `${client}-${number}-${i}`);
   const keyed = keys === undefined ? undefined : names.map(() => drawKey(random, keys));
   const padding = random.next() < 0.2 ? randomInteger(random, 0, 600) : 0;
-  const records = names.map((name, at) => recordOf(name, keyed?.[at], padding));
+  const inputs = names.map((name, at) => inputOf(name, keyed?.[at], padding));
   return {
-    values: records.map(nameOfRecord),
+    values: inputs.map((input) => nameOfRecord(toBatchRecord(input, plainValues))),
     keys: keyed?.map(({ key }) => key),
     deletes: keyed?.map(({ deleted }) => deleted),
-    payload: encodeRecordBatch(records),
+    inputs,
   };
 }
 
@@ -49,9 +49,15 @@ function drawKey(random: Random, keys: number): DrawnKey {
 }
 
 /** A record without a value carries its name in a header. */
-function recordOf(name: string, drawn: DrawnKey | undefined, padding: number): BatchRecord {
-  const text = Buffer.from(`${name}|${"x".repeat(padding)}`);
-  const key = drawn?.key === undefined ? undefined : Buffer.from(drawn.key);
-  if (drawn?.deleted !== true) return { key, value: text, headers: [] };
-  return { key, value: undefined, headers: [{ name: "record", value: text }] };
+function inputOf(name: string, drawn: DrawnKey | undefined, padding: number): AppendInput {
+  const text = `${name}|${"x".repeat(padding)}`;
+  if (drawn?.deleted !== true) return { key: drawn?.key, value: text };
+  return { key: drawn.key, value: null, headers: { record: text } };
+}
+
+/** The name of a record that a program has read. */
+export function nameOfRead({ key, value, headers }: LogRecord): string {
+  const text = value ?? Buffer.from(headers.get("record") ?? "");
+  const name = nameOfRecord({ key: key === null ? undefined : Buffer.from(key), value: text, headers: [] });
+  return value === null ? `${name}!` : name;
 }

@@ -1,34 +1,42 @@
-import { Offset } from "../../common/brand.ts";
-import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import type { NodeApi } from "../../runtime/node-api.ts";
-import type { LogSettings } from "../../statemachine/settings.ts";
 import { isLeader, type SimHost } from "../host.ts";
-import type { ClientEvent } from "../rare-states/names.ts";
 import type { Simulation } from "../simulation.ts";
 import { Appender, Session } from "./appender.ts";
-import { ClientNetwork } from "./connection.ts";
-import { GroupReader, GroupResults, NamedProducer } from "./programs.ts";
-import { SimProducer } from "./producer.ts";
-import { KeyReader, Reader } from "./reader.ts";
+import { Importer, Printer } from "./commands.ts";
+import { GROUP_SOURCE, GroupResults, Processor } from "./groups.ts";
+import { Operations } from "./operations.ts";
+import { Operator } from "./operator.ts";
+import { Reader } from "./reader.ts";
+import { Follower, KeyClient, SessionClient } from "./readers.ts";
+import { SingleCalls } from "./single-calls.ts";
+import { NamedWriter, PlainWriter } from "./writers.ts";
+
+/** Share of the clients' messages that are delayed for seconds. */
+const STUCK_SHARE = 0.001;
+
+interface Worker {
+  run(): Promise<void>;
+}
 
 /** The clients of one simulation. They work until `stop`. */
 export class Workload {
-  readonly clients: ClientNetwork;
+  readonly operations: Operations;
+  readonly calls: SingleCalls;
   /** Appends after the faults, to show that the cluster works. */
   readonly last: Appender;
   #working = 0;
 
   constructor(simulation: Simulation) {
-    this.clients = new ClientNetwork(simulation);
-    const random = simulation.fork();
+    const operations = (this.operations = new Operations(simulation));
+    const calls = (this.calls = new SingleCalls(simulation));
+    simulation.calls.stuckShare = STUCK_SHARE;
     const pace = new Pace(simulation.fork(), simulation.time);
-    for (const client of this.#createClients(pace, random)) {
+    for (const client of [...this.#createPrograms(pace), ...this.#createCareless(pace)]) {
       this.#working++;
       void client.run().then(() => this.#working--);
     }
-    this.last = new Appender("last", this.clients, () => pace.maxPauseMs);
-    readAtElections(this.clients);
+    this.last = new Appender("last", operations, calls, () => pace.maxPauseMs);
+    readAtElections(operations, calls);
   }
 
   /** Every client has the outcome of its last operation, or has given up. */
@@ -37,38 +45,45 @@ export class Workload {
   }
 
   stop(): void {
-    this.clients.stopped = true;
+    this.operations.simulation.calls.stuckShare = 0;
+    this.operations.stop();
   }
 
-  #createClients(pace: Pace, random: Random): readonly { run(): Promise<void> }[] {
-    const { clients } = this;
-    const a1 = new Session();
+  /** Programs on the production client. */
+  #createPrograms(pace: Pace): readonly Worker[] {
+    const { operations } = this;
     const fast = () => pace.maxPauseMs;
     const slower = () => 2 * pace.maxPauseMs;
-    const slow = () => 4 * pace.maxPauseMs;
-    const { keys, maintenance, names } = clients.simulation.options;
+    const { keys, maintenance, names } = operations.simulation.options;
+    const programs: Worker[] = [
+      new PlainWriter("p1", operations, fast),
+      new Importer("i1", operations, () => 4 * pace.maxPauseMs, false),
+      new SessionClient("s1", operations, slower),
+      new Follower("t1", operations, slower),
+    ];
+    if (maintenance === true) programs.push(new Operator("operator", operations, slower));
+    if (keys !== undefined) programs.push(new KeyClient("k1", operations, slower));
+    if (names !== true) return programs;
+    const results = new GroupResults(operations);
     return [
-      new Appender("a1", clients, fast, a1),
-      new Reader("a1", "session", clients, slower, a1),
-      new Appender("a2", clients, slower),
-      new SimProducer("p1", randomInteger(random, 1, 1 << 30), clients, fast),
-      new SimProducer("p2", randomInteger(random, 1, 1 << 30), clients, slower),
-      new Reader("r1", "linearizable", clients, slow),
-      new Reader("r2", "local", clients, slow),
-      new Reader("r3", "tail", clients, slow),
-      ...(maintenance === true ? [new Operator(clients)] : []),
-      ...(names === true ? this.#createPrograms(fast, slower) : []),
-      ...(keys === undefined ? [] : [new KeyReader("k1", clients, slower)]),
+      ...programs,
+      new NamedWriter("n1", operations, fast),
+      new Importer("n2", operations, slower, true),
+      ...[1, 2].map(() => new Processor(results, operations, fast)),
+      ...[1, 2].map(() => new Printer("printer", operations, fast)),
     ];
   }
 
-  #createPrograms(fast: () => number, slower: () => number): readonly { run(): Promise<void> }[] {
-    const { clients } = this;
-    const results = new GroupResults(clients);
+  /** Clients that make single calls to any node. */
+  #createCareless(pace: Pace): readonly Worker[] {
+    const { calls, operations } = this;
+    const session = new Session();
+    const slow = () => 4 * pace.maxPauseMs;
     return [
-      new NamedProducer("n1", clients, fast),
-      new NamedProducer("n2", clients, slower),
-      ...[1, 2, 3].map(() => new GroupReader(results, clients, fast)),
+      new Appender(GROUP_SOURCE, operations, calls, () => pace.maxPauseMs, session),
+      new Reader(GROUP_SOURCE, "session", operations, calls, () => 2 * pace.maxPauseMs, session),
+      new Reader("r1", "linearizable", operations, calls, slow),
+      new Reader("r2", "local", operations, calls, slow),
     ];
   }
 }
@@ -78,106 +93,25 @@ export class Workload {
  * election, before the node can know what is committed. And when another node still takes itself
  * for the leader, the client appends through the new one and then reads from the old one.
  */
-function readAtElections(clients: ClientNetwork): void {
-  const { hosts, watchers } = clients.simulation;
+function readAtElections(operations: Operations, calls: SingleCalls): void {
+  const { hosts, watchers } = operations.simulation;
   const pause = () => 0;
-  const appender = new Appender("w", clients, pause);
-  const reader = new Reader("w", "linearizable", clients, pause);
+  const appender = new Appender("w", operations, calls, pause);
+  const reader = new Reader("w", "linearizable", operations, calls, pause);
   const compare = async (newer: SimHost, older: SimHost): Promise<void> => {
     const { outcome } = await appender.appendOne(newer);
     // At the same moment, both answers would be right.
-    await clients.sleep(1);
+    await operations.sleep(1);
     if (outcome === "acknowledged" && isLeader(older)) await reader.readOne(older);
   };
   watchers.push({
     traced: ({ event }, host) => {
-      if (event === "election.won" && !clients.stopped) void reader.readOne(host);
+      if (event === "election.won" && !operations.stopped) void reader.readOne(host);
       const older = hosts.find((other) => other !== host && isLeader(other));
-      if (event === "leader.ready" && older !== undefined && !clients.stopped)
+      if (event === "leader.ready" && older !== undefined && !operations.stopped)
         void compare(host, older);
     },
   });
-}
-
-const CALL_TIMEOUT_MS = 3000;
-const PAUSE_MS_MAX = 6000;
-const MAX_ATTEMPTS = 3;
-
-interface Command {
-  /** Reported when it succeeds. */
-  readonly done: ClientEvent;
-  readonly call: (node: NodeApi) => Promise<unknown>;
-}
-
-/** Trims the log, takes snapshots, rolls segments and changes settings. */
-class Operator {
-  readonly #clients: ClientNetwork;
-  readonly #random: Random;
-  #host: SimHost;
-
-  constructor(clients: ClientNetwork) {
-    this.#clients = clients;
-    this.#random = clients.simulation.fork();
-    this.#host = clients.anyHost(this.#random);
-  }
-
-  async run(): Promise<void> {
-    const clients = this.#clients;
-    while (!clients.stopped) {
-      await clients.sleep(randomInteger(this.#random, 200, PAUSE_MS_MAX));
-      if (clients.stopped) return;
-      await this.#execute(this.#draw());
-    }
-  }
-
-  /** Sends the command to the leader, following hints. */
-  async #execute({ done, call }: Command): Promise<void> {
-    const clients = this.#clients;
-    for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
-      const answer = await clients.ask(this.#host, CALL_TIMEOUT_MS, call);
-      if (!(answer instanceof LogError)) return clients.report(done);
-      const unknown = answer.outcome === "unknown";
-      clients.report(unknown ? "operator.unknown" : "operator.refused");
-      this.#host = clients.hostNamed(answer.leader) ?? clients.anyHost(this.#random);
-      if (unknown || answer.leader === undefined) return;
-    }
-  }
-
-  #draw(): Command {
-    const draw = this.#random.next();
-    if (draw < 0.25) return this.#trim();
-    if (draw < 0.5)
-      return { done: "operator.snapshot", call: (node) => node.lifecycle.triggerSnapshot() };
-    if (draw < 0.7) return { done: "operator.rolled", call: (node) => node.lifecycle.roll() };
-    const changes = this.#drawSettings();
-    return {
-      done: "operator.settings",
-      call: (node) => node.lifecycle.changeSettings(changes),
-    };
-  }
-
-  /** Mostly trims up to half of the log, sometimes all of it or more. */
-  #trim(): Command {
-    const { acknowledgedEnd } = this.#clients;
-    const all = this.#random.next() < 0.1;
-    const most = all ? acknowledgedEnd + 20 : Math.floor(acknowledgedEnd / 2);
-    const beforeOffset = Offset(randomInteger(this.#random, 0, most));
-    this.#clients.trims.push({ invokedMs: this.#clients.nowMs, beforeOffset });
-    return { done: "operator.trimmed", call: (node) => node.lifecycle.trim(beforeOffset) };
-  }
-
-  #drawSettings(): Partial<LogSettings> {
-    const random = this.#random;
-    const { keys, segmentBytes } = this.#clients.simulation.options;
-    const draw = random.next();
-    if (draw < 0.3) return { segmentBytes: segmentBytes << randomInteger(random, 0, 2) };
-    if (draw < 0.6) return { retentionBytes: segmentBytes * randomInteger(random, 1, 8) };
-    if (draw < 0.75) return { snapshotMaxRecordBytes: 1024 * randomInteger(random, 1, 8) };
-    if (keys === undefined) return { retentionMs: randomInteger(random, 1500, 8000) };
-    const cleanupPolicy = random.next() < 0.5 ? "compact,delete" : "compact";
-    if (cleanupPolicy === "compact,delete") return { cleanupPolicy };
-    return { cleanupPolicy, retentionBytes: undefined, retentionMs: undefined };
-  }
 }
 
 /** Longest pause between two requests of one client, in each phase. */

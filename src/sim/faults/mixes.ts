@@ -1,3 +1,4 @@
+import { CLIENT_FAULTS } from "./client-faults.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./corruption-faults.ts";
 import { DISK_FAULTS, FULL_DISK_FAULTS, LATE_SYNC, STUCK_DISK_FAULTS } from "./disk-faults.ts";
 import { FORGETTING_FAULTS, OLD_BACKUP } from "./forgetful-disks.ts";
@@ -16,7 +17,7 @@ import { OLD_DENIAL } from "./stale-answer.ts";
 const PROCESSES = [...PROCESS_FAULTS, ...CRASH_POINT_FAULTS];
 const DISKS = [...DISK_FAULTS, ...FULL_DISK_FAULTS, ...STUCK_DISK_FAULTS];
 const SAME_DISKS = [...PROCESSES, ...NETWORK_FAULTS, ...DISKS];
-const DEFAULT_MIX = [...SAME_DISKS, OLD_BACKUP, ...FORGETTING_FAULTS, ...MAINTENANCE_FAULTS];
+const DEFAULT_MIX = [...SAME_DISKS, OLD_BACKUP, ...FORGETTING_FAULTS, ...MAINTENANCE_FAULTS, ...CLIENT_FAULTS];
 const ALL = [...DEFAULT_MIX, ...CORRUPTION_FAULTS, ...SNAPSHOT_CORRUPTION];
 const EVERY_KIND = [
   ...ALL,
@@ -70,6 +71,8 @@ export const FAULT_MIXES = {
   remote: { kinds: [...REMOTE_STORE_FAULTS, ...ALL], features: ["remote storage"] },
   /** As `all`, with programs that crash and continue under a name, and a group of readers. */
   names: { kinds: ALL, features: ["names"] },
+  /** Programs, their links and their addresses fail, among the faults of processes. */
+  clients: { kinds: [...CLIENT_FAULTS, ...PROCESS_FAULTS], features: ["names"] },
   /** Leaderships are handed over among every fault that a cluster must survive. */
   transfers: { kinds: [...TRANSFERS, ...DEFAULT_MIX] },
   /** Nodes are added, promoted, removed and replaced among every fault. */

@@ -1,4 +1,4 @@
-import type { ClientNetwork } from "../clients/connection.ts";
+import type { Operations } from "../clients/operations.ts";
 import type { Fault, ReadLog, RunRecord } from "../history.ts";
 import { isLeader, type SimHost } from "../host.ts";
 import { keyOf } from "../read-log.ts";
@@ -43,8 +43,8 @@ export class RareStates {
     this.counts[state] = (this.counts[state] ?? 0) + 1;
   };
 
-  watchClients(clients: ClientNetwork): void {
-    clients.report = (event) => {
+  watchClients(operations: Operations): void {
+    operations.report = (event) => {
       this.count(`client.${event}`);
       if (event === "append.acknowledged") this.#acknowledged();
     };

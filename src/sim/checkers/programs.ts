@@ -1,0 +1,138 @@
+import { PRINTING_GROUP } from "../clients/commands.ts";
+import type { RunRecord } from "../history.ts";
+import type { Delivery } from "../programs-record.ts";
+import { defineCheck, type Findings } from "./check.ts";
+import { type FinalLog, finalLog, withoutFinalLog } from "./final-log.ts";
+
+function withoutPrograms({ programs }: RunRecord): readonly (string | false)[] {
+  return [programs === undefined && "the run did not record what programs saw"];
+}
+
+export const delivery = defineCheck({
+  id: "K29",
+  name: "delivery",
+  sentence:
+    "A tail's loop gets every record once and in order, and learns how many were deleted before.",
+  skips: (record) => [...withoutFinalLog(record), ...withoutPrograms(record)],
+  check(record, found) {
+    const log = finalLog(record);
+    if (log === undefined) return;
+    for (const each of record.programs?.deliveries ?? []) checkDelivery(each, log, found);
+  },
+});
+
+function checkDelivery(
+  { client, from, records, skipped }: Delivery,
+  log: FinalLog,
+  found: Findings,
+): void {
+  let next = from;
+  for (const { offset, value } of records) {
+    if (offset < next) return found.add(`${client} got ${offset} after ${next - 1}`, { offset });
+    const missed = firstRecord(log, next, offset);
+    if (missed !== undefined)
+      return found.add(`${client} never got ${log.valueAt(missed)}`, { offset: missed });
+    const inLog = log.valueAt(offset);
+    if (offset >= log.start && !log.isHole(offset) && inLog !== value)
+      return found.add(`${client} got ${value} at ${offset}, where ${inLog} is`, { offset });
+    next = offset + 1;
+  }
+  const missing = next - from - records.length;
+  if (skipped !== undefined && skipped !== missing)
+    found.add(`${client} missed ${missing} records, and its tail reports ${skipped}`);
+}
+
+/** The first offset from `from` to before `to` at which the log still has a record. */
+function firstRecord(log: FinalLog, from: number, to: number): number | undefined {
+  for (let offset = Math.max(from, log.start); offset < to; offset++)
+    if (log.valueAt(offset) !== undefined) return offset;
+  return undefined;
+}
+
+export const imports = defineCheck({
+  id: "K30",
+  name: "imports",
+  sentence: "What an import has written is the beginning of its input, without a hole.",
+  skips: (record) => [...withoutFinalLog(record), ...withoutPrograms(record)],
+  check(record, found) {
+    const log = finalLog(record);
+    if (log === undefined) return;
+    const offsets = new Map(log.values.map((value, at) => [value, log.start + at]));
+    for (const { client, lines } of record.programs?.imports ?? []) {
+      // What follows a record that is left was not trimmed. Compaction may have deleted it.
+      const first = lines.findIndex((line) => (offsets.get(line) ?? -1) >= log.compactedTo);
+      const hole = lines.findIndex((line, at) => at > first && !offsets.has(line));
+      const later = lines.find((line, at) => at > hole && offsets.has(line));
+      if (first < 0 || hole < 0 || later === undefined) continue;
+      found.add(`${client} has written ${later}, and not ${lines[hole]} before it`, {
+        offset: offsets.get(later) ?? 0,
+      });
+    }
+  },
+});
+
+export const finishedWork = defineCheck({
+  id: "K31",
+  name: "finished work",
+  sentence:
+    "A group has passed only what its members have finished, and without a fault each record is " +
+    "handled once, however long that takes.",
+  skips: (record) => [
+    ...withoutFinalLog(record),
+    ...withoutPrograms(record),
+    record.names === undefined && "the run did not record the positions of groups",
+  ],
+  check(record, found) {
+    checkPrinted(record, found);
+    checkBacklog(record, found);
+  },
+});
+
+function checkPrinted(record: RunRecord, found: Findings): void {
+  const log = finalLog(record);
+  const group = record.names?.[0]?.names.find(({ name }) => name === PRINTING_GROUP);
+  if (log === undefined || group === undefined) return;
+  const printed = new Set(record.programs?.printed);
+  // The first entry may have records that are trimmed.
+  const start = Math.max(log.start, ...record.logs.map(({ snapshotEnd = 0 }) => snapshotEnd));
+  for (let offset = start; offset < group.next; offset++) {
+    const value = log.valueAt(offset);
+    if (value === undefined || printed.has(offset)) continue;
+    return found.add(`the group is at ${group.next}, and ${value} was never printed`, { offset });
+  }
+}
+
+function checkBacklog({ backlog, trace }: RunRecord, found: Findings): void {
+  if (backlog === undefined) return;
+  const { fromMs, untilMs, handled } = backlog;
+  // At a new leader the other member may be first.
+  const isDuring = (timeMs: number): boolean => timeMs >= fromMs && timeMs <= untilMs;
+  if (trace.some(({ event, time }) => event === "election.won" && isDuring(time))) return;
+  const records = new Set(handled).size;
+  if (records < handled.length)
+    found.add(`busy members handled ${records} records ${handled.length} times`, {
+      timeMs: fromMs,
+    });
+}
+
+export const rightCluster = defineCheck({
+  id: "K32",
+  name: "right cluster",
+  sentence: "No call of a client is served by another cluster than the one that it met first.",
+  skips: ({ misdirected }) => [misdirected === undefined && "no other cluster could answer"],
+  check({ misdirected = [] }, found) {
+    for (const { call, timeMs } of misdirected)
+      found.add(`another cluster served a call of ${call}`, { timeMs });
+  },
+});
+
+export const surprises = defineCheck({
+  id: "K33",
+  name: "errors",
+  sentence: "A correct program gets no exception, and no error that blames its arguments.",
+  skips: withoutPrograms,
+  check({ programs }, found) {
+    for (const { client, error, timeMs } of programs?.surprises ?? [])
+      found.add(`${client} got ${error}`, { timeMs });
+  },
+});

@@ -1,0 +1,128 @@
+import type { AppendAck } from "../../client/append-buffer.ts";
+import type { GroupConsumer } from "../../client/group.ts";
+import type { LogRecord } from "../../client/record.ts";
+import type { Random } from "../../common/ports.ts";
+import { ClientProcess } from "../calls/client-process.ts";
+import type { AppendOperation } from "../history.ts";
+import type { Backlog } from "../programs-record.ts";
+import { type DrawnBatch, drawBatch, nameOfRead } from "./batch.ts";
+import type { Operations } from "./operations.ts";
+import { Program, type Run } from "./program.ts";
+
+/** The client whose records the group processes. */
+export const GROUP_SOURCE = "a1";
+export const GROUP_NAME = "g";
+
+/** Shorter than the default, so that members are replaced often. */
+const LEASE_MS = 700;
+/** Share of inputs on which a member works for longer than its lease. */
+const SILENT_SHARE = 0.03;
+const CRASH_WITHIN_MS = 15_000;
+
+interface Result {
+  readonly drawn: DrawnBatch;
+  readonly operation: AppendOperation;
+}
+
+/** The results of a group, by the offset of the input: the same ones whoever appends them. */
+export class GroupResults {
+  readonly #operations: Operations;
+  readonly #random: Random;
+  readonly #results = new Map<number, Result>();
+
+  constructor(operations: Operations) {
+    this.#operations = operations;
+    this.#random = operations.simulation.fork();
+  }
+
+  of(offset: number): Result {
+    const known = this.#results.get(offset);
+    if (known !== undefined) return known;
+    const drawn = drawBatch(GROUP_NAME, offset, this.#random, this.#operations.keys);
+    const result = { drawn, operation: this.#operations.beginAppend(GROUP_NAME, drawn, offset) };
+    this.#results.set(offset, result);
+    return result;
+  }
+}
+
+/**
+ * A member of a group. It appends one result for each record of another client, together with its
+ * new position. It crashes, and is sometimes silent for longer than its lease.
+ */
+export class Processor extends Program {
+  readonly #results: GroupResults;
+
+  constructor(results: GroupResults, operations: Operations, thinkMsMax: () => number) {
+    super(GROUP_NAME, operations, thinkMsMax);
+    this.#results = results;
+  }
+
+  protected async main(run: Run): Promise<void> {
+    const { operations } = this;
+    this.crashWithin(run, CRASH_WITHIN_MS);
+    const group = run.client.group(GROUP_NAME, {
+      leaseMs: LEASE_MS,
+      autoCommit: this.oneOf(true, false, { everyMs: 200 }),
+      onTrimmed: "skip-to-start",
+      signal: operations.stopSignal,
+    });
+    let generation = 0;
+    for await (const record of group) {
+      run.host.handle();
+      if (generation !== group.generation) operations.report("program.joined");
+      generation = group.generation;
+      if (!nameOfRead(record).startsWith(`${GROUP_SOURCE}-`)) continue;
+      if (this.random.next() < SILENT_SHARE) await run.host.stall(2 * LEASE_MS);
+      await this.#process(group, record);
+    }
+  }
+
+  async #process(group: GroupConsumer, record: LogRecord): Promise<void> {
+    const { operations } = this;
+    const { drawn, operation } = this.#results.of(record.offset);
+    try {
+      const [first] = await group.append(drawn.inputs, { commit: record });
+      const { offset } = first as AppendAck;
+      if (offset >= 0) operations.acknowledge(operation, offset);
+    } catch (thrown) {
+      // The record comes again, here or at another member.
+      if (this.note(thrown).code !== "PRODUCER_FENCED") throw thrown;
+      operations.report("program.replaced");
+    }
+  }
+}
+
+/** Longer than the default lease, and a record's share of it is much shorter. */
+const BACKLOG_WORK_MS = 8000;
+const RECORD_WORK_MS_MAX = 200;
+
+/**
+ * Two members with default options work through the whole log, without ever waiting for anything.
+ * Nothing fails meanwhile, so each record must be handled once.
+ */
+export async function workThroughBacklog(operations: Operations): Promise<Backlog> {
+  const { simulation } = operations;
+  const fromMs = operations.nowMs;
+  const handled: number[] = [];
+  const stop = new AbortController();
+  simulation.time.plan(1.5 * BACKLOG_WORK_MS, () => stop.abort());
+  const member = async (): Promise<void> => {
+    const host = new ClientProcess(simulation, simulation.fork());
+    try {
+      const client = await host.connect({ endpoints: simulation.members.map((one) => one.nodeId) });
+      const { highWatermark, logStartOffset } = await client.offsets();
+      const workMs = Math.min(RECORD_WORK_MS_MAX, BACKLOG_WORK_MS / (highWatermark - logStartOffset));
+      const options = { onTrimmed: "skip-to-start", signal: stop.signal } as const;
+      for await (const { offset } of client.group("backlog", options)) {
+        // The end hands the group over, and the other member must not count what comes again.
+        if (stop.signal.aborted) break;
+        handled.push(offset);
+        host.process.work(workMs);
+      }
+    } finally {
+      host.process.end();
+    }
+  };
+  await Promise.allSettled([member(), member()]);
+  return { fromMs, untilMs: operations.nowMs, handled };
+}

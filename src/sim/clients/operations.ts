@@ -1,0 +1,97 @@
+import type { LogError } from "../../common/errors.ts";
+import type {
+  AppendOperation,
+  KeyRead,
+  ReadOperation,
+  TrimOrder,
+} from "../history.ts";
+import type { ProgramsRecord } from "../programs-record.ts";
+import type { ClientEvent } from "../rare-states/names.ts";
+import type { Simulation } from "../simulation.ts";
+import type { DrawnBatch } from "./batch.ts";
+
+/** What the clients of one simulation have asked for, and what they were answered. */
+export class Operations {
+  readonly simulation: Simulation;
+  readonly appends: AppendOperation[] = [];
+  readonly reads: ReadOperation[] = [];
+  readonly keyReads: KeyRead[] = [];
+  /** All trims that an operator has requested, successful or not. */
+  readonly trims: TrimOrder[] = [];
+  readonly programs: ProgramsRecord = { deliveries: [], imports: [], printed: [], surprises: [] };
+  /** Called for every event worth counting. */
+  report: (event: ClientEvent) => void = () => undefined;
+  /** Offset after the last record that was acknowledged to any client. */
+  acknowledgedEnd = 0;
+  readonly #stop = new AbortController();
+
+  constructor(simulation: Simulation) {
+    this.simulation = simulation;
+  }
+
+  get nowMs(): number {
+    return this.simulation.time.nowMs;
+  }
+
+  /** Number of different keys; absent: records have none. */
+  get keys(): number | undefined {
+    return this.simulation.options.keys;
+  }
+
+  get stopped(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  get stopSignal(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  stop(): void {
+    this.#stop.abort();
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.simulation.time.plan(ms, resolve);
+    });
+  }
+
+  /** Adds an append of unknown outcome to the history. */
+  beginAppend(
+    client: string,
+    { values, keys, deletes }: DrawnBatch,
+    sequence?: number,
+    expectedOffset?: number,
+  ): AppendOperation {
+    const operation: AppendOperation = {
+      client,
+      values,
+      keys,
+      deletes,
+      invokedMs: this.nowMs,
+      settledMs: undefined,
+      outcome: "unknown",
+      offset: undefined,
+      sequence,
+      expectedOffset,
+    };
+    this.appends.push(operation);
+    return operation;
+  }
+
+  acknowledge(operation: AppendOperation, offset: number): void {
+    // A repetition: the first answer came sooner, and so says more.
+    if (operation.offset === offset) return;
+    operation.outcome = "acknowledged";
+    operation.offset = offset;
+    operation.settledMs = this.nowMs;
+    this.acknowledgedEnd = Math.max(this.acknowledgedEnd, offset + operation.values.length);
+    this.report("append.acknowledged");
+  }
+
+  /** Notes the error of an append that is never sent again. */
+  reject(operation: AppendOperation, { outcome }: LogError): void {
+    operation.outcome = outcome;
+    operation.settledMs = this.nowMs;
+  }
+}

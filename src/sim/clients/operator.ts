@@ -1,0 +1,57 @@
+import type { Admin, LogSettings } from "../../client/admin.ts";
+import { LogError } from "../../common/errors.ts";
+import { randomInteger } from "../../common/ports.ts";
+import type { ClientEvent } from "../rare-states/names.ts";
+import { Program, type Run } from "./program.ts";
+
+const PAUSE_MS_MAX = 6000;
+
+/** Trims the log, takes snapshots, rolls segments and changes settings. */
+export class Operator extends Program {
+  protected async main({ client, host }: Run): Promise<void> {
+    const { operations } = this;
+    for (;;) {
+      await host.sleep(randomInteger(this.random, 200, PAUSE_MS_MAX));
+      if (operations.stopped) return;
+      try {
+        operations.report(await this.#command(client.admin));
+      } catch (thrown) {
+        const { code, outcome } = LogError.from(thrown);
+        operations.report(outcome === "unknown" ? "operator.unknown" : "operator.refused");
+        if (code === "CLUSTER_MISMATCH") throw thrown;
+      }
+    }
+  }
+
+  /** Resolves with the event to report. */
+  async #command(admin: Admin): Promise<ClientEvent> {
+    const draw = this.random.next();
+    if (draw < 0.25) return admin.trim(this.#drawTrim()).then(() => "operator.trimmed");
+    if (draw < 0.5) return admin.triggerSnapshot().then(() => "operator.snapshot");
+    if (draw < 0.7) return admin.roll().then(() => "operator.rolled");
+    return admin.changeSettings(this.#drawSettings()).then(() => "operator.settings");
+  }
+
+  /** Mostly trims up to half of the log, sometimes all of it or more. */
+  #drawTrim(): number {
+    const { acknowledgedEnd, nowMs, trims } = this.operations;
+    const all = this.random.next() < 0.1;
+    const most = all ? acknowledgedEnd + 20 : Math.floor(acknowledgedEnd / 2);
+    const beforeOffset = randomInteger(this.random, 0, most);
+    trims.push({ invokedMs: nowMs, beforeOffset });
+    return beforeOffset;
+  }
+
+  #drawSettings(): Partial<LogSettings> {
+    const { random } = this;
+    const { keys, segmentBytes } = this.operations.simulation.options;
+    const draw = random.next();
+    if (draw < 0.3) return { segmentBytes: segmentBytes << randomInteger(random, 0, 2) };
+    if (draw < 0.6) return { retentionBytes: segmentBytes * randomInteger(random, 1, 8) };
+    if (draw < 0.75) return { snapshotMaxRecordBytes: 1024 * randomInteger(random, 1, 8) };
+    if (keys === undefined) return { retentionMs: randomInteger(random, 1500, 8000) };
+    const cleanupPolicy = random.next() < 0.5 ? "compact,delete" : "compact";
+    if (cleanupPolicy === "compact,delete") return { cleanupPolicy };
+    return { cleanupPolicy, retentionBytes: null, retentionMs: null };
+  }
+}

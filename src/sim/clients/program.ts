@@ -1,0 +1,109 @@
+import type { Client } from "../../client/log-client.ts";
+import { type ErrorCode, LogError } from "../../common/errors.ts";
+import { type Random, randomInteger } from "../../common/ports.ts";
+import { ClientProcess } from "../calls/client-process.ts";
+import type { Operations } from "./operations.ts";
+import { ProducerStates } from "./producer-states.ts";
+
+const RESTART_MS_MAX = 500;
+/** So short that calls give up during faults, and once as long as by default. */
+const PATIENCE_MS = [1500, 4000, 30_000] as const;
+/** A correct program never gets these from a correct library. */
+const SURPRISES: ReadonlySet<ErrorCode> = new Set([
+  "INVALID_ARGUMENT",
+  "PERMISSION_DENIED",
+  "RECORD_TOO_LARGE",
+  "SEQUENCE_CONFLICT",
+]);
+
+/** One run of a program, from its start to its end or crash. */
+export interface Run {
+  readonly client: Client;
+  readonly host: ClientProcess;
+}
+
+/**
+ * A user's program on the production client, in a process of its own. When it ends with an error,
+ * or crashes, it is started again, and knows only what the log says.
+ */
+export abstract class Program {
+  protected readonly name: string;
+  protected readonly operations: Operations;
+  protected readonly random: Random;
+  readonly #thinkMsMax: () => number;
+
+  constructor(name: string, operations: Operations, thinkMsMax: () => number) {
+    this.name = name;
+    this.operations = operations;
+    this.random = operations.simulation.fork();
+    this.#thinkMsMax = thinkMsMax;
+  }
+
+  /** Resolves when the clients were stopped and the last run has ended. */
+  async run(): Promise<void> {
+    const { operations } = this;
+    const { simulation } = operations;
+    while (!operations.stopped) {
+      const host = new ClientProcess(simulation, this.random);
+      host.link.observer = new ProducerStates((event) => operations.report(event));
+      simulation.programs.add(host);
+      await new Promise<void>((resolve) => {
+        host.process.onEnd.add(resolve);
+        void this.#runOnce(host).then(resolve);
+      });
+      host.process.end();
+      simulation.programs.delete(host);
+      await operations.sleep(randomInteger(this.random, 1, RESTART_MS_MAX));
+    }
+  }
+
+  /** Works until the clients are stopped, or throws. */
+  protected abstract main(run: Run): Promise<void>;
+
+  protected think({ host }: Run): Promise<void> {
+    return host.sleep(randomInteger(this.random, 1, this.#thinkMsMax()));
+  }
+
+  protected oneOf<T>(...values: readonly [T, ...T[]]): T {
+    return values[randomInteger(this.random, 0, values.length - 1)] as T;
+  }
+
+  /** The process is killed at a random moment within `ms`, unless the clients have stopped. */
+  protected crashWithin({ host }: Run, ms: number): void {
+    this.operations.simulation.time.plan(this.random.next() * ms, () => {
+      if (!this.operations.stopped) host.process.end();
+    });
+  }
+
+  /** Notes an error that the program has got. */
+  protected note(thrown: unknown): LogError {
+    const error = LogError.from(thrown);
+    const { operations } = this;
+    if (error.code === "CLUSTER_MISMATCH") operations.report("otherCluster");
+    if (!(thrown instanceof LogError) || SURPRISES.has(error.code))
+      operations.programs.surprises.push({
+        client: this.name,
+        timeMs: operations.nowMs,
+        error: `${thrown instanceof LogError ? error.code : "an exception"}: ${error.message}`,
+      });
+    return error;
+  }
+
+  async #runOnce(host: ClientProcess): Promise<void> {
+    const { simulation } = this.operations;
+    const members = simulation.members.map(({ nodeId }) => nodeId);
+    const first = randomInteger(this.random, 0, members.length - 1);
+    // With one endpoint, the client has to learn the others.
+    const endpoints = this.random.next() < 0.3 ? members.slice(first, first + 1) : members;
+    const retry = { maxElapsedMs: this.oneOf(...PATIENCE_MS) };
+    try {
+      const client = await host.connect({ endpoints, retry });
+      // A program that starts while another cluster answers is right to use that one.
+      if (client.clusterId !== (simulation.clusterId ?? client.clusterId)) return;
+      await this.main({ client, host }).catch((thrown: unknown) => this.note(thrown));
+      await client.close();
+    } catch (thrown) {
+      this.note(thrown);
+    }
+  }
+}

@@ -1,0 +1,166 @@
+import type { AppendAck } from "../../client/append-buffer.ts";
+import type { Producer } from "../../client/producer.ts";
+import type { Tail } from "../../client/tail.ts";
+import type { View } from "../../client/view.ts";
+import { randomInteger } from "../../common/ports.ts";
+import type { KeyRead, ReadOperation } from "../history.ts";
+import type { Delivery } from "../programs-record.ts";
+import { nameOfRecord } from "../read-log.ts";
+import { type DrawnBatch, nameOfRead } from "./batch.ts";
+import { Program, type Run } from "./program.ts";
+import { Writer } from "./writers.ts";
+
+const MAX_BYTES = 1500;
+/** Share of records after which a tail's loop waits, while the log grows. */
+const SLOW_SHARE = 0.02;
+/** The library chooses the node. */
+const ANY_NODE = "any node";
+
+/** Follows the log with one tail, from where its last run ended. */
+export class Follower extends Program {
+  #next = 0;
+
+  protected async main({ client, host }: Run): Promise<void> {
+    const { operations } = this;
+    const tail = client.tail({
+      from: { offset: this.#next },
+      consistency: this.oneOf("linearizable", "local"),
+      onTrimmed: "skip-to-start",
+      maxBytes: MAX_BYTES,
+      signal: operations.stopSignal,
+    });
+    const delivery: Delivery = {
+      client: this.name,
+      from: this.#next,
+      records: [],
+      skipped: operations.keys === undefined ? 0 : undefined,
+    };
+    operations.programs.deliveries.push(delivery);
+    for await (const record of tail) {
+      host.handle();
+      delivery.records.push({ offset: record.offset, value: nameOfRead(record) });
+      if (delivery.skipped !== undefined) delivery.skipped = tail.skipped;
+      if (record.offset > this.#next) operations.report("tail.skipped");
+      this.#next = record.offset + 1;
+      operations.report("tail.delivered");
+      if (this.random.next() >= SLOW_SHARE) continue;
+      operations.report("tail.slow");
+      await host.sleep(randomInteger(this.random, 500, 3000));
+    }
+  }
+}
+
+/**
+ * Appends, and reads up to the end of the log: as a majority confirms it, or from any node that has
+ * what this client has seen.
+ */
+export class SessionClient extends Writer {
+  #runs = 0;
+
+  protected async main(run: Run): Promise<void> {
+    const { operations } = this;
+    const producer = run.client.producer();
+    // A session is one client.
+    const session = `${this.name}#${++this.#runs}`;
+    let from = 0;
+    while (!operations.stopped) {
+      await this.think(run);
+      const drawn = this.draw();
+      const operation = operations.beginAppend(session, drawn);
+      const acks = await producer.appendBatch(drawn.inputs).catch((thrown: unknown) => {
+        operations.reject(operation, this.note(thrown));
+        throw thrown;
+      });
+      const { offset } = acks[0] as AppendAck;
+      operations.acknowledge(operation, offset);
+      if (this.random.next() < 0.5) from = await this.#read(run, session, Math.max(from, offset - 5));
+    }
+  }
+
+  async #read({ client }: Run, session: string, from: number): Promise<number> {
+    const { operations } = this;
+    const consistency = this.oneOf("linearizable", "local", "local");
+    const operation: ReadOperation = {
+      client: session,
+      nodeId: ANY_NODE,
+      consistency,
+      from,
+      session: consistency === "local" || undefined,
+      invokedMs: operations.nowMs,
+      settledMs: undefined,
+      answer: undefined,
+    };
+    operations.reads.push(operation);
+    const options = { consistency, session: true, onTrimmed: "skip-to-start" } as const;
+    const tail = client.tail({ ...options, from: { offset: from }, to: "end" });
+    operation.answer = await answerOf(tail);
+    operation.settledMs = operations.nowMs;
+    operations.report("tail.toEnd");
+    return tail.position ?? from;
+  }
+}
+
+/** A tail to the end, as one read. Absent if it skipped to a log start, which may be later. */
+async function answerOf(tail: Tail): Promise<ReadOperation["answer"]> {
+  const values: string[] = [];
+  const offsets: number[] = [];
+  for await (const record of tail) {
+    values.push(nameOfRead(record));
+    offsets.push(record.offset);
+  }
+  if (tail.skipped > 0) return undefined;
+  const highWatermark = tail.position ?? 0;
+  // A tail does not say where the log starts, or is compacted. The follower's gaps are judged.
+  return { values, offsets, highWatermark, logStartOffset: 0, compactedTo: highWatermark };
+}
+
+/** Share of reads by key after which the client changes that key, if nobody else has. */
+const CHANGE_SHARE = 0.4;
+
+/** Reads the newest values of random keys through a view, and changes some of them. */
+export class KeyClient extends Writer {
+  protected async main(run: Run): Promise<void> {
+    const view = run.client.view();
+    const producer = run.client.producer();
+    while (!this.operations.stopped) {
+      await this.think(run);
+      const drawn = this.draw();
+      const key = drawn.keys?.[0];
+      if (key === undefined) continue;
+      const offset = await this.#read(view, key);
+      if (this.random.next() < CHANGE_SHARE) await this.#change(producer, drawn, offset);
+    }
+  }
+
+  async #read(view: View, key: string): Promise<number | null> {
+    const { operations } = this;
+    const operation: KeyRead = {
+      client: this.name,
+      nodeId: ANY_NODE,
+      key,
+      invokedMs: operations.nowMs,
+      settledMs: undefined,
+      answer: undefined,
+    };
+    operations.keyReads.push(operation);
+    const entry = await view.entry(key);
+    operation.settledMs = operations.nowMs;
+    operations.report(entry === undefined ? "read.key.none" : "read.key");
+    if (entry === undefined) return (operation.answer = null);
+    const value = nameOfRecord({ key: Buffer.from(key), value: entry.value, headers: [] });
+    operation.answer = { offset: entry.offset, value };
+    return entry.offset;
+  }
+
+  async #change(producer: Producer, drawn: DrawnBatch, lastKeyOffset: number | null): Promise<void> {
+    const { operations } = this;
+    const operation = operations.beginAppend(this.name, drawn);
+    operation.lastKeyOffset = lastKeyOffset;
+    try {
+      const [first] = await producer.appendBatch(drawn.inputs, { expect: { lastKeyOffset } });
+      operations.acknowledge(operation, (first as AppendAck).offset);
+    } catch (thrown) {
+      operations.reject(operation, this.note(thrown));
+    }
+  }
+}

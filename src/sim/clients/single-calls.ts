@@ -1,0 +1,68 @@
+import { LogError } from "../../common/errors.ts";
+import { type Random, randomInteger } from "../../common/ports.ts";
+import type { CallNetwork, RequestOf, ResponseOf } from "../../wire/call-port.ts";
+import { ClientProcess } from "../calls/client-process.ts";
+import type { SimHost, SimProcess } from "../host.ts";
+import type { Simulation } from "../simulation.ts";
+
+const TIMEOUT_MS = 2000;
+const NEVER = new AbortController().signal;
+
+type Name = "Append" | "Read" | "Get";
+
+/**
+ * Calls of clients that misbehave on purpose, which the library never would: they ask nodes that
+ * are deposed, behind or gone, and wait for no backpressure. Each call is made once.
+ */
+export class SingleCalls {
+  readonly #simulation: Simulation;
+  readonly #network: CallNetwork;
+  readonly #waiting = new Set<{ readonly what: string; readonly process: SimProcess }>();
+
+  constructor(simulation: Simulation) {
+    this.#simulation = simulation;
+    this.#network = new ClientProcess(simulation, simulation.fork()).openNetwork();
+  }
+
+  /** Reads that running nodes have received and not answered. */
+  get unanswered(): readonly string[] {
+    return [...this.#waiting].flatMap(({ what, process }) => (process.alive ? [what] : []));
+  }
+
+  /** A random node, for a client that does not know the leader. */
+  anyHost(random: Random): SimHost {
+    const hosts = this.#simulation.hosts.filter(({ retired }) => !retired);
+    const host = hosts[randomInteger(random, 0, hosts.length - 1)];
+    if (host === undefined) throw new Error("a simulation has nodes");
+    return host;
+  }
+
+  hostNamed(name: string | undefined): SimHost | undefined {
+    return this.#simulation.hosts.find(({ nodeId }) => nodeId === name);
+  }
+
+  /** The caller gives up after a time, but does not cancel: the node still has to answer a read. */
+  call<N extends Name>(
+    { nodeId, process }: SimHost,
+    name: N,
+    request: RequestOf<N>,
+  ): Promise<ResponseOf<N> | LogError> {
+    const { clusterId, time } = this.#simulation;
+    const isRead = name !== "Append";
+    const waiting = { what: `a call of ${name} at ${nodeId} since ${time.nowMs} ms`, process };
+    if (isRead) this.#waiting.add(waiting);
+    return new Promise((resolve) => {
+      let isAnswered = false;
+      const answer = (result: ResponseOf<N> | LogError): void => {
+        isAnswered = true;
+        this.#waiting.delete(waiting);
+        resolve(result);
+      };
+      const channel = this.#network.channel(nodeId, clusterId);
+      channel.unary(name, request, NEVER, !isRead).then(answer, answer);
+      time.plan(TIMEOUT_MS, () => {
+        if (!isAnswered) resolve(new LogError("TIMEOUT", "no answer", { outcome: "unknown" }));
+      });
+    });
+  }
+}

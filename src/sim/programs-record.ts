@@ -1,0 +1,43 @@
+/** What programs on the production client saw, besides the outcomes of their appends and reads. */
+export interface ProgramsRecord {
+  readonly deliveries: Delivery[];
+  readonly imports: ImportInput[];
+  /** Offsets of the records that have left the processes of the group that prints. */
+  readonly printed: number[];
+  readonly surprises: Surprise[];
+}
+
+/** The records that one loop over a tail got, in order. */
+export interface Delivery {
+  readonly client: string;
+  readonly from: number;
+  readonly records: { readonly offset: number; readonly value: string }[];
+  /** What the tail reported as skipped with the last record; absent: the log may be compacted. */
+  skipped: number | undefined;
+}
+
+/** The input of one import, which may have been run several times. */
+export interface ImportInput {
+  readonly client: string;
+  readonly lines: readonly string[];
+}
+
+/** An error that a correct program must not get. */
+export interface Surprise {
+  readonly client: string;
+  readonly timeMs: number;
+  readonly error: string;
+}
+
+/** The offsets that two busy members of a group handled after the faults. */
+export interface Backlog {
+  readonly fromMs: number;
+  readonly untilMs: number;
+  readonly handled: readonly number[];
+}
+
+/** A call that a node of another cluster has served. */
+export interface MisdirectedCall {
+  readonly call: string;
+  readonly timeMs: number;
+}

@@ -1,5 +1,5 @@
 import type { AppendAck } from "../../client/append-buffer.ts";
-import type { GroupConsumer } from "../../client/group.ts";
+import type { GroupConsumer, GroupOptions } from "../../client/group.ts";
 import type { LogRecord } from "../../client/record.ts";
 import type { Random } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";
@@ -62,7 +62,7 @@ export class Processor extends Program {
     this.crashWithin(run, CRASH_WITHIN_MS);
     const group = run.client.group(GROUP_NAME, {
       leaseMs: LEASE_MS,
-      autoCommit: this.oneOf(true, false, { everyMs: 200 }),
+      autoCommit: this.oneOf<GroupOptions["autoCommit"]>(true, false, { everyMs: 200 }),
       onTrimmed: "skip-to-start",
       signal: operations.stopSignal,
     });
@@ -111,7 +111,10 @@ export async function workThroughBacklog(operations: Operations): Promise<Backlo
     try {
       const client = await host.connect({ endpoints: simulation.members.map((one) => one.nodeId) });
       const { highWatermark, logStartOffset } = await client.offsets();
-      const workMs = Math.min(RECORD_WORK_MS_MAX, BACKLOG_WORK_MS / (highWatermark - logStartOffset));
+      const workMs = Math.min(
+        RECORD_WORK_MS_MAX,
+        BACKLOG_WORK_MS / (highWatermark - logStartOffset),
+      );
       const options = { onTrimmed: "skip-to-start", signal: stop.signal } as const;
       for await (const { offset } of client.group("backlog", options)) {
         // The end hands the group over, and the other member must not count what comes again.

@@ -1,3 +1,4 @@
+import { CLIENT_BUGS } from "./bugs/clients.ts";
 import { CONSENSUS_BUGS } from "./bugs/consensus.ts";
 import { CORRUPTION_BUGS } from "./bugs/corruption.ts";
 import { KNOWN_BUGS } from "./bugs/known.ts";
@@ -16,4 +17,5 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...LOG_LIFE_BUGS,
   ...MEMBER_BUGS,
   ...NAME_BUGS,
+  ...CLIENT_BUGS,
 ];

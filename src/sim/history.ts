@@ -1,5 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import type { TraceEvent } from "../common/trace.ts";
+import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
 
 /**
  * Times are milliseconds of one monotonic clock: that of the simulation, or of the driving process.
@@ -32,8 +33,6 @@ export interface AppendOperation extends TimedOperation {
   readonly expectedOffset?: number | undefined;
   /** It expected the newest record of its first key there; `null`: that there is no such key. */
   lastKeyOffset?: number | null | undefined;
-  /** The node that a producer last sent it to. */
-  sentTo?: NodeId | undefined;
 }
 
 /** One read with its answer. */
@@ -193,6 +192,8 @@ export interface Fault {
   readonly hinders?: boolean | undefined;
   /** Delayed messages may arrive until so long after `untilMs`. */
   readonly lingersMs?: number | undefined;
+  /** No node is affected, so it excuses nothing that nodes do. */
+  readonly clientsOnly?: boolean | undefined;
 }
 
 /** How the cluster recovered after the last fault. A time is absent if that did not happen. */
@@ -260,6 +261,11 @@ export interface RunRecord {
   readonly reads: readonly ReadOperation[];
   /** Absent: not recorded. */
   readonly keyReads?: readonly KeyRead[] | undefined;
+  /** Absent: not recorded. */
+  readonly programs?: ProgramsRecord | undefined;
+  readonly backlog?: Backlog | undefined;
+  /** Absent: no other cluster could answer. */
+  readonly misdirected?: readonly MisdirectedCall[] | undefined;
   readonly logs: readonly ReadLog[];
   readonly sealed: readonly SealedFile[];
   /** The events of all nodes by time. Empty if the nodes have no common clock. */

@@ -1,9 +1,10 @@
-import { Offset } from "../common/brand.ts";
 import { randomInteger } from "../common/ports.ts";
+import { workThroughBacklog } from "./clients/groups.ts";
 import type { Workload } from "./clients/workload.ts";
 import type { Delays, Recovery } from "./history.ts";
 import { isLeader, type SimHost } from "./host.ts";
 import { HEARTBEAT_INTERVAL_MS } from "./options.ts";
+import type { Backlog } from "./programs-record.ts";
 import type { Simulation } from "./simulation.ts";
 
 /** Each step of the recovery may take this long. */
@@ -41,7 +42,7 @@ export async function recover(simulation: Simulation, workload: Workload): Promi
 /** @returns when an append was acknowledged; absent: none was in time */
 export async function appendUntilAcknowledged(
   simulation: Simulation,
-  { clients, last }: Workload,
+  { operations, last }: Workload,
 ): Promise<number | undefined> {
   let acknowledgedMs: number | undefined;
   let isOver = false;
@@ -49,7 +50,7 @@ export async function appendUntilAcknowledged(
     while (acknowledgedMs === undefined && !isOver) {
       const { outcome, settledMs } = await last.appendOne();
       if (outcome === "acknowledged") acknowledgedMs = settledMs;
-      else await clients.sleep(20);
+      else await operations.sleep(20);
     }
   })();
   await simulation.runUntil(() => acknowledgedMs !== undefined, LIMIT_MS);
@@ -62,7 +63,7 @@ const ROUNDS = 9;
 /** Measures a cluster without faults. Each round begins at a random moment between heartbeats. */
 export async function measureDelays(
   simulation: Simulation,
-  { clients, last }: Workload,
+  { calls, operations, last }: Workload,
 ): Promise<Delays | undefined> {
   const { heartbeatIntervalMs = HEARTBEAT_INTERVAL_MS } = simulation.options;
   const random = simulation.fork();
@@ -73,16 +74,20 @@ export async function measureDelays(
   const measure = async (): Promise<void> => {
     for (const host of Array.from({ length: ROUNDS }, anyMember)) {
       if (host === undefined) return;
-      await clients.sleep(random.next() * heartbeatIntervalMs);
+      await operations.sleep(random.next() * heartbeatIntervalMs);
       const { invokedMs, settledMs = Infinity } = await last.appendOne();
-      while (!haveEqualCommits(simulation)) await clients.sleep(1);
-      const committedMs = clients.nowMs;
-      const end = Offset(clients.acknowledgedEnd);
-      await clients.ask(host, LIMIT_MS, (node) => node.read(end, 1, "linearizable"));
+      while (!haveEqualCommits(simulation)) await operations.sleep(1);
+      const committedMs = operations.nowMs;
+      await calls.call(host, "Read", {
+        fromOffset: operations.acknowledgedEnd,
+        maxBytes: 1,
+        consistency: "CONSISTENCY_LINEARIZABLE",
+        rawFrames: true,
+      });
       rounds.push({
         appendMs: settledMs - invokedMs,
         commitMs: committedMs - settledMs,
-        readMs: clients.nowMs - committedMs,
+        readMs: operations.nowMs - committedMs,
       });
     }
   };
@@ -96,6 +101,17 @@ export async function measureDelays(
     commitMs: median(({ commitMs }) => commitMs),
     readMs: median(({ readMs }) => readMs),
   };
+}
+
+/** Lets a group work through the log of a cluster without faults; absent if it does not end. */
+export async function measureBacklog(
+  simulation: Simulation,
+  { operations }: Workload,
+): Promise<Backlog | undefined> {
+  let backlog: Backlog | undefined;
+  void workThroughBacklog(operations).then((done) => (backlog = done));
+  await simulation.runUntil(() => backlog !== undefined && haveEqualCommits(simulation), LIMIT_MS);
+  return backlog;
 }
 
 /**

@@ -12,6 +12,7 @@ import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./option
 import { RareStates } from "./rare-states/rare-states.ts";
 import {
   appendUntilAcknowledged,
+  measureBacklog,
   measureDelays,
   recover,
   repairAll,
@@ -76,8 +77,8 @@ export async function runSimulation(
   watch(simulation);
   for (const host of simulation.members) simulation.start(host);
   const workload = new Workload(simulation);
-  const { clients } = workload;
-  rareStates.watchClients(clients);
+  const { calls, operations } = workload;
+  rareStates.watchClients(operations);
   const samples = sampleBounds(simulation);
   const retention = new RetentionWatch(simulation);
   const stamps = new StampWatch(simulation);
@@ -100,30 +101,35 @@ export async function runSimulation(
   const hasCorruption = corruptSnapshots || CORRUPTION_FAULTS.some(happened);
   if (hasCorruption) await scrubAll(simulation);
   const unmended = corruptSnapshots && isEqual ? await repairAll(simulation) : [];
+  const hasGroups = simulation.options.names === true && isEqual;
+  const backlog = hasGroups && mustRecover ? await measureBacklog(simulation, workload) : undefined;
   const sizes = maintenance && mustRecover && isEqual ? await retention.settle() : [];
   const apartMs = isEqual && CLOCK_FAULTS.some(happened) ? await stamps.settle() : undefined;
   const delays = mustRecover && isEqual ? await measureDelays(simulation, workload) : undefined;
-  await simulation.runUntil(() => clients.unanswered.length === 0, ANSWERED_MS);
+  await simulation.runUntil(() => calls.unanswered.length === 0, ANSWERED_MS);
   // Appends since the first time may have sealed a corrupt segment (seed 9120 of the mix `all`).
   if (hasCorruption) await scrubAll(simulation);
   const { logs, unread } = await readLogs(simulation);
   const record: RunRecord = {
     nodes: hosts.slice(0, nodes).map(({ nodeId }) => nodeId),
-    appends: clients.appends,
-    reads: clients.reads,
-    keyReads: clients.keyReads,
+    appends: operations.appends,
+    reads: operations.reads,
+    keyReads: operations.keyReads,
+    programs: operations.programs,
+    backlog,
+    misdirected: simulation.misdirected,
     logs,
     sealed: sealedFiles(simulation),
     trace: simulation.trace,
-    faults: nemesis.faults,
+    faults: nemesis.faults.filter(({ clientsOnly }) => clientsOnly !== true),
     refusals,
     recovery: mustRecover
-      ? { ...recovered, unmended, unread, unanswered: clients.unanswered }
+      ? { ...recovered, unmended, unread, unanswered: calls.unanswered }
       : undefined,
-    names: isEqual && simulation.options.names === true ? namesOf(simulation) : undefined,
+    names: hasGroups ? namesOf(simulation) : undefined,
     repeatedNonces: simulation.encryption?.repeated ?? [],
     delays,
-    retention: maintenance ? retention.record(clients.trims, sizes) : undefined,
+    retention: maintenance ? retention.record(operations.trims, sizes) : undefined,
     clocks: { stamps: stamps.stamps, apartMs },
     mayBeEmpty: !mustRecover,
     bounds: boundsOf(simulation, samples),

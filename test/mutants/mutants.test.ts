@@ -89,6 +89,9 @@ describe("a hunt", () => {
   it.each([
     ["m11", /state machine safety/],
     ["m45", /durability|leader completeness/],
+    ["import-hole", /imports|names/],
+    ["wrong-cluster", /right cluster|lost/],
+    ["starved-heartbeat", /finished work/],
   ])("finds %s by the right check", async (id, check) => {
     const outcome = await huntFor(named(id), BUDGET_SECONDS);
     expect(outcome.kind).toBe("found");

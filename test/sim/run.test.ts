@@ -169,7 +169,7 @@ describe("a simulation of three nodes", () => {
       // The runs had faults, leader changes and appends of unknown outcome …
       expect(reached["client.append.acknowledged"]).toBeGreaterThan(SEEDS * 50);
       expect(reached["unknown.found"]).toBeGreaterThan(SEEDS / 10);
-      expect(reached["client.producer.found"]).toBeGreaterThan(SEEDS / 10);
+      expect(reached["client.producer.resolving"]).toBeGreaterThan(SEEDS / 10);
       expect(reached["leader.deposed"]).toBeGreaterThan(SEEDS / 20);
       expect(reached["log.truncated"]).toBeGreaterThan(SEEDS / 20);
       expect(reached["segment.sealed"]).toBeGreaterThan(SEEDS);
@@ -207,6 +207,7 @@ describe("a simulation of three nodes", () => {
     [5, "remote"],
     [5, "members"],
     [5, "names"],
+    [5, "clients"],
     [5, "everything"],
   ])("is the same run when seed %i of the mix %s is repeated", async (seed, faults) => {
     const first = await run(seed, faults);

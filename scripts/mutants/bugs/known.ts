@@ -446,9 +446,9 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "An append whose answer was lost is in the log twice.",
     edits: [
       {
-        file: "sim/clients/producer.ts",
-        find: "if (!this.#unsettled.some(({ maybeWritten }) => maybeWritten))",
-        replace: "if (this.#unsettled.length >= 0)",
+        file: "client/producer-session.ts",
+        find: "if (![...this.#buffer.sent()].some(({ maybeWritten }) => maybeWritten))",
+        replace: "if (barrier >= 0)",
       },
     ],
   },

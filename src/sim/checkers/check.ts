@@ -3,7 +3,7 @@ import type { AppendOperation, ReadOperation, RunRecord } from "../history.ts";
 
 /** A promise that must hold in every run. */
 export interface Check {
-  /** `F1` to `F5` are the properties of the paper's Figure 3, `K1` to `K28` are others. */
+  /** `F1` to `F5` are the properties of the paper's Figure 3, `K1` to `K34` are others. */
   readonly id: string;
   readonly name: string;
   /** What must hold, as a sentence. */

@@ -17,6 +17,7 @@ import { oneLeader } from "./leaders.ts";
 import { newestOfKey, realTime } from "./real-time.ts";
 import { members } from "./members.ts";
 import { conditions, names } from "./names.ts";
+import { delivery, finishedWork, imports, rightCluster, surprises } from "./programs.ts";
 import { monotone, sessionOrder, staleBound } from "./sessions.ts";
 import { liveness, promptness, refusals, stability } from "./stability.ts";
 import { stamps } from "./stamps.ts";
@@ -109,6 +110,11 @@ export const ALL_CHECKS: readonly Check[] = [
   conditions,
   newestOfKey,
   refusals,
+  delivery,
+  imports,
+  finishedWork,
+  rightCluster,
+  surprises,
 ];
 
 /** Something that could not be checked. */

@@ -9,7 +9,7 @@ function withoutPrograms({ programs }: RunRecord): readonly (string | false)[] {
 }
 
 export const delivery = defineCheck({
-  id: "K29",
+  id: "K30",
   name: "delivery",
   sentence:
     "A tail's loop gets every record once and in order, and learns how many were deleted before.",
@@ -50,7 +50,7 @@ function firstRecord(log: FinalLog, from: number, to: number): number | undefine
 }
 
 export const imports = defineCheck({
-  id: "K30",
+  id: "K31",
   name: "imports",
   sentence: "What an import has written is the beginning of its input, without a hole.",
   skips: (record) => [...withoutFinalLog(record), ...withoutPrograms(record)],
@@ -59,9 +59,10 @@ export const imports = defineCheck({
     if (log === undefined) return;
     const offsets = new Map(log.values.map((value, at) => [value, log.start + at]));
     for (const { client, lines } of record.programs?.imports ?? []) {
-      // What follows a record that is left was not trimmed. Compaction may have deleted it.
-      const first = lines.findIndex((line) => (offsets.get(line) ?? -1) >= log.compactedTo);
-      const hole = lines.findIndex((line, at) => at > first && !offsets.has(line));
+      // Before the first line that is left, lines may have been trimmed or compacted away.
+      const isLeft = (line: string): boolean => (offsets.get(line) ?? -1) >= log.compactedTo;
+      const first = log.start + log.compactedTo === 0 ? 0 : lines.findIndex(isLeft);
+      const hole = lines.findIndex((line, at) => at >= first && !offsets.has(line));
       const later = lines.find((line, at) => at > hole && offsets.has(line));
       if (first < 0 || hole < 0 || later === undefined) continue;
       found.add(`${client} has written ${later}, and not ${lines[hole]} before it`, {
@@ -72,7 +73,7 @@ export const imports = defineCheck({
 });
 
 export const finishedWork = defineCheck({
-  id: "K31",
+  id: "K32",
   name: "finished work",
   sentence:
     "A group has passed only what its members have finished, and without a fault each record is " +
@@ -116,7 +117,7 @@ function checkBacklog({ backlog, trace }: RunRecord, found: Findings): void {
 }
 
 export const rightCluster = defineCheck({
-  id: "K32",
+  id: "K33",
   name: "right cluster",
   sentence: "No call of a client is served by another cluster than the one that it met first.",
   skips: ({ misdirected }) => [misdirected === undefined && "no other cluster could answer"],
@@ -127,7 +128,7 @@ export const rightCluster = defineCheck({
 });
 
 export const surprises = defineCheck({
-  id: "K33",
+  id: "K34",
   name: "errors",
   sentence: "A correct program gets no exception, and no error that blames its arguments.",
   skips: withoutPrograms,

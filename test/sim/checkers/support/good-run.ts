@@ -35,6 +35,8 @@ const NAMES = [
 ] as const;
 const FORMED = "0@0";
 
+export const PROGRAMS = { deliveries: [], imports: [], printed: [], surprises: [] };
+
 export const PROMPT = { heartbeatIntervalMs: 100, appendMs: 3, readMs: 3, commitMs: 25 };
 
 /**
@@ -70,6 +72,8 @@ export function goodRun(): BreakableRun {
     clocks: { stamps: [], apartMs: 0 },
     repeatedNonces: [],
     refusals: [],
+    programs: PROGRAMS,
+    misdirected: [],
     names: NODES.map((nodeId) => ({ nodeId, appliedIndex: 6, names: NAMES })),
     keyReads: [
       keyRead([220, 230], { offset: 0, value: "a@k" }),

@@ -1,0 +1,89 @@
+import type { Edit, Mutant } from "../mutant.ts";
+
+const CLIENTS = { faults: "clients" } as const;
+
+const ACCEPTS_LATER_NUMBERS: Edit = {
+  file: "client/producer.ts",
+  find: "    if (missing === undefined || sequence <= missing) return;",
+  replace: "    if (missing === undefined || sequence >= 0) return;",
+};
+
+/** Bugs between the nodes and the user's program. */
+export const CLIENT_BUGS: readonly Mutant[] = [
+  {
+    id: "import-hole",
+    title: "an import sends the batch that waited for room, although an earlier one has failed",
+    source: "an earlier version of `balsa append`",
+    breaks: "Lines from the middle of the input are missing, and a repetition skips them.",
+    edits: [
+      {
+        file: "client/import.ts",
+        find: "      await within(signal, this.#pending[0]);",
+        replace: "      await this.#pending[0];",
+      },
+      {
+        file: "client/import.ts",
+        find: "        await this.#nextTurn();\n        if (signal.aborted) throw signal.reason;",
+        replace: "        await this.#nextTurn();",
+      },
+      { file: "client/import.ts", find: "stopOnFailure: true", replace: "stopOnFailure: false" },
+      ACCEPTS_LATER_NUMBERS,
+    ],
+    simulation: CLIENTS,
+  },
+  {
+    id: "sequence-hole",
+    title: "a named producer accepts higher numbers after an append has failed",
+    source: "an earlier version of the client",
+    breaks: "A program that starts again continues after a record that was never written.",
+    edits: [ACCEPTS_LATER_NUMBERS],
+    simulation: CLIENTS,
+  },
+  {
+    id: "wrong-cluster",
+    title: "a client talks to whichever cluster answers at an address",
+    source: "an earlier version of the client",
+    breaks: "Appends and trims go to another cluster, or leave a hole in a restored one.",
+    edits: [
+      {
+        file: "client/binding.ts",
+        find: "    if (mismatch !== undefined) throw mismatch;",
+        replace: "    void mismatch;",
+      },
+      {
+        file: "client/binding.ts",
+        find: "network.channel(address, this.#clusterId)",
+        replace: "network.channel(address, undefined)",
+      },
+    ],
+    simulation: CLIENTS,
+  },
+  {
+    id: "starved-heartbeat",
+    title: "a loop gets its records through promises alone, and no timer runs meanwhile",
+    source: "an earlier version of the client",
+    breaks: "A busy member loses its place again and again, and the group never advances.",
+    edits: [
+      {
+        file: "client/time-slice.ts",
+        find: "this.#ports.clock.nowMs() >= this.#endMs",
+        replace: "this.#endMs < 0",
+      },
+    ],
+    simulation: CLIENTS,
+  },
+  {
+    id: "commit-before-output",
+    title: "a group commits a record that has not left the process",
+    source: "an earlier version of `balsa tail --group`",
+    breaks: "Records that were in the output's buffer at the end are never printed.",
+    edits: [
+      {
+        file: "client/print-group.ts",
+        find: "await within(abandon, output.write(record));",
+        replace: "void within(abandon, output.write(record)).catch(() => undefined);",
+      },
+    ],
+    simulation: CLIENTS,
+  },
+];

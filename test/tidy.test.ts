@@ -39,10 +39,14 @@ const SHORT_FOR_A_REASON: ReadonlyMap<string, string> = new Map([
   ["src/cli/commands/rescue.ts", "a command, loaded when it is used"],
   ["src/cli/commands/upgrade.ts", "a command, loaded when it is used"],
   ["src/cli/commands/version.ts", "a command, loaded when it is used"],
+  ["src/client/failed-sequences.ts", "a data structure"],
+  ["src/client/time-slice.ts", "a rule for every loop that calls the user's code"],
   ["src/runtime/segment-at-time.ts", "a rule that is tested by itself"],
   ["src/runtime/system-metrics.ts", "an adapter: what only a real process can measure"],
   ["src/sim/checkers/stamps.ts", "a check, which is tested by itself"],
   ["src/sim/create-simulation.ts", "the draw of features, which is tested by itself"],
+  ["src/sim/clients/operator.ts", "one of the simulated programs"],
+  ["src/sim/clients/producer-states.ts", "an observer, which changes nothing"],
   ["src/wire/error-info.ts", "a format"],
 ]);
 

@@ -6,7 +6,7 @@ import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./faults/corruption-faul
 import { parseMix } from "./faults/mixes.ts";
 import { type FaultKind, Nemesis } from "./faults/nemesis.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
-import type { RunRecord } from "./history.ts";
+import type { Recovery, Refusal, RunRecord } from "./history.ts";
 import type { SimHost } from "./host.ts";
 import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
@@ -89,13 +89,8 @@ export async function runSimulation(
   rareStates.watchFaults(nemesis.faults);
   await simulation.runFor(faultsMs);
   nemesis.stop();
-  const appended = async () => (await appendUntilAcknowledged(simulation, workload)) !== undefined;
-  const refusals = [...(await surviveLosses(nemesis, appended))];
-  const recovered = await recover(simulation, workload);
+  const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
   const isEqual = recovered.equalMs !== undefined;
-  const mustRefuse = lacksMajority(nemesis) && !simulation.flooded;
-  const mustRecover = !mustRefuse && !simulation.flooded;
-  if (mustRefuse) refusals.push(...(await refusalsWithoutMajority(simulation)));
   const happened = ({ name }: FaultKind) => (nemesis.counts[name] ?? 0) > 0;
   const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
   const hasCorruption = corruptSnapshots || CORRUPTION_FAULTS.some(happened);
@@ -112,10 +107,7 @@ export async function runSimulation(
   const { logs, unread } = await readLogs(simulation);
   const record: RunRecord = {
     nodes: hosts.slice(0, nodes).map(({ nodeId }) => nodeId),
-    appends: operations.appends,
-    reads: operations.reads,
-    keyReads: operations.keyReads,
-    programs: operations.programs,
+    ...operations.history,
     backlog,
     misdirected: simulation.misdirected,
     logs,
@@ -148,6 +140,21 @@ export async function runSimulation(
     simulatedMs: simulation.time.nowMs,
     events: simulation.events,
   };
+}
+
+/** After the faults the cluster recovers, or refuses calls if it cannot survive them. */
+async function recoverOrRefuse(
+  nemesis: Nemesis,
+  workload: Workload,
+): Promise<{ recovered: Recovery; refusals: readonly Refusal[]; mustRecover: boolean }> {
+  const { simulation } = nemesis;
+  const appended = async () => (await appendUntilAcknowledged(simulation, workload)) !== undefined;
+  const refusals = [...(await surviveLosses(nemesis, appended))];
+  const recovered = await recover(simulation, workload);
+  const mustRefuse = lacksMajority(nemesis) && !simulation.flooded;
+  const mustRecover = !mustRefuse && !simulation.flooded;
+  if (mustRefuse) refusals.push(...(await refusalsWithoutMajority(simulation)));
+  return { recovered, refusals, mustRecover };
 }
 
 function haltOf({ nodeId, halted }: SimHost): readonly Halt[] {

@@ -80,8 +80,8 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/reads.ts",
-        find: "read(first, maxBytes, upTo)",
-        replace: "read(first, maxBytes, this.#log.tail.last.index)",
+        find: "this.#log.read(next, maxBytes, upTo)",
+        replace: "this.#log.read(next, maxBytes, this.#log.tail.last.index)",
       },
     ],
   },

@@ -9,7 +9,7 @@ import {
 } from "../../wire/call-port.ts";
 import type { CarriedCall, Connection } from "./connection.ts";
 
-/** Bytes of a stream on their way, above which its writer has to wait. Small, so that it happens. */
+/** Bytes of a stream on their way, above which its writer waits. Small, so that it happens. */
 const WINDOW_BYTES = 4096;
 /** A number with its tag; the headers of a message. */
 const FIELD_BYTES = 4;

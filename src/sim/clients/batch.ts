@@ -1,4 +1,9 @@
-import { type AppendInput, type LogRecord, plainValues, toBatchRecord } from "../../client/record.ts";
+import {
+  type AppendInput,
+  type LogRecord,
+  plainValues,
+  toBatchRecord,
+} from "../../client/record.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import { nameOfRecord } from "../read-log.ts";
 
@@ -58,6 +63,10 @@ function inputOf(name: string, drawn: DrawnKey | undefined, padding: number): Ap
 /** The name of a record that a program has read. */
 export function nameOfRead({ key, value, headers }: LogRecord): string {
   const text = value ?? Buffer.from(headers.get("record") ?? "");
-  const name = nameOfRecord({ key: key === null ? undefined : Buffer.from(key), value: text, headers: [] });
+  const name = nameOfRecord({
+    key: key === null ? undefined : Buffer.from(key),
+    value: text,
+    headers: [],
+  });
   return value === null ? `${name}!` : name;
 }

@@ -1,10 +1,5 @@
 import type { LogError } from "../../common/errors.ts";
-import type {
-  AppendOperation,
-  KeyRead,
-  ReadOperation,
-  TrimOrder,
-} from "../history.ts";
+import type { AppendOperation, KeyRead, ReadOperation, RunRecord, TrimOrder } from "../history.ts";
 import type { ProgramsRecord } from "../programs-record.ts";
 import type { ClientEvent } from "../rare-states/names.ts";
 import type { Simulation } from "../simulation.ts";
@@ -27,6 +22,11 @@ export class Operations {
 
   constructor(simulation: Simulation) {
     this.simulation = simulation;
+  }
+
+  get history(): Pick<RunRecord, "appends" | "reads" | "keyReads" | "programs"> {
+    const { appends, reads, keyReads, programs } = this;
+    return { appends, reads, keyReads, programs };
   }
 
   get nowMs(): number {

@@ -73,7 +73,8 @@ export class SessionClient extends Writer {
       });
       const { offset } = acks[0] as AppendAck;
       operations.acknowledge(operation, offset);
-      if (this.random.next() < 0.5) from = await this.#read(run, session, Math.max(from, offset - 5));
+      if (this.random.next() < 0.5)
+        from = await this.#read(run, session, Math.max(from, offset - 5));
     }
   }
 
@@ -152,7 +153,11 @@ export class KeyClient extends Writer {
     return entry.offset;
   }
 
-  async #change(producer: Producer, drawn: DrawnBatch, lastKeyOffset: number | null): Promise<void> {
+  async #change(
+    producer: Producer,
+    drawn: DrawnBatch,
+    lastKeyOffset: number | null,
+  ): Promise<void> {
     const { operations } = this;
     const operation = operations.beginAppend(this.name, drawn);
     operation.lastKeyOffset = lastKeyOffset;

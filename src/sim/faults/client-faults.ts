@@ -11,7 +11,7 @@ import { durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis
 
 /** Faults of programs, of their links, and of the addresses that they know. No node is affected. */
 export const CLIENT_FAULTS: readonly FaultKind[] = [
-  { name: "client-crash", weight: 1, inject: ofProgram((host) => void host.process.end()) },
+  { name: "client-crash", weight: 1, inject: ofProgram(crash) },
   { name: "client-pause", weight: 1, inject: ofProgram(pause) },
   { name: "client-slow", weight: 1, inject: ofProgram(slowDown) },
   { name: "client-cut", weight: 1, inject: ofProgram(cut) },
@@ -35,6 +35,11 @@ function ofProgram(begin: ProgramFault): FaultKind["inject"] {
     // Twice as long as others: longer than leases and the patience of some programs.
     injection.after(2 * durationMs(random), end);
   };
+}
+
+/** SIGKILL. The program is started again. */
+function crash({ process }: ClientProcess): undefined {
+  process.end();
 }
 
 /** SIGSTOP, a long garbage collection, a laptop that sleeps. */
@@ -119,7 +124,8 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
   const host = other.members[0] as SimHost;
   const served = (name: string): void => {
     // Clients ask for the status to find out which cluster answers.
-    if (name !== "Status") simulation.misdirected.push({ call: name, timeMs: simulation.time.nowMs });
+    if (name !== "Status")
+      simulation.misdirected.push({ call: name, timeMs: simulation.time.nowMs });
   };
   const listener = (): Listener | undefined => {
     const found = other.listenerAt(host.nodeId);
@@ -134,7 +140,8 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
   injection.after(START_MS, () => {
     // A client that knows no cluster yet would be right to take this one.
     const isKnown = [...simulation.programs].every((program) => program.knowsItsCluster);
-    if (simulation.clusterId === undefined || other.clusterId === undefined || !isKnown) return end();
+    if (simulation.clusterId === undefined || other.clusterId === undefined || !isKnown)
+      return end();
     const taken = addresses === "all" ? simulation.hosts : [injection.victim() ?? host];
     for (const { nodeId } of taken) undos.push(simulation.calls.divert(nodeId, listener));
     simulation.record("another cluster answers", undefined, { addresses });

@@ -1,6 +1,7 @@
 import { type BreakableRun, goodRun, PROMPT } from "./good-run.ts";
 import { LIFE } from "./planted-life.ts";
 import { MEMBERS } from "./planted-members.ts";
+import { PLANTED_PROGRAMS } from "./planted-programs.ts";
 import { STABILITY } from "./planted-stability.ts";
 import { broken, change, END, type Planted, withTrace } from "./planting.ts";
 
@@ -444,4 +445,5 @@ export const PLANTED: readonly Planted[] = [
   ...STABILITY,
   ...MEMBERS,
   ...LIFE,
+  ...PLANTED_PROGRAMS,
 ];

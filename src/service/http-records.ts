@@ -305,6 +305,9 @@ interface Written {
   readonly records: number;
   /** Those of them that an earlier request had appended. */
   readonly duplicates?: number;
+  /** How many more lines the log knows under the name than the whole request has. */
+  readonly beyondInput?: number;
+  readonly warning?: string;
   readonly firstOffset?: number;
   readonly lastOffset?: number;
 }
@@ -352,6 +355,12 @@ class Upload {
     const last = this.#splitter.rest();
     if (last !== undefined) this.#take(last);
     if (this.#batch.length > 0) await this.#send();
+    const beyondInput = (this.#producer?.next ?? 0) - this.#lines;
+    const warning =
+      "the log knows more lines under this name, so nothing was appended; " +
+      "if this is another input, give it another name";
+    if (this.#lines > 0 && beyondInput > 0)
+      this.written = { ...this.written, beyondInput, warning };
     if (this.#lines > 0) return;
     throw new LogError("INVALID_ARGUMENT", "the request has no records", {
       hint: "each line of its body is one: curl --data-binary @FILE",

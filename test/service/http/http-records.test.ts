@@ -199,6 +199,15 @@ describe("POST /records", () => {
     expect([producer?.sequence, recordCount]).toEqual([3, 1]);
   });
 
+  it("reports a request that is shorter than what the log knows under its name", async () => {
+    await using served = await serve();
+    await served.cluster.node("n1").names.open("producer", "known", { next: 3 });
+    expect(await post(`${served.urls[0]}?producer=known`, "a")).toMatchObject({
+      status: 200,
+      body: { duplicates: 1, beyondInput: 2, warning: expect.stringContaining("another input") },
+    });
+  });
+
   it("leads from a follower to the leader", async () => {
     await using served = await serve();
     const [leader, follower] = served.urls;

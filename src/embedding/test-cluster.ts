@@ -43,8 +43,8 @@ export interface TestClusterOptions<Machine extends StateMachine = StateMachine>
   /** As for `admin.changeSettings`. A view needs `cleanupPolicy: "compact"`. */
   readonly settings?: Partial<LogSettings> | undefined;
   /**
-   * The test fails so long after its first `connect`, `start` or `startFaults`: it probably waits
-   * for something that never comes. Default 300 000.
+   * The test fails so long after its first `connect`, `start` or `startFaults`, or after its start
+   * if it has `settings`: it probably waits for something that never comes. Default 300 000.
    */
   readonly maxSimulatedMs?: number | undefined;
 }
@@ -95,7 +95,7 @@ export async function createTestCluster<Machine extends StateMachine>(
   nodes: number,
   options: TestClusterOptions<Machine>,
 ): Promise<TestCluster<Machine>> {
-  const { maxSimulatedMs, seed } = { ...options };
+  const { maxSimulatedMs, seed, settings } = { ...options };
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES)
     throw new LogError("INVALID_ARGUMENT", `a cluster of ${nodes} nodes`, {
       hint: `give 1 to ${MAX_NODES}; three survive the loss of one`,
@@ -105,7 +105,14 @@ export async function createTestCluster<Machine extends StateMachine>(
       hint: "give an integer, as in createTestCluster(3, { seed: 1 })",
     });
   if (maxSimulatedMs !== undefined) checkDuration("maxSimulatedMs", maxSimulatedMs);
-  return TestCluster.form(nodes, options);
+  const cluster = new TestCluster(nodes, options);
+  await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
+  await cluster.leader();
+  if (settings !== undefined) {
+    await using client = await cluster.connect();
+    await client.admin.changeSettings(settings);
+  }
+  return cluster;
 }
 
 /**
@@ -123,8 +130,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   /** What the present process of each node knows of its state machine. */
   readonly #embedded = new Map<NodeId, EmbeddedState>();
   readonly #programs: Program[] = [];
-  /** Nodes that were wiped and have not started since. */
-  readonly #empty = new Set<SimHost>();
+  /** Nodes that have not started since their disk was empty. */
+  readonly #empty: Set<SimHost>;
   #producer: Producer | undefined;
   #stopFaults: Cancel | undefined;
 
@@ -136,6 +143,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
       ports: (nodeId, ports) => ({ ...ports, embedded: this.#embedded.get(nodeId) }),
     });
     this.#simulation = simulation;
+    this.#empty = new Set(simulation.hosts);
     this.#own = new ClientProcess(simulation, simulation.fork());
     this.#random = simulation.fork();
     this.#time = new TestTime({
@@ -146,18 +154,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     simulation.watchers.push({
       started: (host) => void this.#addState(host).catch((thrown) => this.#time.fail(thrown)),
     });
-  }
-
-  /** What `createTestCluster` does after it has checked its arguments. */
-  static async form<Machine extends StateMachine>(
-    nodes: number,
-    options: TestClusterOptions<Machine>,
-  ): Promise<TestCluster<Machine>> {
-    const cluster = new TestCluster(nodes, options);
-    await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
-    await cluster.leader();
-    await cluster.#openProducer(options.settings);
-    return cluster;
   }
 
   /** `n1`, `n2` … */
@@ -371,12 +367,11 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return this.#time.program ?? this.#own;
   }
 
-  async #openProducer(settings?: Partial<LogSettings>): Promise<void> {
+  async #openProducer(): Promise<void> {
     const connected = await this.#time.wait("cluster.append()", connectWhenUp(this.#own));
     const client = withTime(this.#time, "cluster", connected);
     // With a name, the log recognises a repetition also where it is trimmed or compacted.
     this.#producer = client.producer({ name: "test-cluster", maxInFlight: 1 });
-    if (settings !== undefined) await client.admin.changeSettings(settings);
   }
 
   #limitTime(): void {

@@ -67,6 +67,14 @@ describe("A client of a test cluster", () => {
     expect(cluster.nowMs).toBe(nowMs);
   });
 
+  it("keeps time in order after a call without a time limit", async () => {
+    const cluster = await createTestCluster(1, { seed: 1 });
+    await (await cluster.connect()).offsets({ timeoutMs: Infinity });
+    const { nowMs } = cluster;
+    await cluster.sleep(1000);
+    expect(cluster.nowMs - nowMs).toBeCloseTo(1000);
+  });
+
   it("works while the test has fake timers", async () => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());

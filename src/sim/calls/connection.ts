@@ -89,6 +89,7 @@ export class Connection {
   readonly #route: Route;
   readonly #caller: SimProcess;
   #isPinging = false;
+  #isPingDue = false;
 
   constructor(time: VirtualTime, route: Route, caller: SimProcess, listener: Listener) {
     this.listener = listener;
@@ -104,7 +105,8 @@ export class Connection {
     this.calls.add(call);
     if (this.#isPinging) return;
     this.#isPinging = true;
-    this.#time.plan(KEEPALIVE_MS, () => this.#ping(true), this.#caller);
+    // As in gRPC, a ping that came due without calls is sent with the next call.
+    this.#time.plan(this.#isPingDue ? 0 : KEEPALIVE_MS, () => this.#ping(true), this.#caller);
   }
 
   /** The caller's side ends. The node hears of it after all that was sent. */
@@ -125,7 +127,8 @@ export class Connection {
   };
 
   #ping(wasAnswered: boolean): void {
-    this.#isPinging = this.isOpen && this.calls.size > 0;
+    this.#isPinging = this.isOpen && (this.calls.size > 0 || !wasAnswered);
+    this.#isPingDue = !this.#isPinging;
     if (!this.#isPinging) return;
     const { alive, paused } = this.listener.process;
     const answers = alive && !paused && !this.#route.isCut();

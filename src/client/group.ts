@@ -63,7 +63,7 @@ export interface GroupConsumer<V = Uint8Array>
    * exactly once. Errors as {@link commit}; then the records come again, here or at another member.
    */
   append<W = V | string | Uint8Array>(
-    inputs: readonly AppendInput<W>[],
+    inputs: readonly AppendInput<NoInfer<W>>[],
     options: GroupAppendOptions<W>,
   ): Promise<AppendAck[]>;
   /** Sets the position of the group; the loop continues there. */
@@ -201,7 +201,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   async append<W = V | string | Uint8Array>(
-    inputs: readonly AppendInput<W>[],
+    inputs: readonly AppendInput<NoInfer<W>>[],
     { codec, commit: record, ...options }: GroupAppendOptions<W>,
   ): Promise<AppendAck[]> {
     const batch = encodeInputs(inputs, codec ?? plainOr(this.#options.codec));

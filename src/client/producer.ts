@@ -28,6 +28,7 @@ import {
 import { ProducerSession } from "./producer-session.ts";
 import { type Appendable, type Codec, encodeInputs, plainValues } from "./record.ts";
 import { abortError, within } from "./scope.ts";
+import { TimeSlice } from "./time-slice.ts";
 
 export interface AppendOptions extends CallOptions {
   /**
@@ -80,6 +81,7 @@ interface SignalGroup {
 
 export class LogProducer<V> implements Producer<V> {
   readonly #context: ClientContext;
+  readonly #slice: TimeSlice;
   readonly #codec: Codec<V>;
   readonly #limits: ProducerLimits;
   readonly #buffer: AppendBuffer;
@@ -108,6 +110,7 @@ export class LogProducer<V> implements Producer<V> {
   constructor(context: ClientContext, options: ProducerOptions<V>, onClosed: () => void) {
     checkProducerOptions(options);
     this.#context = context;
+    this.#slice = new TimeSlice(context);
     this.#onClosed = onClosed;
     this.#codec = options.codec ?? (plainValues as unknown as Codec<V>);
     this.#limits = producerLimits(options);
@@ -148,7 +151,9 @@ export class LogProducer<V> implements Producer<V> {
     });
   }
 
-  drain(options: CallOptions = {}): Promise<void> {
+  async drain(options: CallOptions = {}): Promise<void> {
+    // A loop that waits for nothing else would send nothing until the buffer is half full.
+    if (this.#slice.isOver) await this.#slice.next();
     const low = this.#limits.maxBufferedBytes / 2;
     return this.#wait(() => this.#buffer.bytes < low, options);
   }

@@ -214,7 +214,7 @@ export class LogTail<V> implements Tail<V> {
     }
   }
 
-  /** The loop gets all records before one that cannot be decoded, and only then is that reported. */
+  /** Reports a record that cannot be decoded only when the loop has got all earlier ones. */
   async *#decoding(
     records: readonly LogRecord[],
     codec: Codec<V>,

@@ -3,6 +3,7 @@ import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Clock, type Random, randomHex, type Scheduler } from "../common/ports.ts";
 import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
+import { TimeSlice } from "../client/time-slice.ts";
 import { pause } from "../runtime/context.ts";
 import type { EmbeddedState } from "../runtime/embedded-state.ts";
 import type { AppendAck, NodeApi, ReadAnswer } from "../runtime/node-api.ts";
@@ -73,8 +74,6 @@ export interface ReplicatedStateOptions<Result> {
 const DEFAULT_TIMEOUT_MS = 30_000;
 const READ_BYTES = 512 << 10;
 const PAUSE_MS = 20;
-/** The state machine works for so long before the node may answer its peers and clients. */
-const TURN_MS = 4;
 /** After a snapshot that could not be written, because of a full disk for example. */
 const SAVE_AGAIN_MS = 2000;
 
@@ -95,8 +94,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   #leadership = new AbortController();
   readonly #stopWatching: () => void;
   readonly #embedded: EmbeddedState;
-  /** When the event loop last had a turn for certain. */
-  #turnMs = Number.NEGATIVE_INFINITY;
+  readonly #slice: TimeSlice;
   /** Why the log cannot be read at present. */
   #readError: LogError | undefined;
   /** A snapshot that covers this start of the log ends before `end`, or there is none. */
@@ -123,6 +121,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
 
   constructor(options: ReplicatedStateOptions<Result>) {
     this.#options = options;
+    this.#slice = new TimeSlice(options);
     this.#embedded = options.embedded ?? { savedTo: 0, isLost: false };
     this.#stopWatching = options.node.onChange(() => {
       this.#dueAt = undefined;
@@ -257,7 +256,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
       if (frame.header.type === "data") addRecords(records, frame, range, codecs.bytes);
     }
     for (const record of records.map(withOwnBytes)) {
-      if (this.#options.clock.nowMs() - this.#turnMs >= TURN_MS) await this.#giveTurn();
+      if (this.#slice.isOver) await this.#giveTurn();
       if (this.#isStopped) return;
       const isOlder = this.#isOlder;
       const found = this.#snapshots.read(record, isOlder);
@@ -272,12 +271,10 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     }
   }
 
-  /** Records are applied through microtasks, between which no heartbeat is sent or answered. */
+  /** Readers that wait for what is applied so far go on, and the node answers its peers. */
   async #giveTurn(): Promise<void> {
-    const { clock, scheduler } = this.#options;
     this.#applied.advance(this.#next);
-    await new Promise<void>((resolve) => scheduler.defer(resolve));
-    this.#turnMs = clock.nowMs();
+    await this.#slice.next();
   }
 
   #noteSnapshot({ bytes, covered }: StateSnapshot): void {

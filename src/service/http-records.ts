@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import { foreignSite, hostOf } from "../common/address.ts";
 import { type ErrorCode, LogError, type Outcome } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
-import type { Scheduler } from "../common/ports.ts";
+import type { Cancel, Scheduler } from "../common/ports.ts";
 import type { Consistency, LogOffsets, NameOpened } from "../runtime/node-api.ts";
 import { type ServerCall, visibleError } from "../wire/call-port.ts";
 import type { GuardedCall } from "../wire/grpc-port.ts";
@@ -483,11 +483,16 @@ class RecordOutput {
   }
 
   #beat(scheduler: Scheduler): void {
-    const cancel = scheduler.after(HEARTBEAT_MS, () => {
-      if (!this.#response.writableNeedDrain) this.#response.write(":\n\n");
-      this.#beat(scheduler);
-    });
-    this.#signal.addEventListener("abort", cancel, { once: true });
+    if (this.#signal.aborted) return;
+    let cancel: Cancel;
+    const beatLater = (): void => {
+      cancel = scheduler.after(HEARTBEAT_MS, () => {
+        if (!this.#response.writableNeedDrain) this.#response.write(":\n\n");
+        beatLater();
+      });
+    };
+    beatLater();
+    this.#signal.addEventListener("abort", () => cancel(), { once: true });
   }
 }
 

@@ -212,6 +212,18 @@ describe("A caller that gives up", () => {
 });
 
 describe("The buffer", () => {
+  it("is sent while a busy loop waits for nothing but drain", async () => {
+    const producer = text();
+    let acknowledged = 0;
+    let rounds = 0;
+    for (; acknowledged === 0 && rounds < 1000; rounds++) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6);
+      void producer.append({ value: "a" }).then(() => acknowledged++);
+      await producer.drain();
+    }
+    expect(acknowledged).toBeGreaterThan(0);
+  });
+
   it("counts appends without an outcome, and refuses those above its limit", async () => {
     const producer = text({ maxBufferedBytes: 4096, batchRecords: 1 });
     node.autoCommit = false;

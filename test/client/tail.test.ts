@@ -82,7 +82,7 @@ describe("Tail and the program's code", () => {
     expect(events.slice(0, 7).join(" ")).toBe("work timer work timer work timer work");
   });
 
-  it("gets no record after its signal, and stays before the first that it has not got", async () => {
+  it("gets no record after its signal, and keeps its position", async () => {
     await append(..."abcd");
     const stop = new AbortController();
     const tail = client.tail({ signal: stop.signal });

@@ -143,7 +143,8 @@ class KeyedLog {
     const run = { first: LogIndex(from + 1), last, prevChain: 0, chunks, byteLength: 1 };
     const { highWatermark } = this.state;
     const { logStartOffset } = this;
-    return { run, nextOffset, compactedTo: Offset(0), logStartOffset, highWatermark };
+    const uncompacted = { compactedTo: Offset(0), deletionsDroppedTo: Offset(0) };
+    return { run, nextOffset, ...uncompacted, logStartOffset, highWatermark };
   }
 
   async newest(key: string): Promise<number | string> {

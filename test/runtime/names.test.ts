@@ -377,7 +377,7 @@ describe("a group", () => {
     expect(next.opened).toBeDefined();
   });
 
-  it("reads the heartbeats that came while the leader was paused before it ends a lease", async () => {
+  it("keeps a member whose heartbeats came while the leader was paused", async () => {
     let nowMs = 0;
     let timer = (): void => {};
     let epoch = 0;

@@ -122,7 +122,7 @@ function checkGroup({ exitAtEnd, fromNode, group, until }: Arguments): void {
 /** How long a record that is being written may take after a signal. */
 const LAST_WRITE_MS = 1000;
 
-/** Neither a signal nor a failed output ends the process before it has committed what it printed. */
+/** A signal or a failed output ends the process only after it has committed what it printed. */
 async function printAsMember(
   client: Client,
   name: string,

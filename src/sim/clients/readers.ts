@@ -7,6 +7,7 @@ import type { KeyRead, ReadOperation } from "../history.ts";
 import type { Delivery } from "../programs-record.ts";
 import { nameOfRecord } from "../read-log.ts";
 import { type DrawnBatch, nameOfRead } from "./batch.ts";
+import type { Operations } from "./operations.ts";
 import { Program, type Run } from "./program.ts";
 import { Writer } from "./writers.ts";
 
@@ -94,7 +95,7 @@ export class SessionClient extends Writer {
     operations.reads.push(operation);
     const options = { consistency, session: true, onTrimmed: "skip-to-start" } as const;
     const tail = client.tail({ ...options, from: { offset: from }, to: "end" });
-    operation.answer = await answerOf(tail);
+    operation.answer = await answerOf(tail, operations);
     operation.settledMs = operations.nowMs;
     operations.report("tail.toEnd");
     return tail.position ?? from;
@@ -102,7 +103,7 @@ export class SessionClient extends Writer {
 }
 
 /** A tail to the end, as one read. Absent if it skipped to a log start, which may be later. */
-async function answerOf(tail: Tail): Promise<ReadOperation["answer"]> {
+async function answerOf(tail: Tail, operations: Operations): Promise<ReadOperation["answer"]> {
   const values: string[] = [];
   const offsets: number[] = [];
   for await (const record of tail) {
@@ -112,7 +113,10 @@ async function answerOf(tail: Tail): Promise<ReadOperation["answer"]> {
   if (tail.skipped > 0) return undefined;
   const highWatermark = tail.position ?? 0;
   // A tail does not say where the log starts, or is compacted. The follower's gaps are judged.
-  return { values, offsets, highWatermark, logStartOffset: 0, compactedTo: highWatermark };
+  // Compaction may have passed the tail's end while it read, but not the end of the log.
+  const ends = operations.simulation.running.map(({ node }) => node?.status().nextOffset ?? 0);
+  const compactedTo = Math.max(highWatermark, operations.acknowledgedEnd, ...ends);
+  return { values, offsets, highWatermark, logStartOffset: 0, compactedTo };
 }
 
 /** Share of reads by key after which the client changes that key, if nobody else has. */

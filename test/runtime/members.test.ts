@@ -228,7 +228,10 @@ describe("a cluster whose members change", () => {
     await cluster.append("k", "after its restart");
   });
 
-  it("elects nobody by its former members if a node cannot read who they are now", async () => {
+  it.each([
+    ["cannot read who they are now", false],
+    ["knows the present ones only from a checkpoint", true],
+  ])("elects nobody by its former members if a node %s", async (_, hasCheckpoint) => {
     const cluster = await SmallCluster.started(9, {}, { nodes: 4, founders: 3 });
     const now = ["n1", "n2", "n4"];
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
@@ -239,10 +242,13 @@ describe("a cluster whose members change", () => {
 
     const n1 = cluster.host("n1");
     corrupt(n1, '"voters":["n1","n2","n4"]');
+    for (const path of n1.disk.files())
+      if (!hasCheckpoint && path.endsWith(".checkpoint")) n1.disk.remove(path);
     // Both founded the cluster, with n2: they would be a majority.
     for (const nodeId of ["n1", "n3"]) await cluster.restarted(cluster.host(nodeId));
     await cluster.simulation.runFor(5000);
-    expect(n1.node?.status().raft?.role).toBe("follower");
+    expect(n1.node?.status().raft?.role).toBe(hasCheckpoint ? "preCandidate" : "follower");
+    if (hasCheckpoint) expect(membersOf(n1.node)?.voters).toEqual(now);
 
     for (const nodeId of ["n2", "n4"]) await cluster.restarted(cluster.host(nodeId));
     await cluster.append("k", "with all");

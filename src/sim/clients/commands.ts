@@ -60,6 +60,7 @@ export class Importer extends Command {
       scheduler: run.host.process.scheduler,
       ...(this.#isNamed && { name: this.name, sequence: file.firstSequence }),
       maxBufferedBytes: this.oneOf(1024, 4096, 1 << 20),
+      silenceMs: this.oneOf(1500, 10_000),
       signal,
       onAcknowledged: ([first]) => offsets.push((first as AppendAck).offset),
     });

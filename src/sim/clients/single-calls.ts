@@ -6,7 +6,6 @@ import type { SimHost, SimProcess } from "../host.ts";
 import type { Simulation } from "../simulation.ts";
 
 const TIMEOUT_MS = 2000;
-const NEVER = new AbortController().signal;
 
 type Name = "Append" | "Read" | "Get";
 
@@ -59,7 +58,7 @@ export class SingleCalls {
         resolve(result);
       };
       const channel = this.#network.channel(nodeId, clusterId);
-      channel.unary(name, request, NEVER, !isRead).then(answer, answer);
+      channel.unary(name, request, new AbortController().signal, !isRead).then(answer, answer);
       time.plan(TIMEOUT_MS, () => {
         if (!isAnswered) resolve(new LogError("TIMEOUT", "no answer", { outcome: "unknown" }));
       });

@@ -73,8 +73,10 @@ const bareFileSystem: FileSystem = {
     for (let at = path.resolve(directory); !(await exists(at)); at = path.dirname(at))
       missing.unshift(at);
     for (const at of missing) {
-      // `recursive` accepts a directory that another node has made meanwhile.
-      const making = fs.mkdir(at, { mode: DIRECTORY_MODE, recursive: true });
+      const making = fs.mkdir(at, { mode: DIRECTORY_MODE }).catch(async (error: unknown) => {
+        // Another node may have made it meanwhile.
+        if (codeOf(error) !== "EEXIST" || !(await exists(at))) throw error;
+      });
       await failing("create the directory", at, making);
       await syncDirectory(path.dirname(at));
     }

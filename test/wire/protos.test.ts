@@ -200,7 +200,10 @@ const view: Required<log.WireNodeView> = {
   events: [{ seq: 1, timeUs: 2, term: 3, event: "e", facts: "{}" }],
   members: { index: 7, voters: ["n1"], outgoing: ["n2"], learners: ["n3"] },
 };
+const corruption = { what: "w", fix: "f", isLost: true, stopsLog: true };
+
 const nodeStatus: Required<log.WireNodeStatus> = {
+  corruption,
   nodeId: "n1",
   clusterId: "c",
   role: "leader",
@@ -366,6 +369,7 @@ const logMessages: Record<string, object> = {
   ViewedMembers: view.members ?? {},
   StatusResponse: { nodes: [nodeStatus] } satisfies log.StatusResponse,
   NodeStatus: nodeStatus,
+  Corruption: corruption,
   PeerProgress: progress,
   Segment: segment,
   SnapshotTransfer: transfer,

@@ -83,6 +83,7 @@ export const raftMessages: Record<string, object> = {
   } satisfies raft.AppendEntriesResponse,
   FetchEntriesRequest: { index: 1, term: 2, chain: 3 } satisfies raft.FetchEntriesRequest,
   FetchEntriesResponse: {
+    held: true,
     possession: "HAVE" as const,
     frame: Buffer.from([1]),
     term: 2,

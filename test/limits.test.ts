@@ -1,0 +1,60 @@
+import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { runInNewContext } from "node:vm";
+import { describe, expect, it } from "vitest";
+import { readTree } from "./support/tidy/source-file.ts";
+
+const ROOT = fileURLToPath(new URL("..", import.meta.url));
+const source = readTree(ROOT, "src").filter(({ path }) => !/^src\/(sim|chaos|view)\//.test(path));
+
+/** In bytes or milliseconds, as the constants are. */
+const UNITS: Readonly<Record<string, number>> = {
+  KiB: 2 ** 10,
+  MiB: 2 ** 20,
+  GiB: 2 ** 30,
+  s: 1000,
+  min: 60_000,
+  h: 3_600_000,
+  days: 86_400_000,
+};
+
+/** The numbers in a text, such as `65 536` and `4 MiB`. */
+function numbersIn(text: string): number[] {
+  return [...text.matchAll(/(\d+(?: \d{3})*)(?: (\w+))?/g)].map(
+    ([, digits = "", unit = ""]) => Number(digits.replaceAll(" ", "")) * (UNITS[unit] ?? 1),
+  );
+}
+
+/** The value of a constant. It is read from the source, because most are private to their file. */
+function constantOf(name: string, folder = ""): number {
+  const definition = new RegExp(`^(?:export )?const ${name}(?:: number)? =([^;]+);`, "m");
+  const values = source.flatMap(({ path, text }) => {
+    if (!path.startsWith(`src/${folder}`)) return [];
+    const formula = definition.exec(text)?.[1];
+    const numeric = formula?.replaceAll(/\b[A-Z][A-Z_]+\b/g, (other) => `${constantOf(other)}`);
+    return numeric === undefined ? [] : [runInNewContext(numeric) as number];
+  });
+  expect(values, `definitions of ${name}`).toHaveLength(1);
+  return values[0] as number;
+}
+
+const rows = readFileSync(`${ROOT}/docs/limits.md`, "utf8")
+  .split("\n")
+  .filter((line) => line.startsWith("| ") && !line.startsWith("| **"))
+  .slice(1)
+  .map((line) => line.slice(2, -2).split(" | "));
+
+describe("the table of limits", () => {
+  it.each(rows)("states the value of the source for %s", (...cells) => {
+    expect(cells).toHaveLength(5);
+    const [, limit = "", beyond = "", , names = ""] = cells;
+    // A name that several files define is followed by its folder: `in service/`.
+    const folder = / in (\S+)$/.exec(names)?.[1];
+    const values = (names.match(/[A-Z][A-Z_]+/g) ?? []).map((name) => constantOf(name, folder));
+    expect(values).not.toEqual([]);
+    // Every number of the limit has its constant. Further constants explain what happens beyond.
+    const stated = numbersIn(limit);
+    expect(values.slice(0, stated.length)).toEqual(stated);
+    expect(numbersIn(beyond)).toEqual(expect.arrayContaining(values.slice(stated.length)));
+  });
+});

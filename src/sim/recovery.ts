@@ -9,6 +9,8 @@ import type { Simulation } from "./simulation.ts";
 
 /** Each step of the recovery may take this long. */
 const LIMIT_MS = 30_000;
+/** In the last part of that time, the nodes must agree even if a client has not ended yet. */
+const SPARE_MS = 5000;
 
 const SCRUB_ROUNDS = 2;
 /** Two rounds of every scrubber take less time. */
@@ -25,16 +27,19 @@ export async function recover(simulation: Simulation, workload: Workload): Promi
   const leaderMs = led ? simulation.time.nowMs : undefined;
   const acknowledgedMs = await appendUntilAcknowledged(simulation, workload);
   workload.stop();
-  const equal = await simulation.runUntil(
-    () => workload.done && haveEqualCommits(simulation),
-    LIMIT_MS,
-  );
+  const isQuiet = () => workload.done && haveEqualCommits(simulation);
+  const isInTime = await simulation.runUntil(isQuiet, LIMIT_MS - SPARE_MS);
+  const isEqual =
+    isInTime || (await simulation.runUntil(() => haveEqualCommits(simulation), SPARE_MS));
+  const equalMs = simulation.time.nowMs;
+  // A client whose nodes were all replaced before it heard of a new one tries until it gives up.
+  const equal = isInTime || (isEqual && (await simulation.runUntil(isQuiet, LIMIT_MS)));
   return {
     healedMs,
     limitMs: LIMIT_MS,
     leaderMs,
     acknowledgedMs,
-    equalMs: equal ? simulation.time.nowMs : undefined,
+    equalMs: equal ? equalMs : undefined,
     states: statesOf(simulation),
   };
 }

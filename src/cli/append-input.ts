@@ -2,13 +2,9 @@ import type { Readable } from "node:stream";
 import type { Batch } from "../client/import.ts";
 import type { AppendInput } from "../client/index.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
+import { asUtf8, type JsonRecords } from "../wire/json-records.ts";
 import { recordSize } from "../wire/record-batch.ts";
-import {
-  LineSplitter,
-  parseRecordJson,
-  type RecordInput as Input,
-  batchRecordOf,
-} from "../wire/record-lines.ts";
+import { batchRecordOf, LineSplitter, type RecordInput as Input } from "../wire/record-lines.ts";
 import { EXIT, Failure } from "./failure.ts";
 
 /** Batches are large enough for speed and far below the limits. */
@@ -16,8 +12,8 @@ const BATCH_RECORDS = 2_000;
 const BATCH_BYTES = 512 << 10;
 
 interface InputOptions {
-  /** Lines are records as `tail -w ndjson` prints them. */
-  readonly isJson?: boolean;
+  /** Present: lines are records as `tail -w ndjson` prints them. */
+  readonly json?: JsonRecords | undefined;
   /** Key of every record. */
   readonly key?: string | undefined;
   readonly keyDelimiter?: string | undefined;
@@ -52,29 +48,29 @@ export async function* batchesOfLines(
   // The delimiter of the key is not stored.
   const maxTextBytes = MAX_RECORD_BYTES + Buffer.byteLength(options.keyDelimiter ?? "");
   // In JSON a byte has up to six characters: \u0000.
-  const maxBytes = options.isJson === true ? 7 * MAX_RECORD_BYTES : maxTextBytes;
+  const maxBytes = options.json === undefined ? maxTextBytes : 7 * MAX_RECORD_BYTES;
   const refuse = (lineNumber: number) => {
     throw tooLarge(`line ${lineNumber}`);
   };
   const splitter = new LineSplitter(maxBytes, refuse, delimiter);
   let lines = 0;
   try {
-    for await (const chunk of stream) {
+    for await (const chunk of options.json === undefined ? stream : asUtf8(stream)) {
       for (const line of splitter.split(chunk as Buffer))
         yield* gather.add(line, `line ${++lines}`);
       yield* gather.rest();
     }
+    const last = splitter.rest();
+    if (last !== undefined) yield* gather.add(last, `line ${++lines}`);
   } catch (error) {
     yield* gather.rest();
     throw error;
   }
-  const last = splitter.rest();
-  if (last !== undefined) yield* gather.add(last, `line ${++lines}`);
   yield* gather.rest();
 }
 
 class Gatherer {
-  readonly #isJson: boolean;
+  readonly #json: JsonRecords | undefined;
   readonly #key: Buffer | undefined;
   readonly #delimiter: Buffer | undefined;
   readonly #headers: Input["headers"];
@@ -85,10 +81,10 @@ class Gatherer {
 
   constructor(options: InputOptions) {
     const { key, keyDelimiter, headers = [], tombstone = false } = options;
-    const { maxRecords = BATCH_RECORDS, isJson = false } = options;
-    this.#isJson = isJson;
+    const { maxRecords = BATCH_RECORDS, json } = options;
+    this.#json = json;
     this.#key = key === undefined ? undefined : Buffer.from(key);
-    this.#headers = headers.length === 0 ? undefined : Object.fromEntries(headers);
+    this.#headers = headers.length === 0 ? undefined : new Map(headers);
     this.#tombstone = tombstone;
     this.#delimiter = keyDelimiter === undefined ? undefined : Buffer.from(keyDelimiter);
     this.#maxRecords = Math.min(maxRecords, BATCH_RECORDS);
@@ -96,9 +92,9 @@ class Gatherer {
 
   /** `name` is for the error: `line 3`. @throws Failure when the record is too large */
   *add(line: Buffer, name: string): Generator<Batch> {
-    const { key, value, headers } = this.#isJson
-      ? parseRecordJson(line.toString(), name)
-      : this.#split(line);
+    const input = this.#json === undefined ? this.#split(line) : this.#json.read(line, name);
+    if (input === undefined) return;
+    const { key, value, headers } = input;
     const size = recordSize(batchRecordOf({ key, value, headers }));
     if (size > MAX_RECORD_BYTES) {
       yield* this.rest();

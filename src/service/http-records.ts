@@ -1,34 +1,29 @@
-import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
 import { foreignSite, hostOf } from "../common/address.ts";
-import { type ErrorCode, LogError, type Outcome } from "../common/errors.ts";
-import { MAX_RECORD_BYTES } from "../common/limits.ts";
-import type { Cancel, Scheduler } from "../common/ports.ts";
-import type { Consistency, LogOffsets, NameOpened } from "../runtime/node-api.ts";
+import { type ErrorCode, LogError } from "../common/errors.ts";
+import type { Scheduler } from "../common/ports.ts";
+import type { LogOffsets } from "../runtime/node-api.ts";
 import { type ServerCall, visibleError } from "../wire/call-port.ts";
 import type { GuardedCall } from "../wire/grpc-port.ts";
-import type { LogRecord } from "../wire/log-messages.ts";
 import type { Connection } from "../wire/port.ts";
 import { logService } from "../wire/protos.ts";
-import { type BatchRecord, encodeRecordBatch, recordSize } from "../wire/record-batch.ts";
-import {
-  LineSplitter,
-  parseRecordJson,
-  type ReadFrom,
-  readFromIn,
-  recordJson,
-  batchRecordOf,
-} from "../wire/record-lines.ts";
+import type { ReadFrom } from "../wire/record-lines.ts";
 import type { Access } from "./access.ts";
-import { append, type PendingAppends } from "./append.ts";
-import type { ServiceContext } from "./context.ts";
+import { bodyDecoder } from "./http-body.ts";
+import {
+  breakOff,
+  HEARTBEAT_MS,
+  postponeEvents,
+  RecordOutput,
+  SAFE_HEADERS,
+} from "./http-output.ts";
+import { invalid, parametersOf, queryOf, wantsEvents } from "./http-query.ts";
+import { type AppendHandlers, Upload } from "./http-upload.ts";
 import { tailMessages } from "./tail.ts";
 
 /** What the records over HTTP share with the gRPC service. */
-export interface LogHandlers {
-  readonly context: ServiceContext;
-  readonly pending: PendingAppends;
+export interface LogHandlers extends AppendHandlers {
   readonly access: Access | undefined;
 }
 
@@ -42,19 +37,12 @@ interface RecordsOptions extends LogHandlers {
   readonly keep: (connection: Connection) => void;
 }
 
-/** A request of at most so many lines and bytes is one batch: all of it is written, or nothing. */
-const BATCH_RECORDS = 10_000;
-const BATCH_BYTES = 1 << 20;
-/** In JSON a byte may need several characters. */
-const MAX_JSON_LINE_BYTES = 2 * MAX_RECORD_BYTES;
 /** How long a client may send nothing in the middle of a request. */
 const MAX_SILENCE_MS = 60_000;
 /** How long a client that was refused may take to read the answer. */
 const REFUSED_GRACE_MS = 5_000;
 /** Bytes of records that are turned into text at once. */
 const PAGE_BYTES = 256 << 10;
-/** So often a quiet event stream sends a comment, which distinguishes it from a lost node. */
-const HEARTBEAT_MS = 10_000;
 
 /**
  * The HTTP status of each code. `curl --retry` sends a request again after 408, 429, 500, 502, 503
@@ -82,6 +70,9 @@ const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   CLUSTER_MISMATCH: 421,
 };
 
+/** After these a read can succeed when it is sent again. */
+const TEMPORARY: ReadonlySet<number> = new Set([408, 429, 503]);
+
 /** The status when the same request could write records twice. */
 const CONFLICT = 409;
 
@@ -96,14 +87,6 @@ const LOCAL_TAIL = {
   consistency: "CONSISTENCY_LOCAL",
   rawFrames: false,
   maxBytes: PAGE_BYTES,
-} as const;
-
-/** Headers of all answers: no other site may read or embed them. */
-const SAFE_HEADERS = {
-  "cache-control": "no-store",
-  "cross-origin-resource-policy": "same-origin",
-  "x-content-type-options": "nosniff",
-  connection: "close",
 } as const;
 
 /** Serves `/records`: appends with POST, reads and tails with GET. */
@@ -179,14 +162,26 @@ export class HttpRecords {
   }
 
   async #append(request: IncomingMessage, response: ServerResponse, upload: Upload): Promise<void> {
-    const { context, scheduler } = this.#options;
+    const { context } = this.#options;
     const { leaderId } = context.node.status().raft ?? {};
     // Before the client sends megabytes to the wrong node.
     if (leaderId !== undefined && leaderId !== context.node.nodeId)
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
     const name = parametersOf(request, ["producer"]).get("producer");
+    const decode = bodyDecoder(request.headers["content-encoding"]);
     if (name !== null) await upload.open(name);
     if (request.headers.expect !== undefined) response.writeContinue();
+    await upload.append(decode(this.#chunksOf(request, response, upload)));
+    this.#answer(request, response, 200, upload.written);
+  }
+
+  /** The body as it arrives. A client that stops sending gets its answer from here. */
+  async *#chunksOf(
+    request: IncomingMessage,
+    response: ServerResponse,
+    upload: Upload,
+  ): AsyncGenerator<Buffer> {
+    const { scheduler } = this.#options;
     const silent = new LogError("TIMEOUT", "the rest of the request did not come");
     const end = () => void this.#refuse(request, response, silent, upload);
     const watch = () => scheduler.after(MAX_SILENCE_MS, end);
@@ -194,23 +189,21 @@ export class HttpRecords {
     try {
       for await (const chunk of request.iterator({ destroyOnReturn: false })) {
         cancel();
-        // What comes after the answer must not be written.
-        if (response.headersSent) return void response.destroy();
-        await upload.add(chunk as Buffer);
+        if (response.headersSent) break;
+        yield chunk as Buffer;
         cancel = watch();
       }
     } finally {
       cancel();
     }
-    if (response.headersSent) return;
-    await upload.end();
-    this.#answer(request, response, 200, upload.written);
+    // What comes after the answer must not be written.
+    if (response.headersSent) throw silent;
   }
 
   async #read(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { context, scheduler } = this.#options;
     const { from: wanted, limit, consistency } = queryOf(request);
-    const follows = request.headers.accept?.includes("text/event-stream") === true;
+    const follows = wantsEvents(request);
     const signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     if (follows && consistency === "linearizable") context.calls.needLeader(signal);
     const ends = await context.node.offsets(consistency, { signal });
@@ -269,8 +262,10 @@ export class HttpRecords {
       const follow = `send it to ${leader}; curl -L does so`;
       return this.#answer(request, response, 307, { ...answer, hint: follow });
     }
+    const status = STATUS_OF_CODE[code];
     if (retryable) response.setHeader("retry-after", "1");
-    this.#answer(request, response, STATUS_OF_CODE[code], answer);
+    if (wantsEvents(request) && TEMPORARY.has(status)) return postponeEvents(response, answer);
+    this.#answer(request, response, status, answer);
   }
 
   /** The same request at the leader; undefined if this node does not know where that is. */
@@ -298,219 +293,6 @@ export class HttpRecords {
     const cancel = this.#options.scheduler.after(REFUSED_GRACE_MS, () => response.destroy());
     response.once("close", cancel);
   }
-}
-
-/** What a request has appended so far. */
-interface Written {
-  readonly records: number;
-  /** Those of them that an earlier request had appended. */
-  readonly duplicates?: number;
-  /** How many more lines the log knows under the name than the whole request has. */
-  readonly beyondInput?: number;
-  readonly warning?: string;
-  readonly firstOffset?: number;
-  readonly lastOffset?: number;
-}
-
-/** Appends the lines of a request, one batch after the other. */
-class Upload {
-  readonly #log: LogHandlers;
-  readonly #isJson: boolean;
-  readonly #splitter: LineSplitter;
-  #lines = 0;
-  #batch: BatchRecord[] = [];
-  #batchBytes = 0;
-  #isNamed = false;
-  #producer: NameOpened | undefined;
-  written: Written = { records: 0 };
-
-  constructor(log: LogHandlers, contentType = "") {
-    this.#log = log;
-    this.#isJson = /json/i.test(contentType);
-    const maxBytes = this.#isJson ? MAX_JSON_LINE_BYTES : MAX_RECORD_BYTES;
-    this.#splitter = new LineSplitter(maxBytes, (lineNumber) => {
-      throw new LogError("RECORD_TOO_LARGE", `line ${lineNumber} has more than ${maxBytes} bytes`, {
-        hint: "store the large value elsewhere and append its name",
-      });
-    });
-  }
-
-  /** Continues after the lines that earlier requests with this name have appended. */
-  async open(name: string): Promise<void> {
-    this.#isNamed = true;
-    this.#producer = await this.#log.context.node.names.open("producer", name);
-  }
-
-  /** Whether the same request can be sent again, and no record is written twice. */
-  mayRepeat(outcome: Outcome): boolean {
-    return this.#isNamed || (outcome === "failed" && this.written.records === 0);
-  }
-
-  async add(chunk: Buffer): Promise<void> {
-    for (const line of this.#splitter.split(chunk)) if (this.#take(line)) await this.#send();
-  }
-
-  /** The client has sent everything. */
-  async end(): Promise<void> {
-    const last = this.#splitter.rest();
-    if (last !== undefined) this.#take(last);
-    if (this.#batch.length > 0) await this.#send();
-    const beyondInput = (this.#producer?.next ?? 0) - this.#lines;
-    const warning =
-      "the log knows more lines under this name, so nothing was appended; " +
-      "if this is another input, give it another name";
-    if (this.#lines > 0 && beyondInput > 0)
-      this.written = { ...this.written, beyondInput, warning };
-    if (this.#lines > 0) return;
-    throw new LogError("INVALID_ARGUMENT", "the request has no records", {
-      hint: "each line of its body is one: curl --data-binary @FILE",
-    });
-  }
-
-  /** Returns whether the batch is full. */
-  #take(line: Buffer): boolean {
-    if (this.#lines++ < (this.#producer?.next ?? 0)) {
-      const records = this.#lines;
-      this.written = { records, duplicates: records };
-      return false;
-    }
-    const record = this.#isJson
-      ? batchRecordOf(parseRecordJson(line.toString(), `line ${this.#lines}`))
-      : { key: undefined, value: line, headers: [] };
-    this.#batch.push(record);
-    this.#batchBytes += recordSize(record);
-    return this.#batch.length >= BATCH_RECORDS || this.#batchBytes >= BATCH_BYTES;
-  }
-
-  async #send(): Promise<void> {
-    const { context, pending } = this.#log;
-    const recordCount = this.#batch.length;
-    const batch = encodeRecordBatch(this.#batch);
-    this.#batch = [];
-    this.#batchBytes = 0;
-    const { offset } = await append(context, pending, {
-      batch,
-      recordCount,
-      producerId: this.#producer?.id ?? 0,
-      producerEpoch: this.#producer?.epoch ?? 0,
-      producerSequence: this.#producer === undefined ? 0 : this.#lines - recordCount,
-    });
-    const { firstOffset = offset } = this.written;
-    const lastOffset = offset + recordCount - 1;
-    this.written = { ...this.written, records: this.#lines, firstOffset, lastOffset };
-  }
-}
-
-/** What a reader asks for. */
-interface Query {
-  readonly from: ReadFrom;
-  readonly limit: number;
-  readonly consistency: Consistency;
-}
-
-/** @throws LogError INVALID_ARGUMENT */
-function queryOf(request: IncomingMessage): Query {
-  const { headers } = request;
-  const query = parametersOf(request, ["from", "limit", "consistency"]);
-  const last = headers["last-event-id"]?.toString();
-  const wanted = query.get("from") ?? "start";
-  const from = last === undefined ? readFromIn(wanted) : afterEvent(last);
-  if (from === undefined) {
-    const hint = "start, end, an offset, -N for the last N, or @time: @2026-01-31T12:00:00Z";
-    throw invalid(`"${last ?? wanted}" is no position`, hint);
-  }
-  const limit = Number(query.get("limit") ?? Number.POSITIVE_INFINITY);
-  if (!(limit > 0) || (query.has("limit") && !Number.isSafeInteger(limit)))
-    throw invalid(`limit: "${query.get("limit")}" is no number of records`, "limit=100");
-  const consistency = query.get("consistency") ?? "linearizable";
-  if (consistency !== "linearizable" && consistency !== "local")
-    throw invalid(`consistency: "${consistency}" is not known`, "linearizable, or local");
-  return { from, limit, consistency };
-}
-
-/** @throws LogError INVALID_ARGUMENT when there are others than `known` */
-function parametersOf({ url = "" }: IncomingMessage, known: readonly string[]): URLSearchParams {
-  const given = new URLSearchParams(url.split("?")[1]);
-  for (const name of given.keys())
-    if (!known.includes(name))
-      throw invalid(`there is no parameter "${name}" here`, known.join(", "));
-  return given;
-}
-
-/** The id of an event is the offset of its record; -1 stands before the first one. */
-function afterEvent(id: string): ReadFrom | undefined {
-  return /^(-1|\d{1,15})$/.test(id) ? { offset: Number(id) + 1 } : undefined;
-}
-
-function invalid(message: string, hint: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message, { hint });
-}
-
-/** Writes records as lines of JSON or as events, at the pace of the reader. */
-class RecordOutput {
-  readonly #response: ServerResponse;
-  readonly #signal: AbortSignal;
-  /** Present: it writes events. */
-  readonly #scheduler: Scheduler | undefined;
-
-  constructor(response: ServerResponse, signal: AbortSignal, scheduler: Scheduler | undefined) {
-    this.#response = response;
-    this.#signal = signal;
-    this.#scheduler = scheduler;
-  }
-
-  begin(from: number): void {
-    const type = this.#scheduler === undefined ? "application/x-ndjson" : "text/event-stream";
-    this.#response.writeHead(200, { ...SAFE_HEADERS, "content-type": `${type}; charset=utf-8` });
-    this.#response.flushHeaders();
-    if (this.#scheduler === undefined) return;
-    // A reader that loses this node before the first record continues here all the same.
-    this.#response.write(`id: ${from - 1}\n\n`);
-    this.#beat(this.#scheduler);
-  }
-
-  /** Resolves when there is room for more. */
-  async write(records: readonly LogRecord[]): Promise<void> {
-    if (records.length === 0) return;
-    const lines = records.map((record) => {
-      const json = JSON.stringify(recordJson(printed(record)));
-      return this.#scheduler === undefined
-        ? `${json}\n`
-        : `id: ${record.offset}\ndata: ${json}\n\n`;
-    });
-    if (this.#response.write(lines.join(""))) return;
-    await once(this.#response, "drain", { signal: this.#signal });
-  }
-
-  #beat(scheduler: Scheduler): void {
-    if (this.#signal.aborted) return;
-    let cancel: Cancel;
-    const beatLater = (): void => {
-      cancel = scheduler.after(HEARTBEAT_MS, () => {
-        if (!this.#response.writableNeedDrain) this.#response.write(":\n\n");
-        beatLater();
-      });
-    };
-    beatLater();
-    this.#signal.addEventListener("abort", () => cancel(), { once: true });
-  }
-}
-
-/** Node's `fetch` takes the end of the connection for the end of the answer, but no bad chunk. */
-function breakOff({ chunkedEncoding, socket }: ServerResponse): void {
-  if (chunkedEncoding) socket?.write("!CORRUPT\r\n");
-  socket?.destroySoon();
-}
-
-function printed(record: LogRecord) {
-  const { key, value, headers, producerId: id, producerEpoch, producerSequence } = record;
-  return {
-    ...record,
-    key: key === undefined ? null : key,
-    value: value === undefined ? null : value,
-    headers: new Map(headers.map((header) => [header.name, Buffer.from(header.value).toString()])),
-    producer: id === 0 ? undefined : { id, epoch: producerEpoch, sequence: producerSequence },
-  };
 }
 
 /** An answer as {@link OpenCalls} follows it. */

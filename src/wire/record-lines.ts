@@ -1,7 +1,6 @@
 import { isUtf8 } from "node:buffer";
-import { LogError } from "../common/errors.ts";
 import type { ProducerStamp } from "../common/frame.ts";
-import { type BatchRecord, hasLoneSurrogate } from "./record-batch.ts";
+import type { BatchRecord } from "./record-batch.ts";
 
 /** Records as lines of text: what the command line and HTTP read and write. */
 
@@ -45,60 +44,14 @@ export function bytesJson(bytes: Uint8Array): JsonBytes {
 export interface RecordInput {
   readonly key: Buffer | undefined;
   readonly value: Buffer | undefined;
-  readonly headers: Readonly<Record<string, string>> | undefined;
+  readonly headers: ReadonlyMap<string, string> | undefined;
 }
-
-/**
- * Reads what {@link recordJson} makes of a record; ignores other fields. `name` is for the error:
- * `line 3`.
- * @throws LogError INVALID_ARGUMENT
- */
-export function parseRecordJson(text: string, name: string): RecordInput {
-  const refuse = (fault: string) =>
-    new LogError("INVALID_ARGUMENT", `${name} ${fault}`, {
-      hint: 'such as {"key":"o-1","value":"42"}, or what `balsa tail -w ndjson` prints',
-    });
-  const wellFormed = (field: string, string: string): string => {
-    if (hasLoneSurrogate(string)) throw refuse(`has half of a surrogate pair in a ${field}`);
-    return string;
-  };
-  const bytesIn = (field: string, json: unknown): Buffer | undefined => {
-    if (json === undefined || json === null) return undefined;
-    if (typeof json === "string") return Buffer.from(wellFormed(field, json));
-    const { base64 } = json as { readonly base64?: unknown };
-    if (typeof base64 === "string" && BASE64.test(base64)) return Buffer.from(base64, "base64");
-    throw refuse(`has a ${field} that is neither a text nor {"base64":"…"}`);
-  };
-  let record: Partial<Record<string, unknown>>;
-  try {
-    record = Object(JSON.parse(text)) as typeof record;
-  } catch {
-    throw refuse("is not JSON");
-  }
-  const { key, value, headers } = record;
-  if (value === undefined) throw refuse("has no value");
-  if (typeof (headers ?? {}) !== "object" || Array.isArray(headers))
-    throw refuse("has headers that are no object");
-  const texts = Object.values(Object(headers) as object);
-  if (!texts.every((header) => typeof header === "string"))
-    throw refuse("has a header that is no text");
-  for (const part of [...Object.keys(Object(headers) as object), ...texts])
-    wellFormed("header", part);
-  return {
-    key: bytesIn("key", key),
-    value: bytesIn("value", value),
-    headers: texts.length === 0 ? undefined : (headers as RecordInput["headers"]),
-  };
-}
-
-/** A decoder skips other characters, and stops at the first `=`. */
-const BASE64 = /^[\w+/\s-]*(=\s*){0,2}$/;
 
 const NO_HEADERS: BatchRecord["headers"] = [];
 
 export function batchRecordOf({ key, value, headers }: RecordInput): BatchRecord {
   if (headers === undefined) return { key, value, headers: NO_HEADERS };
-  const written = Object.entries(headers).map(([name, text]) => ({
+  const written = [...headers].map(([name, text]) => ({
     name,
     value: Buffer.from(text),
   }));
@@ -133,7 +86,28 @@ export function readFromIn(text: string): ReadFrom | undefined {
   return timestamp >= 0 ? { timestamp } : undefined;
 }
 
+/** Whether the bytes are the start of a gzip file. */
+export function beginsLikeGzip(bytes: Buffer): boolean {
+  return bytes.toString("hex", 0, 3) === "1f8b08";
+}
+
+/** The same stream, whose first chunk has at least `bytes` bytes, or all that there are. */
+export async function* withHead(
+  chunks: AsyncIterable<Buffer>,
+  bytes: number,
+): AsyncGenerator<Buffer> {
+  let head: Buffer | undefined = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    const joined: Buffer = head === undefined ? chunk : Buffer.concat([head, chunk]);
+    head = head !== undefined && joined.length < bytes ? joined : undefined;
+    if (head === undefined) yield joined;
+  }
+  if (head !== undefined) yield head;
+}
+
 const NEWLINE = 0x0a;
+/** A line that arrives in more pieces is copied: a piece of one byte takes hundreds in memory. */
+const MAX_SMALL_PARTS = 1024;
 
 /** Splits a stream of bytes at `\n`, or at another byte. */
 export class LineSplitter {
@@ -141,6 +115,8 @@ export class LineSplitter {
   readonly #tooLong: (lineNumber: number) => void;
   readonly #delimiter: number | "none";
   #parts: Buffer[] = [];
+  /** How many of the first parts are made of many. */
+  #joined = 0;
   #bytes = 0;
   #isTooLong = false;
   #lineNumber = 1;
@@ -181,6 +157,8 @@ export class LineSplitter {
     if (this.#isTooLong) return;
     this.#parts.push(part);
     this.#bytes += part.length;
+    if (this.#parts.length - this.#joined >= MAX_SMALL_PARTS)
+      this.#parts.push(Buffer.concat(this.#parts.splice(this.#joined++)));
     if (this.#bytes <= this.#maxBytes) return;
     this.#parts = [];
     this.#isTooLong = true;
@@ -191,6 +169,7 @@ export class LineSplitter {
     const parts = this.#parts;
     const isWhole = !this.#isTooLong;
     this.#parts = [];
+    this.#joined = 0;
     this.#bytes = 0;
     this.#isTooLong = false;
     this.#lineNumber++;

@@ -120,9 +120,11 @@ describe("append", () => {
         .map((line) => JSON.parse(line) as Record<string, unknown>)
         .map(({ key, value, headers }) => ({ key, value, headers }));
     expect(await parts(to)).toEqual(await parts(from));
-    const bad = await single.balsa(["append", "-J"], { input: '{"value":"x"}\n{"value":7}\n' });
+    const bad = await single.balsa(["append", "-J"], {
+      input: '{"value":"x"}\n{"key":7,"value":"y"}\n',
+    });
     expect(bad.code).toBe(3);
-    expect(bad.stderr).toContain("line 2 has a value that is neither a text nor");
+    expect(bad.stderr).toContain("line 2 has a key that is neither a text nor");
   });
 
   it("waits for sent records before it reports such a line", async () => {

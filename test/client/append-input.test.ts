@@ -1,6 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Client, codecs, connect } from "../../src/index.ts";
-import { parseRecordJson } from "../../src/wire/record-lines.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 
 let cluster: FakeCluster;
@@ -155,15 +154,5 @@ describe("client.producer", () => {
     ["the codec is a function", { codec: codecs.json }],
   ])("refuses its arguments because %s", (message, options) => {
     expect(() => client.producer(options as never)).toThrow(message);
-  });
-});
-
-describe("A record as a line of JSON", () => {
-  it.each([
-    ['{"value":"\\ud83d"}', "half of a surrogate pair in a value"],
-    ['{"value":{"base64":"not base64!"}}', "neither a text nor"],
-    ['{"value":"v","headers":"a=1"}', "headers that are no object"],
-  ])("is refused if it would be stored changed: %s", (line, message) => {
-    expect(() => parseRecordJson(line, "line 1")).toThrow(message);
   });
 });

@@ -6,6 +6,7 @@ import {
 } from "../../client/import.ts";
 import type { AppendAck, Client } from "../../client/index.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
+import { JsonRecords } from "../../wire/json-records.ts";
 import { batchesOfLines, batchesOfValues } from "../append-input.ts";
 import { importFailure, importWarning } from "../append-report.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
@@ -123,6 +124,7 @@ const EXIT_OF_SIGNAL = { SIGINT: EXIT.interrupted, SIGTERM: EXIT.terminated } as
 /** Connects an import with the process: its input, output and signals. */
 class AppendRun {
   readonly #args: Arguments;
+  readonly #json = new JsonRecords();
   #progress = new AppendProgress();
   #result: ImportResult | undefined;
   #printing: boolean;
@@ -177,14 +179,16 @@ class AppendRun {
 
   #printSummary(result: ImportResult): void {
     const { skipped, unacknowledged, beyondInput } = result;
-    const warning = importWarning(result, this.#args);
+    const { ignoredFields } = this.#json;
+    const warnings = [importWarning(result, this.#args) ?? [], this.#json.warning ?? []].flat();
     if (this.#asJson) {
       const line = JSON.stringify({
         ...this.#progress.summary(),
         skipped: skipped || undefined,
         unacknowledged,
         beyondInput: beyondInput || undefined,
-        warning,
+        ignoredFields: ignoredFields.length === 0 ? undefined : ignoredFields,
+        warning: warnings.join("; ") || undefined,
       });
       // Acknowledgements on stdout are the data; the summary would be one object too many.
       if (this.#args.printAcks) say(line);
@@ -196,7 +200,7 @@ class AppendRun {
       const known = skipped === 0 ? "" : `; ${grouped(skipped)} were in the log before`;
       say(`acknowledged: ${this.#progress.line()}${known}${rest}`);
     }
-    if (warning !== undefined) say(`warning: ${warning}`);
+    for (const warning of warnings) say(`warning: ${warning}`);
   }
 
   get #asJson(): boolean {
@@ -206,8 +210,8 @@ class AppendRun {
   #batches(): AsyncIterable<Batch> | Iterable<Batch> {
     const { value: values, key, keyDelimiter, header, tombstone, rate } = this.#args;
     const maxRecords = rate === undefined ? undefined : Math.max(1, Math.floor(rate / 20));
-    const isJson = this.#args.fromJson;
-    const options = { isJson, key, keyDelimiter, headers: header, tombstone, maxRecords };
+    const json = this.#args.fromJson ? this.#json : undefined;
+    const options = { json, key, keyDelimiter, headers: header, tombstone, maxRecords };
     if (values.length > 0) return batchesOfValues(values, options);
     if (process.stdin.isTTY === true) say("reading lines from the terminal; Ctrl-D ends");
     return batchesOfLines(process.stdin, options, this.#args.delimiter);

@@ -1,6 +1,7 @@
 import { request } from "node:https";
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
+import { deflateSync, gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
@@ -55,7 +56,7 @@ interface Answer {
 
 async function post(
   url: string,
-  body: string,
+  body: string | Buffer,
   headers: Record<string, string> = {},
 ): Promise<Answer> {
   const response = await fetch(url, { method: "POST", body, headers });
@@ -135,12 +136,12 @@ describe("POST /records", () => {
   it("writes nothing of a request of one batch that has a mistake", async () => {
     await using served = await serve();
     const [url] = served.urls;
-    const answer = await post(url, '{"value":"a"}\n{"value":1}\n', NDJSON);
+    const answer = await post(url, '{"value":"a"}\n{"key":1,"value":"b"}\n', NDJSON);
     expect(answer).toMatchObject({
       status: 400,
       body: {
         code: "INVALID_ARGUMENT",
-        message: 'line 2 has a value that is neither a text nor {"base64":"…"}',
+        message: 'line 2 has a key that is neither a text nor {"base64":"…"}',
         hint: expect.stringContaining("tail -w ndjson") as string,
         outcome: "failed",
         records: 0,
@@ -262,6 +263,88 @@ describe("POST /records", () => {
   });
 });
 
+describe("POST /records of a file as people write it", () => {
+  const GZIP = { "content-encoding": "gzip" };
+  const lines = '{"value":"ü"}\r\n\r\n{"value":{"total":42}}\r\n\r\n';
+
+  it.each<[string, Buffer, Record<string, string>]>([
+    ["a byte order mark", Buffer.from(`\uFEFF${lines}`), {}],
+    ["UTF-16", Buffer.from(`\uFEFF${lines}`, "utf16le"), {}],
+    ["a charset", Buffer.from(lines), { "content-type": "application/json; charset=UTF-8" }],
+    ["gzip", gzipSync(lines), GZIP],
+    [
+      "two gzip files",
+      Buffer.concat([gzipSync(lines.slice(0, 5)), gzipSync(lines.slice(5))]),
+      GZIP,
+    ],
+    ["deflate", deflateSync(lines), { "content-encoding": "Deflate" }],
+  ])("stores the same records with %s", async (_, body, headers) => {
+    await using served = await serve();
+    const [url] = served.urls;
+    const answer = await post(url, body, { ...NDJSON, ...headers });
+    expect(answer.body).toEqual({ records: 2, firstOffset: 0, lastOffset: 1 });
+    expect(await values(url)).toEqual(["ü", '{"total":42}']);
+  });
+
+  it.each<[string, number, Buffer, Record<string, string>]>([
+    [
+      "line 1 is not UTF-8 at byte 10",
+      400,
+      Buffer.from('{"key":"Mü","value":""}', "latin1"),
+      NDJSON,
+    ],
+    ["are no object", 400, Buffer.from(`{"value":"a","headers":"${"x".repeat(2e6)}"}`), NDJSON],
+    ["line 2 makes a record of", 413, Buffer.from(`\n{"value":"${"x".repeat(2e6)}"}`), NDJSON],
+    ["does not say so", 400, gzipSync("a"), {}],
+    ['"br" is not decoded', 400, Buffer.from("a"), { "content-encoding": "br" }],
+    ["incorrect header check", 400, Buffer.from("a\nb\n"), GZIP],
+    ["unexpected end of file", 400, gzipSync("a\n".repeat(20_000)).subarray(0, -4), GZIP],
+    ["other bytes follow", 400, Buffer.concat([deflateSync("a\n"), Buffer.from("b")]), GZIP],
+    ["200 times its size", 413, gzipSync(Buffer.alloc(8 << 20, "\n")), GZIP],
+  ])("appends nothing and says: %s", async (message, status, body, headers) => {
+    await using served = await serve();
+    expect(await post(served.urls[0], body, headers)).toMatchObject({
+      status,
+      body: { message: expect.stringContaining(message), records: 0 },
+    });
+    expect(served.cluster.node("n1").nextOffset).toBe(0);
+  });
+
+  it("decodes a compressed body of several batches", async () => {
+    await using served = await serve();
+    const sent = Array.from({ length: 6000 }, (_, i) => `${i * 7919} `.repeat(120));
+    const answer = await post(served.urls[0], gzipSync(sent.join("\n"), { level: 1 }), GZIP);
+    expect(answer.body).toMatchObject({ records: 6000 });
+    expect(await values(`${served.urls[0]}?from=-2`)).toEqual(sent.slice(-2));
+  });
+
+  it("names the fields that it ignores", async () => {
+    await using served = await serve();
+    expect(await post(served.urls[0], '{"sensor":"t1","value":"21.5"}', NDJSON)).toMatchObject({
+      status: 200,
+      body: { ignoredFields: ["sensor"], warning: expect.stringContaining('ignored "sensor"') },
+    });
+  });
+
+  it("gives a blank line no sequence", async () => {
+    await using served = await serve();
+    await served.cluster.node("n1").names.open("producer", "known", { next: 2 });
+    const text = '{"value":"a"}\n\n{"value":"b"}\n\n{"value":"c"}\n';
+    const answer = await post(`${served.urls[0]}?producer=known`, text, NDJSON);
+    expect(answer.body).toMatchObject({ records: 3, duplicates: 2 });
+    expect(await values(served.urls[0])).toEqual(["c"]);
+  });
+
+  it("takes the name of a producer whole, or refuses it", async () => {
+    await using served = await serve();
+    const named = (query: string) => post(`${served.urls[0]}?${query}`, "a");
+    expect((await named("producer=M%FCller")).body["message"]).toContain("%FC in the address");
+    expect((await named("producer=a&producer=b")).body["message"]).toContain("several values");
+    await named("producer=M%C3%BCller?100%");
+    expect(served.cluster.node("n1").names.find("producer", "Müller?100%")).toBeDefined();
+  });
+});
+
 describe("GET /records", () => {
   it("answers the records up to the end, from any position, on any node", async () => {
     await using served = await serve();
@@ -368,6 +451,18 @@ describe("an event stream", () => {
         expect(value).toBe("b");
         break;
       }
+  });
+
+  it("breaks off while there is no leader, since another status than 200 is final", async () => {
+    await using served = await serve();
+    served.cluster.node("n1").refuseReads = new LogError("NO_QUORUM", "no leader is known");
+    const head = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
+    const answer = (await raw(served.urls[0], head).toArray()).join("");
+    expect(answer).toMatch(/^HTTP\/1.1 200 .*content-type: text\/event-stream/s);
+    // No event, and no last chunk.
+    expect(answer).toMatch(/\r\nretry: 1000\n: \{"code":"NO_QUORUM".*\}\n\r\n$/);
+    const headers = { accept: "text/event-stream" };
+    expect((await fetch(`${served.urls[0]}?from=never`, { headers })).status).toBe(400);
   });
 
   it("shows that the node is there while nothing is appended", async () => {

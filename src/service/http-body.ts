@@ -1,0 +1,114 @@
+import { createUnzip } from "node:zlib";
+import { LogError } from "../common/errors.ts";
+import { beginsLikeGzip, withHead } from "../wire/record-lines.ts";
+import { invalid } from "./http-query.ts";
+
+type Decoder = (chunks: AsyncIterable<Buffer>) => AsyncIterable<Buffer>;
+
+/** So much of a compressed body is decoded whatever its ratio, and before any of it is used. */
+const FREE_BYTES = 4 << 20;
+/** Beyond that, it may grow by this factor. Logs grow by 5 to 50, and a bomb by 1000. */
+const MAX_EXPANSION = 200;
+
+/**
+ * The decoder for a request with this `Content-Encoding`.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function bodyDecoder(contentEncoding = ""): Decoder {
+  const encoding = contentEncoding.toLowerCase();
+  if (encoding === "") return undeclared;
+  // Some clients name their character set here.
+  if (/^(identity|utf-?8)$/.test(encoding)) return (chunks) => chunks;
+  if (/^(gzip|x-gzip|deflate)$/.test(encoding)) return inflated;
+  throw invalid(
+    `Content-Encoding "${contentEncoding}" is not decoded here`,
+    "send the body as it is, or with gzip or deflate",
+  );
+}
+
+/** A gzip file would be cut into records wherever it has the byte of a newline. */
+async function* undeclared(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let isFirst = true;
+  for await (const chunk of withHead(chunks, 3)) {
+    if (isFirst && beginsLikeGzip(chunk))
+      throw invalid(
+        "the body is compressed with gzip, but the request does not say so",
+        "add -H 'Content-Encoding: gzip'; with 'identity' the bytes are stored as they are",
+      );
+    isFirst = false;
+    yield chunk;
+  }
+}
+
+/** Holds back the start, so that nothing is appended of a bomb, or of a small corrupt body. */
+async function* inflated(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  using inflater = new Inflater();
+  const held: Buffer[] = [];
+  for await (const part of inflater.decode(chunks)) {
+    held.push(part);
+    if (inflater.decodedBytes > FREE_BYTES) yield* held.splice(0);
+  }
+  yield* held;
+}
+
+/** Drives zlib by hand: a pipeline would read ahead, and destroy the request before its answer. */
+class Inflater implements Disposable {
+  readonly #zlib = createUnzip();
+  #wake = (): void => {};
+  decodedBytes = 0;
+
+  constructor() {
+    for (const event of ["readable", "end", "error"]) this.#zlib.on(event, () => this.#wake());
+  }
+
+  /** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
+  async *decode(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+    const zlib = this.#zlib;
+    let received = 0;
+    for await (const chunk of chunks) {
+      let isTaken = false;
+      received += chunk.length;
+      zlib.write(chunk, () => {
+        isTaken = true;
+        this.#wake();
+      });
+      yield* this.#partsUntil(() => isTaken);
+      if (zlib.bytesWritten < received) throw undecodable("other bytes follow its end");
+    }
+    zlib.end();
+    yield* this.#partsUntil(() => zlib.readableEnded);
+  }
+
+  async *#partsUntil(isDone: () => boolean): AsyncGenerator<Buffer> {
+    const zlib = this.#zlib;
+    for (;;) {
+      if (zlib.errored !== null) throw undecodable(zlib.errored.message);
+      const part = zlib.read() as Buffer | null;
+      if (part !== null) yield this.#counted(part);
+      else if (isDone()) return;
+      else await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+  }
+
+  #counted(part: Buffer): Buffer {
+    this.decodedBytes += part.length;
+    if (this.decodedBytes <= Math.max(FREE_BYTES, MAX_EXPANSION * this.#zlib.bytesWritten))
+      return part;
+    throw new LogError(
+      "RECORD_TOO_LARGE",
+      `the compressed body grows to more than ${MAX_EXPANSION} times its size`,
+      { hint: "send it without compression" },
+    );
+  }
+
+  [Symbol.dispose](): void {
+    this.#zlib.destroy();
+  }
+}
+
+function undecodable(cause: string): LogError {
+  return invalid(
+    `the body cannot be decompressed: ${cause}`,
+    "check the file with `gzip -t`, and send it with --data-binary, not with -d",
+  );
+}

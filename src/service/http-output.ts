@@ -1,0 +1,100 @@
+import { once } from "node:events";
+import type { ServerResponse } from "node:http";
+import type { Cancel, Scheduler } from "../common/ports.ts";
+import type { LogRecord } from "../wire/log-messages.ts";
+import { recordJson } from "../wire/record-lines.ts";
+
+/** So often a quiet event stream sends a comment, which distinguishes it from a lost node. */
+export const HEARTBEAT_MS = 10_000;
+/** How long an `EventSource` waits before it asks again. */
+const RECONNECT_MS = 1_000;
+
+/** Headers of all answers: no other site may read or embed them. */
+export const SAFE_HEADERS = {
+  "cache-control": "no-store",
+  "cross-origin-resource-policy": "same-origin",
+  "x-content-type-options": "nosniff",
+  connection: "close",
+} as const;
+
+/** Writes records as lines of JSON or as events, at the pace of the reader. */
+export class RecordOutput {
+  readonly #response: ServerResponse;
+  readonly #signal: AbortSignal;
+  /** Present: it writes events. */
+  readonly #scheduler: Scheduler | undefined;
+
+  constructor(response: ServerResponse, signal: AbortSignal, scheduler: Scheduler | undefined) {
+    this.#response = response;
+    this.#signal = signal;
+    this.#scheduler = scheduler;
+  }
+
+  begin(from: number): void {
+    const type = this.#scheduler === undefined ? "application/x-ndjson" : "text/event-stream";
+    writeHead(this.#response, type);
+    this.#response.flushHeaders();
+    if (this.#scheduler === undefined) return;
+    // A reader that loses this node before the first record continues here all the same.
+    this.#response.write(`id: ${from - 1}\n\n`);
+    this.#beat(this.#scheduler);
+  }
+
+  /** Resolves when there is room for more. */
+  async write(records: readonly LogRecord[]): Promise<void> {
+    if (records.length === 0) return;
+    const lines = records.map((record) => {
+      const json = JSON.stringify(recordJson(printed(record)));
+      return this.#scheduler === undefined
+        ? `${json}\n`
+        : `id: ${record.offset}\ndata: ${json}\n\n`;
+    });
+    if (this.#response.write(lines.join(""))) return;
+    await once(this.#response, "drain", { signal: this.#signal });
+  }
+
+  #beat(scheduler: Scheduler): void {
+    if (this.#signal.aborted) return;
+    let cancel: Cancel;
+    const beatLater = (): void => {
+      cancel = scheduler.after(HEARTBEAT_MS, () => {
+        if (!this.#response.writableNeedDrain) this.#response.write(":\n\n");
+        beatLater();
+      });
+    };
+    beatLater();
+    this.#signal.addEventListener("abort", () => cancel(), { once: true });
+  }
+}
+
+/**
+ * Answers with an event stream that breaks off at once, with `cause` as a comment. An `EventSource`
+ * asks again after that, whereas any status but 200 ends it for good. There is no empty line: it
+ * would end an event without an id, which may reset the reader's position.
+ */
+export function postponeEvents(response: ServerResponse, cause: object): void {
+  writeHead(response, "text/event-stream");
+  const text = `retry: ${RECONNECT_MS}\n: ${JSON.stringify(cause)}\n`;
+  response.write(text, () => response.socket?.destroySoon());
+}
+
+function writeHead(response: ServerResponse, type: string): void {
+  response.writeHead(200, { ...SAFE_HEADERS, "content-type": `${type}; charset=utf-8` });
+}
+
+/** Node's `fetch` takes the end of the connection for the end of the answer, but no bad chunk. */
+export function breakOff({ chunkedEncoding, socket }: ServerResponse): void {
+  if (chunkedEncoding) socket?.write("!CORRUPT\r\n");
+  socket?.destroySoon();
+}
+
+function printed(record: LogRecord) {
+  const { key, value, headers, producerId: id, producerEpoch, producerSequence } = record;
+  return {
+    ...record,
+    key: key === undefined ? null : key,
+    value: value === undefined ? null : value,
+    headers: new Map(headers.map((header) => [header.name, Buffer.from(header.value).toString()])),
+    producer: id === 0 ? undefined : { id, epoch: producerEpoch, sequence: producerSequence },
+  };
+}

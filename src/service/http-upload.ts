@@ -1,0 +1,148 @@
+import { LogError, type Outcome } from "../common/errors.ts";
+import { MAX_RECORD_BYTES } from "../common/limits.ts";
+import type { NameOpened } from "../runtime/node-api.ts";
+import { asUtf8, JsonRecords } from "../wire/json-records.ts";
+import { type BatchRecord, encodeRecordBatch, recordSize } from "../wire/record-batch.ts";
+import { batchRecordOf, LineSplitter } from "../wire/record-lines.ts";
+import { append, type PendingAppends } from "./append.ts";
+import type { ServiceContext } from "./context.ts";
+
+/** A request of at most so many lines and bytes is one batch: all of it is written, or nothing. */
+const BATCH_RECORDS = 10_000;
+const BATCH_BYTES = 1 << 20;
+/** In JSON a byte may need several characters. */
+const MAX_JSON_LINE_BYTES = 2 * MAX_RECORD_BYTES;
+
+/** What an upload shares with the appends by gRPC. */
+export interface AppendHandlers {
+  readonly context: ServiceContext;
+  readonly pending: PendingAppends;
+}
+
+/** What a request has appended so far. */
+interface Written {
+  readonly records: number;
+  /** Those of them that an earlier request had appended. */
+  readonly duplicates?: number;
+  /** How many more lines the log knows under the name than the whole request has. */
+  readonly beyondInput?: number;
+  readonly warning?: string;
+  /** Fields of the lines that are no part of a record. */
+  readonly ignoredFields?: readonly string[];
+  readonly firstOffset?: number;
+  readonly lastOffset?: number;
+}
+
+/** Appends the lines of a request, one batch after the other. */
+export class Upload {
+  readonly #log: AppendHandlers;
+  /** Present: the lines are JSON. */
+  readonly #json: JsonRecords | undefined;
+  readonly #splitter: LineSplitter;
+  #lines = 0;
+  /** The lines without the blank ones of JSON. */
+  #records = 0;
+  #batch: BatchRecord[] = [];
+  #batchBytes = 0;
+  #isNamed = false;
+  #producer: NameOpened | undefined;
+  #written: Written = { records: 0 };
+
+  constructor(log: AppendHandlers, contentType = "") {
+    this.#log = log;
+    this.#json = /json/i.test(contentType) ? new JsonRecords() : undefined;
+    const maxBytes = this.#json === undefined ? MAX_RECORD_BYTES : MAX_JSON_LINE_BYTES;
+    this.#splitter = new LineSplitter(maxBytes, (lineNumber) => {
+      throw tooLarge(`line ${lineNumber} has more than ${maxBytes} bytes`);
+    });
+  }
+
+  get written(): Written {
+    const { ignoredFields, warning } = this.#json ?? {};
+    if (ignoredFields === undefined || warning === undefined) return this.#written;
+    // Where nothing was appended, that is the more urgent warning.
+    return { warning, ...this.#written, ignoredFields };
+  }
+
+  /** Continues after the lines that earlier requests with this name have appended. */
+  async open(name: string): Promise<void> {
+    this.#isNamed = true;
+    this.#producer = await this.#log.context.node.names.open("producer", name);
+  }
+
+  /** Whether the same request can be sent again, and no record is written twice. */
+  mayRepeat(outcome: Outcome): boolean {
+    return this.#isNamed || (outcome === "failed" && this.#written.records === 0);
+  }
+
+  /** Appends the whole body. */
+  async append(body: AsyncIterable<Buffer>): Promise<void> {
+    for await (const chunk of this.#json === undefined ? body : asUtf8(body))
+      for (const line of this.#splitter.split(chunk)) if (this.#take(line)) await this.#send();
+    await this.#end();
+  }
+
+  async #end(): Promise<void> {
+    const last = this.#splitter.rest();
+    if (last !== undefined) this.#take(last);
+    if (this.#batch.length > 0) await this.#send();
+    const beyondInput = (this.#producer?.next ?? 0) - this.#records;
+    const warning =
+      "the log knows more lines under this name, so nothing was appended; " +
+      "if this is another input, give it another name";
+    if (this.#records > 0 && beyondInput > 0)
+      this.#written = { ...this.#written, beyondInput, warning };
+    if (this.#records > 0) return;
+    throw new LogError("INVALID_ARGUMENT", "the request has no records", {
+      hint: "each line of its body is one: curl --data-binary @FILE",
+    });
+  }
+
+  /** Returns whether the batch is full. */
+  #take(line: Buffer): boolean {
+    const record = this.#recordIn(line, `line ${++this.#lines}`);
+    if (record === undefined) return false;
+    if (this.#records++ < (this.#producer?.next ?? 0)) {
+      this.#written = { records: this.#records, duplicates: this.#records };
+      return false;
+    }
+    const size = recordSize(record);
+    if (size > MAX_RECORD_BYTES)
+      throw tooLarge(
+        `line ${this.#lines} makes a record of ${size} bytes; the limit is ${MAX_RECORD_BYTES}`,
+      );
+    this.#batch.push(record);
+    this.#batchBytes += size;
+    return this.#batch.length >= BATCH_RECORDS || this.#batchBytes >= BATCH_BYTES;
+  }
+
+  #recordIn(line: Buffer, place: string): BatchRecord | undefined {
+    if (this.#json === undefined) return { key: undefined, value: line, headers: [] };
+    const input = this.#json.read(line, place);
+    return input && batchRecordOf(input);
+  }
+
+  async #send(): Promise<void> {
+    const { context, pending } = this.#log;
+    const recordCount = this.#batch.length;
+    const batch = encodeRecordBatch(this.#batch);
+    this.#batch = [];
+    this.#batchBytes = 0;
+    const { offset } = await append(context, pending, {
+      batch,
+      recordCount,
+      producerId: this.#producer?.id ?? 0,
+      producerEpoch: this.#producer?.epoch ?? 0,
+      producerSequence: this.#producer === undefined ? 0 : this.#records - recordCount,
+    });
+    const { firstOffset = offset } = this.#written;
+    const lastOffset = offset + recordCount - 1;
+    this.#written = { ...this.#written, records: this.#records, firstOffset, lastOffset };
+  }
+}
+
+function tooLarge(message: string): LogError {
+  return new LogError("RECORD_TOO_LARGE", message, {
+    hint: "store the large value elsewhere and append its name",
+  });
+}

@@ -1,0 +1,41 @@
+/** A member of a JSON object. */
+export interface Member {
+  readonly name: string;
+  /** The value as it is written. */
+  readonly source: string;
+}
+
+/**
+ * The members of `object`, which must be valid JSON. `JSON.parse` alone would round large numbers
+ * and drop the first of two members with one name.
+ */
+export function* membersOf(object: string): Generator<Member> {
+  for (let at = object.indexOf('"'); at !== -1; at = object.indexOf('"', at)) {
+    const nameEnd = afterString(object, at);
+    const name = JSON.parse(object.slice(at, nameEnd)) as string;
+    const start = object.indexOf(":", nameEnd) + 1;
+    at = afterValue(object, start);
+    yield { name, source: object.slice(start, at).trim() };
+  }
+}
+
+/** The position after the string whose quotation mark is at `start`. */
+function afterString(text: string, start: number): number {
+  let at = start + 1;
+  while (at < text.length && text[at] !== '"') at += text[at] === "\\" ? 2 : 1;
+  return at + 1;
+}
+
+/** The position of the comma or brace that ends the value at `start`. */
+function afterValue(text: string, start: number): number {
+  let depth = 0;
+  let at = start;
+  while (at < text.length) {
+    const mark = text[at];
+    if (depth === 0 && (mark === "," || mark === "}")) break;
+    if (mark === "{" || mark === "[") depth++;
+    else if (mark === "}" || mark === "]") depth--;
+    at = mark === '"' ? afterString(text, at) : at + 1;
+  }
+  return at;
+}

@@ -2,7 +2,7 @@ import { nearest } from "../runtime/config/quantity.ts";
 import { useIdentityOf } from "./cluster-client.ts";
 import { badUsage, type CommandGroup, readArguments } from "./command.ts";
 import { withContext } from "./contexts.ts";
-import { EXIT } from "./failure.ts";
+import { EXIT, Failure } from "./failure.ts";
 import { commandHelp, completionsOf, groupHelp } from "./help.ts";
 import { write } from "./output.ts";
 import { printFailure } from "./terminal.ts";
@@ -508,6 +508,19 @@ export async function runCommandLine(words: readonly string[]): Promise<number> 
   }
 }
 
+/** Commands that lock or sync a directory, or signal groups of processes. */
+const NEED_UNIX = /^(start|cluster|chaos run|backup|restore|repair|rescue|maelstrom)\b/;
+
+/** @throws Failure when the command, such as `cluster up`, cannot work on this system */
+function requireSupportedSystem(command: string): void {
+  if (process.platform !== "win32" || !NEED_UNIX.test(command)) return;
+  throw new Failure(
+    EXIT.error,
+    "UNAVAILABLE",
+    `\`balsa ${command}\` does not work on native Windows: run it in WSL 2`,
+  );
+}
+
 /** A flag before the name of the command, whose value may be the next word. */
 const FLAG_BEFORE = /^-(?!h$|-help$|-json$|-verbose$)[^=]+$/;
 
@@ -539,6 +552,7 @@ async function runIn(group: CommandGroup, path: string, words: readonly string[]
   const rest = words.toSpliced(at, 1);
   const full = path === "" ? name : `${path} ${name}`;
   if ("commands" in entry) return runIn(entry, full, rest);
+  requireSupportedSystem(full);
   const command = await entry.load();
   const args = readArguments(full, command, withContext(command, rest));
   if (args === undefined) return write(await commandHelp(full, entry.summary, command));

@@ -1,11 +1,13 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs/promises";
 import net from "node:net";
+import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { FatalError } from "../common/errors.ts";
 import { codeOf, type DirectoryLock, failing, ioError } from "./disk/file-system.ts";
 import { CLAIM_PREFIX, LOCK_FILE } from "./disk/layout.ts";
+import { identify, type ProcessIdentity, readText, verdictOn } from "./node-process-identity.ts";
 
 /*
  * Node.js has no file locks, so the lock is a socket in the directory. Only users who may write
@@ -25,7 +27,10 @@ import { CLAIM_PREFIX, LOCK_FILE } from "./disk/layout.ts";
 const WITHDRAWAL_PATIENCE_MS = 10_000;
 const POLL_MS = 10;
 
-/** The file system has no sockets (or, without `/proc`, their path is too long). */
+/** The longest path of a socket on macOS and the BSDs, less a slash and the name of a claim. */
+const MAX_SOCKET_BASE_BYTES = 103 - 40;
+
+/** The file system has no sockets. */
 const NO_SOCKETS: ReadonlySet<string> = new Set([
   ...["EPERM", "ENOTSUP", "EOPNOTSUPP", "ENOSYS", "EINVAL", "ENAMETOOLONG"],
 ]);
@@ -50,7 +55,11 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
       // A process that cannot be seen has the old name: a stranger, or the first version in another
       // container, which has written `LOCK`.
       const elsewhere = claimed && oldName === undefined && (await mayBeElsewhere(holder));
-      if (elsewhere || (await isAlive(holder))) throw inUse(directory, holder.pid);
+      const verdict = await verdictOn(holder);
+      if (elsewhere || verdict === "running") throw inUse(directory, holder.pid);
+      // A holder with a claim is dead when no process listens there, whichever has its pid now.
+      if (verdict === "unknown" && !(claimed && holder.claimed))
+        throw inUse(directory, holder.pid, `if that is no node of Balsa, remove ${file}`);
     }
     await writeHolder(file, directory, claimed);
     // The first version reads `LOCK` after it took the old name: it finds it now, or is found here.
@@ -67,9 +76,13 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   };
 }
 
-function inUse(directory: string, pid: number | undefined): FatalError {
+function inUse(
+  directory: string,
+  pid: number | undefined,
+  otherwise = "use another directory",
+): FatalError {
   const who = pid === undefined ? "another process" : `process ${pid}`;
-  const fix = "stop it first, or use another directory";
+  const fix = `stop it first, or ${otherwise}`;
   return new FatalError("io", `${directory} is in use by ${who}; ${fix}`);
 }
 
@@ -77,11 +90,8 @@ function inUse(directory: string, pid: number | undefined): FatalError {
  * Claims the directory; returns the function that withdraws the claim, or nothing without sockets.
  */
 async function claim(directory: string): Promise<(() => Promise<void>) | undefined> {
-  const folder = await failing("open", directory, fs.open(directory, "r"));
+  const { socketBase, forget } = await shortPathTo(directory);
   try {
-    // The path of a socket has 107 bytes at most; on Linux there is a short one to every place.
-    const short = `/proc/self/fd/${folder.fd}`;
-    const socketBase = (await readText("/proc/self/stat")) === undefined ? directory : short;
     const random = randomBytes(8).toString("hex");
     let name = `${CLAIM_PREFIX}new.${random}`;
     const server = await listen(directory, path.join(socketBase, name));
@@ -104,8 +114,25 @@ async function claim(directory: string): Promise<(() => Promise<void>) | undefin
     await withdraw();
     return undefined;
   } finally {
-    await folder.close();
+    await forget();
   }
+}
+
+/** A path to the directory that is short enough for sockets. It works until `forget` is called. */
+async function shortPathTo(
+  directory: string,
+): Promise<{ socketBase: string; forget: () => Promise<void> }> {
+  if ((await readText("/proc/self/stat")) !== undefined) {
+    const folder = await failing("open", directory, fs.open(directory, "r"));
+    return { socketBase: `/proc/self/fd/${folder.fd}`, forget: () => folder.close() };
+  }
+  const fits = (base: string) => Buffer.byteLength(base) <= MAX_SOCKET_BASE_BYTES;
+  const target = path.resolve(directory);
+  if (fits(target)) return { socketBase: target, forget: () => Promise.resolve() };
+  const name = `balsa-${randomBytes(8).toString("hex")}`;
+  const link = [path.join(tmpdir(), name)].find(fits) ?? path.join("/tmp", name);
+  await failing("create", link, fs.symlink(target, link));
+  return { socketBase: link, forget: () => fs.unlink(link).catch(() => undefined) };
 }
 
 /** Gives a claim a larger number than all others have, so that later processes withdraw at once. */
@@ -140,7 +167,7 @@ async function outlastOthers(directory: string, socketBase: string, name: string
     if (living.some((other) => other < name) || performance.now() > endMs) {
       const holder = await readHolder(path.join(directory, LOCK_FILE));
       // It may be left from before, or be a number of another container.
-      const isThis = holder !== undefined && (await isAlive(holder));
+      const isThis = holder !== undefined && (await verdictOn(holder)) === "running";
       throw inUse(directory, isThis ? holder.pid : undefined);
     }
     await sleep(POLL_MS);
@@ -236,12 +263,8 @@ async function ownerOfSocket(
 /** The last word of a `LOCK` whose process had a claim. */
 const CLAIMED = "claimed";
 
-/** The owner of a directory. Pids are reused, so start time and boot id identify the process. */
-interface Holder {
-  readonly pid: number;
-  /** Clock ticks after boot; absent where the system has no `/proc`. */
-  readonly startTime: string | undefined;
-  readonly bootId: string | undefined;
+/** The owner of a directory. */
+interface Holder extends ProcessIdentity {
   /** Whether it had a claim. The first version had none. */
   readonly claimed: boolean;
 }
@@ -255,14 +278,15 @@ async function readHolder(file: string): Promise<Holder | undefined> {
     if (codeOf(error) === "ENOENT") return undefined;
     return failing("read", file, Promise.reject(error));
   }
-  const [pid, startTime, bootId, claimed] = text.trim().split(" ");
+  const words = text.trim().split(" ");
+  const [pid, startedAt, bootId, claimed] = words.map((word) => (word === "-" ? undefined : word));
   if (!/^[1-9]\d*$/.test(pid ?? "")) return undefined;
-  return { pid: Number(pid), startTime, bootId, claimed: claimed === CLAIMED };
+  return { pid: Number(pid), startedAt, bootId, claimed: claimed === CLAIMED };
 }
 
 async function writeHolder(file: string, directory: string, claimed: boolean): Promise<void> {
-  const { startTime = "-", bootId = "-" } = await identityOf(process.pid);
-  const text = `${process.pid} ${startTime} ${bootId}${claimed ? ` ${CLAIMED}` : ""}\n`;
+  const { startedAt = "-", bootId = "-" } = await identify(process.pid);
+  const text = `${process.pid} ${startedAt} ${bootId}${claimed ? ` ${CLAIMED}` : ""}\n`;
   await fs.rm(file, { force: true });
   try {
     await fs.writeFile(file, text, { flag: "wx", mode: 0o600 });
@@ -275,30 +299,6 @@ async function writeHolder(file: string, directory: string, claimed: boolean): P
   }
 }
 
-async function isAlive(holder: Holder): Promise<boolean> {
-  try {
-    process.kill(holder.pid, 0);
-  } catch (error) {
-    if (codeOf(error) === "ESRCH") return false;
-  }
-  const now = await identityOf(holder.pid);
-  const known = now.startTime !== undefined && now.bootId !== undefined;
-  if (!known) return true;
-  return now.startTime === holder.startTime && now.bootId === holder.bootId;
-}
-
 async function mayBeElsewhere({ claimed, bootId }: Holder): Promise<boolean> {
-  return !claimed && bootId === (await identityOf(process.pid)).bootId;
-}
-
-async function identityOf(pid: number): Promise<Pick<Holder, "startTime" | "bootId">> {
-  const stat = await readText(`/proc/${pid}/stat`);
-  // The second field is the program's name in brackets, which may hold spaces and brackets.
-  const fields = stat?.slice(stat.lastIndexOf(")") + 2).split(" ");
-  const bootId = (await readText("/proc/sys/kernel/random/boot_id"))?.trim();
-  return { startTime: fields?.[19], bootId };
-}
-
-async function readText(file: string): Promise<string | undefined> {
-  return fs.readFile(file, "utf8").catch(() => undefined);
+  return !claimed && bootId !== undefined && bootId === (await identify(process.pid)).bootId;
 }

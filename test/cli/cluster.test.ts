@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { createServer } from "node:net";
 import {
   appendFileSync,
@@ -55,7 +56,7 @@ describe("a local cluster in the foreground", () => {
     supervisor.child.kill("SIGINT");
     const { code } = await supervisor.finished;
     expect(code).toBe(130);
-    expect(cluster.survivors()).toEqual([]);
+    expect(await cluster.survivors()).toEqual([]);
     expect(readdirSync(cluster.directory).sort()).toEqual(["Procfile", "cluster", "data"]);
     expect(readdirSync(cluster.path("data")).sort()).toEqual(["n1", "n2", "n3"]);
     expect(existsSync(cluster.path("data", "n1", "node.ndjson"))).toBe(true);
@@ -121,7 +122,7 @@ describe("a local cluster in the foreground", () => {
     const again = await cluster.balsa(["cluster", "restart", "n4"]);
     expect(again.stdout.toString()).toBe("n4 is started\n");
     const { pid } = cluster.file().nodes.find(({ name }) => name === "n4")?.process ?? {};
-    expect(readFileSync(`/proc/${pid}/cmdline`, "utf8")).toContain("90ms");
+    expect(execFileSync("ps", ["-ww", "-o", "args=", "-p", `${pid}`]).toString()).toContain("90ms");
     await promote(cluster, "n4", peer);
     const killed = await cluster.balsa(["cluster", "kill", "leader"]);
     expect(killed.stdout.toString()).toMatch(/^n4 got SIGKILL/);
@@ -243,7 +244,7 @@ describe("a running local cluster", () => {
     expect(offered.stdout.toString()).toMatch(/^n1\nn2\nn3\nleader\nall\n/);
     supervisor.child.kill("SIGINT");
     await supervisor.finished;
-    expect(cluster.survivors()).toEqual([]);
+    expect(await cluster.survivors()).toEqual([]);
   });
 });
 
@@ -263,7 +264,7 @@ describe("a detached local cluster", () => {
     const logs = await cluster.balsa(["cluster", "logs", "n1", "-n", "500"]);
     expect(logs.stdout.toString()).toMatch(/^\d\d:\d\d:\d\d n1 started/);
     expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
-    expect(cluster.survivors()).toEqual([]);
+    expect(await cluster.survivors()).toEqual([]);
     expect(cluster.hasFile).toBe(false);
     expect(await cluster.balsa(["cluster", "wipe"])).toMatchObject({ code: 3 });
     expect(existsSync(cluster.path("data", "n1"))).toBe(true);
@@ -300,8 +301,11 @@ describe("after the supervisor was killed", () => {
     const { nodes } = cluster.file();
     supervisor.child.kill("SIGKILL");
     await supervisor.finished;
-    await eventually("only the paused node is left", () => cluster.survivors().length === 1);
-    expect(cluster.survivors()).toEqual([nodes[2]?.process?.pid]);
+    await eventually(
+      "only the paused node is left",
+      async () => (await cluster.survivors()).length === 1,
+    );
+    expect(await cluster.survivors()).toEqual([nodes[2]?.process?.pid]);
     expect(await cluster.balsa(["cluster", "status"])).toMatchObject({ code: 2 });
     const next = await cluster.up();
     expect(next.output).toContain("was killed; cleaning up");
@@ -316,7 +320,7 @@ describe("after the supervisor was killed", () => {
     supervisor.child.kill("SIGKILL");
     await supervisor.finished;
     expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
-    expect(cluster.survivors()).toEqual([]);
+    expect(await cluster.survivors()).toEqual([]);
     expect(cluster.hasFile).toBe(false);
   });
 });

@@ -53,7 +53,7 @@ function waitsForDisk(pid: number): boolean {
   });
 }
 
-describe("a node whose disk is frozen", () => {
+describe.runIf(process.platform === "linux")("a node whose disk is frozen", () => {
   let disk: LoopDisk;
   let node: RunningBalsa | undefined;
 

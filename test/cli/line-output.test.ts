@@ -69,7 +69,7 @@ describe("an output that never blocks", () => {
     expect(readPipe().length).toBeGreaterThan(0);
   });
 
-  it("survives a full disk", () => {
+  it.runIf(process.platform === "linux")("survives a full disk", () => {
     descriptor = openSync("/dev/full", "w");
     const output = new LineOutput(descriptor, gap);
     output.write("a\n");

@@ -10,7 +10,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import { type ClusterFile, isAlive, signalGroup } from "../../src/cli/supervisor/control.ts";
+import type { ClusterFile } from "../../src/cli/supervisor/control.ts";
+import { signalGroup, survivorsOf } from "../../src/cli/supervisor/processes.ts";
 import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
 /** A directory with a Procfile and three config files on free ports, and what runs there. */
@@ -92,19 +93,19 @@ export class TemporaryCluster implements AsyncDisposable {
   }
 
   /** Process ids of nodes that were started and still run, paused or not. */
-  survivors(): readonly number[] {
+  async survivors(): Promise<readonly number[]> {
     const nodes = this.#seen.flatMap((file) => file.nodes);
     const processes = nodes.flatMap(({ process }) => process ?? []);
-    return [...new Set(processes.filter(isAlive).map(({ pid }) => pid))];
+    return [...new Set((await survivorsOf(processes)).map(({ pid }) => pid))];
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.hasFile) this.file();
-    for (const { supervisor } of this.#seen)
-      if (isAlive(supervisor)) process.kill(supervisor.pid, "SIGKILL");
+    const supervisors = this.#seen.map(({ supervisor }) => supervisor);
+    for (const { pid } of await survivorsOf(supervisors)) process.kill(pid, "SIGKILL");
     for (const { child } of this.#running) child.kill("SIGKILL");
     await Promise.all(this.#running.map(({ finished }) => finished));
-    for (const pid of this.survivors()) signalGroup(pid, "SIGKILL");
+    for (const pid of await this.survivors()) signalGroup(pid, "SIGKILL");
     rmSync(this.directory, { recursive: true, force: true });
   }
 }

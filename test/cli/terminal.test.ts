@@ -93,7 +93,7 @@ describe.runIf(process.platform === "linux")("on a stopped terminal (Ctrl-S)", (
     expect(terminal.shown).not.toContain("n1 is down");
     cluster.file();
     expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
-    expect(cluster.survivors()).toEqual([]);
+    expect(await cluster.survivors()).toEqual([]);
   });
 
   it("a command that ends by itself prints everything first", async () => {

@@ -113,7 +113,7 @@ describe("a file of the machine", () => {
     expect(String(failure)).toContain(message.replace("DIR", directory));
   });
 
-  it("names the fix when the disk is full", async () => {
+  it.runIf(process.platform === "linux")("names the fix when the disk is full", async () => {
     // Every write to /dev/full fails with ENOSPC.
     const file = await nodeFileSystem.open("/dev/full", "write");
     const message = "cannot write /dev/full: the disk is full (ENOSPC); free some space on it";

@@ -16,6 +16,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { lockDirectory } from "../../src/storage/node-lock.ts";
+import { identify, type ProcessIdentity } from "../../src/storage/node-process-identity.ts";
 
 const NOBODY = 65534;
 
@@ -56,20 +57,20 @@ async function leaveDeadSocket(name: string): Promise<void> {
   await new Promise((resolve) => server.close(resolve));
 }
 
-async function startTimeOf(pid: number | undefined): Promise<string | undefined> {
-  const text = await readFile(`/proc/${pid}/stat`, "utf8");
-  return text.slice(text.lastIndexOf(")") + 2).split(" ")[19];
+/** The line that this process would write into LOCK, or one with another start or boot. */
+async function lineOf(pid = 0, other: Partial<ProcessIdentity> = {}): Promise<string> {
+  const { startedAt, bootId = "-" } = { ...(await identify(pid)), ...other };
+  return `${pid} ${startedAt} ${bootId}`;
 }
 
-const bootId = async () => (await readFile("/proc/sys/kernel/random/boot_id", "utf8")).trim();
+const isLinux = process.platform === "linux";
 
 describe("the lock of a data directory", () => {
   it("names the process that owns it", async () => {
     const lock = await lockDirectory(directory);
-    const [pid, startTime, boot] = (await readFile(lockFile(), "utf8")).trim().split(" ");
-    expect(pid).toBe(String(process.pid));
-    expect(startTime).toBe(await startTimeOf(process.pid));
-    expect(boot).toBe(await bootId());
+    const text = await readFile(lockFile(), "utf8");
+    expect(text).toBe(`${await lineOf(process.pid)} claimed\n`);
+    expect(text).toMatch(isLinux ? /^\d+ \d+ [\da-f-]{36} / : /^\d+ \w+_\d\d:\d\d:\d\d_\d{4} - /);
     await lock.release();
   });
 
@@ -87,23 +88,26 @@ describe("the lock of a data directory", () => {
 
   it("is refused while LOCK names a running process", async () => {
     const { pid } = await anotherProcess();
-    await writeFile(lockFile(), `${pid} ${await startTimeOf(pid)} ${await bootId()}\n`);
+    await writeFile(lockFile(), await lineOf(pid));
     const refusal = await lockDirectory(directory).catch((error: unknown) => error);
     expect(refusal).toMatchObject({ kind: "io", exitCode: 6 });
     expect(String(refusal)).toContain(`${directory} is in use by process ${pid}`);
     expect(await readFile(lockFile(), "utf8")).toContain(`${pid}`);
   });
 
-  it("is refused while a process of the first version has it, even without LOCK", async () => {
-    const { dev, ino } = await stat(directory);
-    const name = `"\\0balsa-${dev}-${ino}"`;
-    await anotherProcess(
-      `require("node:net").createServer().listen(${name}, () => console.log("on"))`,
-    );
-    await expect(lockDirectory(directory)).rejects.toThrow(`is in use by process ${child?.pid}`);
-  });
+  it.runIf(isLinux)(
+    "is refused while a process of the first version has it, even without LOCK",
+    async () => {
+      const { dev, ino } = await stat(directory);
+      const name = `"\\0balsa-${dev}-${ino}"`;
+      await anotherProcess(
+        `require("node:net").createServer().listen(${name}, () => console.log("on"))`,
+      );
+      await expect(lockDirectory(directory)).rejects.toThrow(`is in use by process ${child?.pid}`);
+    },
+  );
 
-  it("stops the first version, which takes an abstract socket", async () => {
+  it.runIf(isLinux)("stops the first version, which takes an abstract socket", async () => {
     const lock = await lockDirectory(directory);
     const { dev, ino } = await stat(directory);
     const [error] = await once(createServer().listen(`\0balsa-${dev}-${ino}`), "error");
@@ -112,20 +116,23 @@ describe("the lock of a data directory", () => {
   });
 
   // Only root can be somebody else for a moment.
-  it.runIf(process.getuid?.() === 0)("ignores a stranger with the old name", async () => {
-    const { dev, ino } = await stat(directory);
-    const name = `"\\0balsa-${dev}-${ino}"`;
-    await anotherProcess(
-      `require("node:net").createServer().listen(${name}, () => console.log("on"))`,
-      NOBODY,
-    );
-    const lock = await lockDirectory(directory);
-    await expect(lockDirectory(directory)).rejects.toThrow(`is in use by process ${process.pid}`);
-    await lock.release();
-    // What the first version left behind may be its own, in another container.
-    await writeFile(lockFile(), `999999999 1 ${await bootId()}\n`);
-    await expect(lockDirectory(directory)).rejects.toThrow("is in use by process 999999999");
-  });
+  it.runIf(isLinux && process.getuid?.() === 0)(
+    "ignores a stranger with the old name",
+    async () => {
+      const { dev, ino } = await stat(directory);
+      const name = `"\\0balsa-${dev}-${ino}"`;
+      await anotherProcess(
+        `require("node:net").createServer().listen(${name}, () => console.log("on"))`,
+        NOBODY,
+      );
+      const lock = await lockDirectory(directory);
+      await expect(lockDirectory(directory)).rejects.toThrow(`is in use by process ${process.pid}`);
+      await lock.release();
+      // What the first version left behind may be its own, in another container.
+      await writeFile(lockFile(), `999999999 1 ${(await identify(process.pid)).bootId}\n`);
+      await expect(lockDirectory(directory)).rejects.toThrow("is in use by process 999999999");
+    },
+  );
 
   it("is given to one of many processes that start at once, despite dead claims", async () => {
     for (let round = 0; round < 20; round++) {
@@ -148,19 +155,34 @@ describe("the lock of a data directory", () => {
     await lock.release();
   });
 
-  it("works in a directory whose path is longer than a socket's may be", async () => {
-    const deep = path.join(directory, "x".repeat(120));
+  it.each([60, 70, 80, 90, 100, 110, 200])("works in a path of %i bytes or more", async (bytes) => {
+    const deep = path.join(directory, "x").padEnd(bytes, "x");
     await mkdir(deep);
     const lock = await lockDirectory(deep);
+    // The claim alone refuses the second process.
+    await unlink(path.join(deep, "LOCK"));
     await expect(lockDirectory(deep)).rejects.toThrow("is in use by");
     await lock.release();
     expect(await readdir(deep)).toEqual([]);
+    expect(await readdir(directory)).toEqual([path.basename(deep)]);
+  });
+
+  it("is refused, with a way out, if nothing tells whether the owner is dead", async () => {
+    await writeFile(lockFile(), `${process.pid} - -\n`);
+    await expect(lockDirectory(directory)).rejects.toThrow(`remove ${lockFile()}`);
   });
 
   it.each([
-    ["a process that is dead", async () => `999999999 1 ${await bootId()}\n`],
-    ["a process before the last boot", async () => `${process.pid} 1 another-boot\n`],
-    ["a process whose pid is another's by now", async () => `${process.pid} 1 ${await bootId()}\n`],
+    ["a process that is dead", () => lineOf(999999999, { startedAt: "1" })],
+    [
+      "a process before the last boot",
+      async () => `${await lineOf(process.pid, { bootId: "old" })}${isLinux ? "" : " claimed"}`,
+    ],
+    ["a process whose pid is another's by now", () => lineOf(process.pid, { startedAt: "1" })],
+    [
+      "a process without a start time, whose claim is dead",
+      async () => `${process.pid} - - claimed`,
+    ],
     ["nobody, for it was cut by a crash", async () => ""],
   ])("is taken over from %s", async (_, content) => {
     await writeFile(lockFile(), await content());
@@ -171,7 +193,7 @@ describe("the lock of a data directory", () => {
 
   it("can be taken after its owner was killed", async () => {
     const { pid } = await anotherProcess();
-    await writeFile(lockFile(), `${pid} ${await startTimeOf(pid)} ${await bootId()}\n`);
+    await writeFile(lockFile(), await lineOf(pid));
     child?.kill("SIGKILL");
     if (child !== undefined) await once(child, "exit");
     const lock = await lockDirectory(directory);

@@ -363,7 +363,7 @@ describe("the address of a member", () => {
   it("may be a name, which is resolved again when the node behind it has moved", async () => {
     await using peers = new TestPeers("n1", "n2");
     let address = "127.0.0.1";
-    const found = async () => [{ address, family: 4 }];
+    const found = async () => [{ address, family: address === "::1" ? 6 : 4 }];
     const lookup = vi.spyOn(dns.promises, "lookup").mockImplementation(found as never);
     try {
       const n1 = await peers.start("n1");
@@ -376,8 +376,9 @@ describe("the address of a member", () => {
       peers.addresses.set("n2", `n2.example:${port}`);
       await meets();
       await peers.stop(first);
-      address = "127.0.0.2";
-      await peers.start("n2", { listen: `${address}:${port}` });
+      // macOS has no second loopback address of IPv4.
+      address = "::1";
+      await peers.start("n2", { listen: `[${address}]:${port}` });
       peers.addresses.set("n2", `n2.example:${port}`);
       await meets();
     } finally {

@@ -11,13 +11,11 @@ import { type OutputFormat, printObject } from "../output.ts";
 import { PROGRAM } from "../package-files.ts";
 import {
   askSupervisor,
+  type ClusterFile,
   clusterFilePath,
   findSupervisor,
-  isAlive,
   readClusterFile,
   removeClusterFile,
-  stopOrphans,
-  untilGone,
 } from "../supervisor/control.ts";
 import {
   type LocalCluster,
@@ -27,6 +25,7 @@ import {
   requireFreePorts,
 } from "../supervisor/local-cluster.ts";
 import { setupCommands } from "../supervisor/messages.ts";
+import { stopOrphans, untilGone } from "../supervisor/processes.ts";
 import { Supervisor } from "../supervisor/supervisor.ts";
 import { confirm, say } from "../terminal.ts";
 
@@ -83,8 +82,17 @@ async function requireNoOther(procfile: string): Promise<void> {
     );
   if (found.kind === "none") return;
   say(`balsa: the last supervisor (process ${found.file.supervisor.pid}) was killed; cleaning up`);
-  await stopOrphans(found.file);
-  removeClusterFile(found.path);
+  await cleanUpAfter(found.file, found.path);
+}
+
+/** Stops what a killed supervisor has left, and removes its file. */
+async function cleanUpAfter({ nodes }: ClusterFile, path: string): Promise<void> {
+  for (const { pid } of await stopOrphans(nodes.flatMap(({ process }) => process ?? [])))
+    say(
+      `balsa: process ${pid} has the id of a former node, but may be another program and is ` +
+        `left alone; \`ps -p ${pid}\` shows what it is`,
+    );
+  removeClusterFile(path);
 }
 
 /** Runs the same command in a session of its own, with its output in data/supervisor.log. */
@@ -173,13 +181,10 @@ export const down = defineCommand({
         "run this in the directory of `balsa cluster up`, or give --procfile",
       );
     const { supervisor } = found.file;
-    if (found.kind === "gone") {
-      await stopOrphans(found.file);
-      removeClusterFile(found.path);
-    } else {
+    if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
+    else {
       await askSupervisor(found.file, { verb: "down", nodes: [] });
-      await untilGone([supervisor], DOWN_PATIENCE_MS);
-      if (isAlive(supervisor))
+      if (!(await untilGone([supervisor], DOWN_PATIENCE_MS)))
         throw new Failure(
           EXIT.timeout,
           "TIMEOUT",
@@ -216,10 +221,7 @@ export const wipe = defineCommand({
         "nothing was deleted",
         "--yes deletes it without a question",
       );
-    if (found.kind === "gone") {
-      await stopOrphans(found.file);
-      removeClusterFile(found.path);
-    }
+    if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
     const removed = await removeData(cluster);
     rmSync(join(cluster.directory, "data", "supervisor.log"), { force: true });
     const text =

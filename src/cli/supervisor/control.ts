@@ -4,7 +4,7 @@ import { mkdir, rename, writeFile } from "node:fs/promises";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { dirname, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
-import { setTimeout as sleep } from "node:timers/promises";
+import { type ProcessIdentity, verdictOn } from "../../storage/node-process-identity.ts";
 import { EXIT, Failure, type FailureReport, reportOf } from "../failure.ts";
 
 const CONTROL_VERBS = [
@@ -52,6 +52,8 @@ type Reply =
 /** Limits for connections: every user of this machine can connect. */
 const MAX_REQUEST_BYTES = 64 << 10;
 const REQUEST_PATIENCE_MS = 5_000;
+/** After so long without an answer, a command checks whether the supervisor still exists. */
+const SILENCE_MS = 1_000;
 
 export interface ControlServer {
   readonly port: number;
@@ -111,14 +113,28 @@ export async function askSupervisor(
     socket.on("data", (chunk: string) => {
       text += chunk;
     });
+    // The port of a supervisor that is gone may belong to a program that never answers.
+    socket.setTimeout(SILENCE_MS, () => {
+      void verdictOn(file.supervisor).then((verdict) => verdict === "gone" && socket.destroy());
+    });
     socket.on("error", () => resolve(undefined));
     socket.on("close", () => resolve(text === "" ? undefined : text));
   });
-  if (line === undefined) return undefined;
-  const reply = JSON.parse(line) as Reply;
+  const reply = line === undefined ? undefined : parseReply(line);
+  if (reply === undefined) return undefined;
   if ("answer" in reply) return reply.answer;
   const { exitCode, code, message, hint } = reply.failure;
   throw new Failure(exitCode, code, message, hint);
+}
+
+/** `undefined`: another program has answered. */
+function parseReply(line: string): Reply | undefined {
+  try {
+    const reply = JSON.parse(line) as Reply;
+    return "answer" in reply || "failure" in reply ? reply : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 async function replyTo(
@@ -238,73 +254,4 @@ export async function requireAnswer(
       : `no cluster runs here: its supervisor (process ${file.supervisor.pid}) is gone`,
     "`balsa cluster up` starts one; run this in the same directory, or give --procfile",
   );
-}
-
-/** Identifies a process even after its number is used again. */
-export interface ProcessIdentity {
-  readonly pid: number;
-  /** Start time in the kernel's ticks; absent where there is no /proc. */
-  readonly startedAt: string | undefined;
-}
-
-export function identify(pid: number): ProcessIdentity {
-  return { pid, startedAt: startTicks(pid) };
-}
-
-/** Whether the process still runs. A paused one does, a zombie does not. */
-export function isAlive({ pid, startedAt }: ProcessIdentity): boolean {
-  if (startedAt !== undefined) return startTicks(pid) === startedAt;
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Sends a signal to the process group of `pid`, which may have ended. */
-export function signalGroup(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(-pid, signal);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
-  }
-}
-
-function startTicks(pid: number): string | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
-    // The name in parentheses may contain spaces, so the fields are counted from its end.
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    return fields[0] === "Z" ? undefined : fields[19];
-  } catch {
-    return undefined;
-  }
-}
-
-const PATIENCE_MS = 10_000;
-const POLL_MS = 50;
-
-/**
- * Stops the nodes of a killed supervisor. Most have stopped by themselves when their stdin closed;
- * a paused one has to continue first, and one that hangs is killed.
- */
-export async function stopOrphans({ nodes }: ClusterFile): Promise<void> {
-  const orphans = nodes.flatMap(({ process }) => process ?? []).filter(isAlive);
-  for (const { pid } of orphans) {
-    signalGroup(pid, "SIGTERM");
-    signalGroup(pid, "SIGCONT");
-  }
-  await untilGone(orphans, PATIENCE_MS);
-  for (const orphan of orphans) if (isAlive(orphan)) signalGroup(orphan.pid, "SIGKILL");
-  await untilGone(orphans, PATIENCE_MS);
-}
-
-/** Resolves when all processes have ended, or after `patienceMs`. */
-export async function untilGone(
-  processes: readonly ProcessIdentity[],
-  patienceMs: number,
-): Promise<void> {
-  for (let waitedMs = 0; waitedMs < patienceMs && processes.some(isAlive); waitedMs += POLL_MS)
-    await sleep(POLL_MS);
 }

@@ -172,11 +172,13 @@ export async function requireFreePorts(processes: readonly NodeProcess[]): Promi
       const code = await bindError(address);
       if (code === undefined) continue;
       const reason = code === "EADDRINUSE" ? "another process listens there" : code;
+      const port = portOf(address);
+      const tool = process.platform === "linux" ? `ss -ltnp sport = :${port}` : `lsof -i :${port}`;
       throw new Failure(
         EXIT.io,
         "IO",
         `${address} (${what} of ${name}) cannot be used: ${reason}`,
-        `\`ss -ltnp sport = :${portOf(address)}\` names it; or change ${what} in its config`,
+        `\`${tool}\` names it; or change ${what} in its config`,
       );
     }
 }

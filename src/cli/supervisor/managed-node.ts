@@ -3,18 +3,14 @@ import { once } from "node:events";
 import { delimiter, dirname } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
+import { identify, type ProcessIdentity } from "../../storage/node-process-identity.ts";
 import { isLeaderReady, type LogLine, parseLogLine } from "../log-line.ts";
-import {
-  identify,
-  type ProcessIdentity,
-  type ProcessReport,
-  type ProcessState,
-  signalGroup,
-} from "./control.ts";
+import type { ProcessReport, ProcessState } from "./control.ts";
 import { BIN } from "../shell-path.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 import { WriteWatch } from "./messages.ts";
 import { NodeLog, nodeLogPath } from "./node-log.ts";
+import { signalGroup } from "./processes.ts";
 
 /** How long a node may take to stop in good order before it is killed. */
 const STOP_GRACE_MS = 10_000;
@@ -74,6 +70,9 @@ export class ManagedNode {
   /** Exit code of the last process, when it ended by itself. */
   exitCode: number | undefined;
 
+  /** Resolves when the report has the start time of the process. */
+  identified: Promise<void> = Promise.resolve();
+
   start(): void {
     // A Procfile may say `balsa start`, also where the terminal does not find that.
     const path = [dirname(process.execPath), process.env["PATH"] ?? "", BIN].join(delimiter);
@@ -87,7 +86,7 @@ export class ManagedNode {
       env: { ...process.env, PATH: path, BALSA_SUPERVISED: "1" },
     });
     this.#child = child;
-    this.#identity = child.pid === undefined ? undefined : identify(child.pid);
+    this.identified = this.#identify(child);
     this.#starts++;
     this.#expected = false;
     this.#reason = undefined;
@@ -157,6 +156,15 @@ export class ManagedNode {
       peer: listenPeer,
       dataDirectory,
     };
+  }
+
+  async #identify(child: ChildProcess): Promise<void> {
+    const { pid } = child;
+    if (pid === undefined) return;
+    this.#identity = { pid, startedAt: undefined, bootId: undefined };
+    const identity = await identify(pid);
+    // The pid of a child cannot be used again before its exit is known here.
+    if (child.exitCode === null && child.signalCode === null) this.#identity = identity;
   }
 
   #read(stream: Readable | null, onText?: (line: string) => void): void {

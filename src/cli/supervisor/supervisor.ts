@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { deferred } from "../../common/promises.ts";
+import { identify } from "../../storage/node-process-identity.ts";
 import { askStatus, connectError, leaderOf } from "../cluster-client.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { LiveSource, PAGE_PORTS, readPageFiles } from "../live-page.ts";
@@ -12,7 +13,6 @@ import {
   type ControlAnswer,
   type ControlRequest,
   type ControlServer,
-  identify,
   type ProcessReport,
   removeClusterFile,
   serveControl,
@@ -44,6 +44,7 @@ export class Supervisor {
   /** Reads the Procfile again. */
   readonly #readAgain: () => Promise<LocalCluster>;
   readonly #token = randomBytes(16).toString("hex");
+  readonly #identity = identify(process.pid);
   readonly #startedAtMs = Date.now();
   readonly #stopped = deferred<number>();
   #control: ControlServer | undefined;
@@ -383,10 +384,11 @@ export class Supervisor {
 
   async #writeFile(): Promise<void> {
     if (this.#stopping || this.#control === undefined) return;
+    await Promise.all(this.#nodes.map(({ identified }) => identified));
     try {
       await writeClusterFile(this.#file, {
         version: 1,
-        supervisor: identify(process.pid),
+        supervisor: await this.#identity,
         control: { port: this.#control.port, token: this.#token },
         startedAtMs: this.#startedAtMs,
         endpoints: this.#endpoints(),

@@ -89,23 +89,26 @@ describe("a node's log file", () => {
     expect(readNodeLog(directory)).toEqual(lines(0, 1));
   });
 
-  it("reports once that the disk is full, and continues when there is space", async () => {
-    mkdirSync(directory);
-    symlinkSync("/dev/full", nodeLogPath(directory));
-    const log = openLog(directory, 1000);
-    for (const line of lines(0, 3)) log.write(line);
-    await log.close();
-    rmSync(nodeLogPath(directory));
-    for (const line of lines(3, 5)) log.write(line);
-    await log.close();
-    expect(told).toEqual([
-      "cannot write its log (ENOSPC: no space left on device, write); the nodes go on without it",
-      "its log is written again",
-    ]);
-    const [gap = "", ...rest] = readNodeLog(directory);
-    expect(JSON.parse(gap)).toMatchObject({ msg: "3 lines were lost here" });
-    expect(rest).toEqual(lines(3, 5));
-  });
+  it.runIf(process.platform === "linux")(
+    "reports once that the disk is full, and continues when there is space",
+    async () => {
+      mkdirSync(directory);
+      symlinkSync("/dev/full", nodeLogPath(directory));
+      const log = openLog(directory, 1000);
+      for (const line of lines(0, 3)) log.write(line);
+      await log.close();
+      rmSync(nodeLogPath(directory));
+      for (const line of lines(3, 5)) log.write(line);
+      await log.close();
+      expect(told).toEqual([
+        "cannot write its log (ENOSPC: no space left on device, write); the nodes go on without it",
+        "its log is written again",
+      ]);
+      const [gap = "", ...rest] = readNodeLog(directory);
+      expect(JSON.parse(gap)).toMatchObject({ msg: "3 lines were lost here" });
+      expect(rest).toEqual(lines(3, 5));
+    },
+  );
 });
 
 describe("a place in a node's log", () => {

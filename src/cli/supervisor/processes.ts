@@ -1,0 +1,65 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { type ProcessIdentity, verdictOn } from "../../storage/node-process-identity.ts";
+
+const PATIENCE_MS = 10_000;
+const POLL_MS = 50;
+
+/** Sends a signal to the process group of `pid`, which may have ended. */
+export function signalGroup(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(-pid, signal);
+  } catch (error) {
+    // macOS answers EPERM for a group that has only zombies.
+    const { code } = error as NodeJS.ErrnoException;
+    if (code !== "ESRCH" && code !== "EPERM") throw error;
+  }
+}
+
+/** Those of the processes that may still run. */
+export async function survivorsOf(
+  processes: readonly ProcessIdentity[],
+): Promise<readonly ProcessIdentity[]> {
+  const verdicts = await Promise.all(processes.map(verdictOn));
+  return processes.filter((_, at) => verdicts[at] !== "gone");
+}
+
+/** Waits for at most `patienceMs`; returns whether all processes have ended. */
+export async function untilGone(
+  processes: readonly ProcessIdentity[],
+  patienceMs: number,
+): Promise<boolean> {
+  const endMs = performance.now() + patienceMs;
+  while ((await survivorsOf(processes)).length > 0) {
+    if (performance.now() > endMs) return false;
+    await sleep(POLL_MS);
+  }
+  return true;
+}
+
+/**
+ * Stops the nodes of a killed supervisor. Most have stopped by themselves when their stdin closed;
+ * a paused one has to continue first, and one that hangs is killed.
+ * @returns the processes that got no signal, because their pids may belong to others by now
+ */
+export async function stopOrphans(
+  orphans: readonly ProcessIdentity[],
+): Promise<readonly ProcessIdentity[]> {
+  await untilGone(await signalProven(orphans, ["SIGTERM", "SIGCONT"]), PATIENCE_MS);
+  await untilGone(await signalProven(orphans, ["SIGKILL"]), PATIENCE_MS);
+  return survivorsOf(orphans);
+}
+
+/** Signals the processes whose start time proves that they are the recorded ones; returns them. */
+async function signalProven(
+  processes: readonly ProcessIdentity[],
+  signals: readonly NodeJS.Signals[],
+): Promise<readonly ProcessIdentity[]> {
+  const proven: ProcessIdentity[] = [];
+  for (const one of processes) {
+    // To `kill`, the group 1 means every process.
+    if (one.pid === 1 || (await verdictOn(one)) !== "running") continue;
+    for (const signal of signals) signalGroup(one.pid, signal);
+    proven.push(one);
+  }
+  return proven;
+}

@@ -1,0 +1,82 @@
+import { execFile } from "node:child_process";
+import fs from "node:fs/promises";
+import { promisify } from "node:util";
+import { codeOf } from "./disk/file-system.ts";
+
+/** Identifies a process even after its pid is used again. */
+export interface ProcessIdentity {
+  readonly pid: number;
+  /** Clock ticks after boot on Linux, else the date that `ps` prints. Absent: not known. */
+  readonly startedAt: string | undefined;
+  /** The boot from which the ticks count; absent where there is no `/proc`. */
+  readonly bootId: string | undefined;
+}
+
+/** `unknown`: a process has the pid, and nothing proves or disproves that it is the same one. */
+export type ProcessVerdict = "running" | "gone" | "unknown";
+
+const PS_PATIENCE_MS = 10_000;
+
+export async function identify(pid: number): Promise<ProcessIdentity> {
+  const { startedAt, bootId } = await lookAt(pid);
+  return { pid, startedAt, bootId };
+}
+
+/** Whether the recorded process still runs. A paused one does, a zombie does not. */
+export async function verdictOn(recorded: ProcessIdentity): Promise<ProcessVerdict> {
+  const { pid } = recorded;
+  if (!exists(pid)) return "gone";
+  const now = await lookAt(pid);
+  if (now.isZombie) return "gone";
+  if (now.startedAt === undefined) return exists(pid) ? "unknown" : "gone";
+  // Ticks cannot be compared with a date, nor with ticks of an unknown boot.
+  const sameClock = (recorded.bootId === undefined) === (now.bootId === undefined);
+  if (recorded.startedAt === undefined || !sameClock) return "unknown";
+  return now.startedAt === recorded.startedAt && now.bootId === recorded.bootId
+    ? "running"
+    : "gone";
+}
+
+function exists(pid: number): boolean {
+  // Other numbers address groups of processes.
+  if (!Number.isInteger(pid) || pid <= 0) return false;
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return codeOf(error) === "EPERM";
+  }
+}
+
+async function lookAt(pid: number): Promise<Omit<ProcessIdentity, "pid"> & { isZombie: boolean }> {
+  const bootId = (await readText("/proc/sys/kernel/random/boot_id"))?.trim();
+  const [state, startedAt] = await (bootId === undefined ? askPs(pid) : askProc(pid));
+  return { startedAt, bootId, isZombie: state?.startsWith("Z") ?? false };
+}
+
+/** Empty where the system does not show the process. */
+type StateAndStart = readonly (string | undefined)[];
+
+async function askProc(pid: number): Promise<StateAndStart> {
+  const stat = await readText(`/proc/${pid}/stat`);
+  // The second field is the program's name in brackets, which may hold spaces and brackets.
+  const fields = stat?.slice(stat.lastIndexOf(")") + 2).split(" ") ?? [];
+  return [fields[0], fields[19]];
+}
+
+async function askPs(pid: number): Promise<StateAndStart> {
+  const words = ["-o", "stat=", "-o", "lstart=", "-p", String(pid)];
+  // The date must not depend on the language and the time zone of a terminal.
+  const options = { env: { LC_ALL: "C", TZ: "UTC0" }, timeout: PS_PATIENCE_MS };
+  try {
+    const { stdout } = await promisify(execFile)("/bin/ps", words, options);
+    const [state, ...date] = stdout.trim().split(/\s+/);
+    return date.length === 0 ? [] : [state, date.join("_")];
+  } catch {
+    return [];
+  }
+}
+
+/** The text of a file of `/proc`; `undefined` where there is none. */
+export function readText(file: string): Promise<string | undefined> {
+  return fs.readFile(file, "utf8").catch(() => undefined);
+}

@@ -19,6 +19,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/offline-tools.test.ts",
   "test/cli/operating.test.ts",
   "test/cli/other-cluster.test.ts",
+  "test/cli/printable.test.ts",
   "test/cli/rescue.test.ts",
   "test/cli/sim.test.ts",
   "test/cli/snapshot-files.test.ts",

@@ -1,4 +1,5 @@
 import { EVENT_TEXTS } from "../common/event-text.ts";
+import { printableLines } from "./printable.ts";
 
 /** One line of a node's JSON log. */
 export interface LogLine {
@@ -33,6 +34,12 @@ export function isLeaderReady({ event }: LogLine): boolean {
 
 /** The line in words, or `undefined` when it is only for the JSON log. */
 export function describeLine(line: LogLine): string | undefined {
+  const words = wordsOf(line);
+  // A line of a file may have anything as its message.
+  return typeof words === "string" ? printableLines(words) : undefined;
+}
+
+function wordsOf(line: LogLine): string | undefined {
   if (line.event === undefined) return line.msg;
   return EVENT_TEXTS[line.event]?.(line) || undefined;
 }
@@ -40,7 +47,7 @@ export function describeLine(line: LogLine): string | undefined {
 /** The message of an event in the JSON log, also of those that are not printed for people. */
 export function messageOf(line: LogLine & { readonly event: string }): string {
   return (
-    describeLine(line) ??
+    wordsOf(line) ??
     line.event.replaceAll(/[.A-Z]/g, (mark) => (mark === "." ? " " : ` ${mark.toLowerCase()}`))
   );
 }

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { fstatSync, writeFileSync } from "node:fs";
+import { printable, printableLines } from "./printable.ts";
 
 export const OUTPUT_FORMATS = ["table", "json", "ndjson", "simple"] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
@@ -35,7 +36,7 @@ function terminalWidth(): number {
 /** Parts of a headline, in as many lines as the terminal needs. */
 export function wrapped(parts: readonly string[], maxWidth = terminalWidth()): string {
   const lines: string[] = [];
-  for (const part of parts) {
+  for (const part of parts.map(printable)) {
     const longer = `${lines.at(-1)}  ${part}`;
     if (lines.length > 0 && width(longer) <= maxWidth) lines[lines.length - 1] = longer;
     else lines.push(part);
@@ -52,8 +53,11 @@ export function asTable<Row>(
   columns: readonly Column<Row>[],
   maxWidth = terminalWidth(),
 ): string {
-  const lines = [columns.map(({ header }) => header), ...rows.map((row) => cellsOf(row, columns))];
-  const widths = columns.map((_, at) => Math.max(...lines.map((line) => width(line[at] ?? ""))));
+  const cells = rows.map((row) => cellsOf(row, columns).map(printable));
+  const lines = [columns.map(({ header }) => header), ...cells];
+  const widths = columns.map((_, at) =>
+    lines.reduce((widest, line) => Math.max(widest, width(line[at] ?? "")), 0),
+  );
   const tables: number[][] = [[]];
   let used = -2;
   for (const [at, { align }] of columns.entries()) {
@@ -105,7 +109,7 @@ export async function printVerdicts<Verdict>(
     const verdict = await check(path);
     verdicts.push(verdict);
     if (format === "ndjson") await write(`${JSON.stringify(verdict)}\n`);
-    else if (format !== "json") await write(textOf(verdict));
+    else if (format !== "json") await writeText(textOf(verdict));
   }
   if (format === "json") await write(`${JSON.stringify({ paths: verdicts }, undefined, 2)}\n`);
   return verdicts;
@@ -119,7 +123,12 @@ export async function printObject(
 ): Promise<void> {
   if (format === "json") return write(`${JSON.stringify(object, undefined, 2)}\n`);
   if (format === "ndjson") return write(`${JSON.stringify(object)}\n`);
-  return write(text.endsWith("\n") ? text : `${text}\n`);
+  return writeText(text.endsWith("\n") ? text : `${text}\n`);
+}
+
+/** Prints lines for people. */
+export function writeText(text: string): Promise<void> {
+  return write(printableLines(text));
 }
 
 /** Writes and, where the reader is slow, waits for it. */

@@ -1,7 +1,8 @@
 import { createInterface } from "node:readline/promises";
-import { stripVTControlCharacters, styleText } from "node:util";
+import { styleText } from "node:util";
 import { EXIT, Failure, type FailureReport, reportOf } from "./failure.ts";
 import { write } from "./output.ts";
+import { printableLines } from "./printable.ts";
 
 type Style = Parameters<typeof styleText>[0];
 
@@ -20,7 +21,7 @@ export function paint(wanted: boolean, style: Style, text: string): string {
 
 /** Prints a message to stderr. */
 export function say(line: string): void {
-  process.stderr.write(`${line}\n`);
+  process.stderr.write(`${printableLines(line)}\n`);
 }
 
 /** Ends the process when its output cannot be written. */
@@ -61,7 +62,7 @@ export async function confirm(question: string, refused: string, flagHint: strin
   const refusal = new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", refused, flagHint);
   if (process.stdin.isTTY !== true) throw refusal;
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  const answer = await terminal.question(`${question} [y/N] `);
+  const answer = await terminal.question(`${printableLines(question)} [y/N] `);
   terminal.close();
   if (!/^y(es)?$/i.test(answer.trim())) throw refusal;
 }
@@ -91,7 +92,8 @@ export class Screen {
     this.#stream = stream;
   }
 
-  async draw(text: string): Promise<void> {
+  async draw(page: string): Promise<void> {
+    const text = printableLines(page);
     if (this.#stream.isTTY !== true) return write(`${this.#lines++ === 0 ? "" : "\n"}${text}`);
     // The size is 0 where it is unknown.
     const columns = this.#stream.columns || 80;
@@ -115,15 +117,14 @@ export class Screen {
 }
 
 function cut(line: string, columns: number): string {
-  const plain = [...stripVTControlCharacters(line)];
-  return plain.length <= columns ? line : plain.slice(0, columns).join("");
+  return [...line].slice(0, columns).join("");
 }
 
 /** Prints an error in the format of the command's output; returns the exit code. */
 export function printFailure(thrown: unknown, words: readonly string[]): number {
   const report = reportOf(thrown);
   if (wantsJson(words)) say(asJson(report));
-  else for (const line of asText(report)) say(line);
+  else for (const line of asText(report)) process.stderr.write(`${line}\n`);
   if (wantsStack(words) && thrown instanceof Error) say(stackOf(thrown));
   return report.exitCode;
 }
@@ -134,9 +135,10 @@ function asJson({ code, message, hint, retryable, outcome, details }: FailureRep
 
 function asText({ message, hint }: FailureReport): readonly string[] {
   const color = wantsColor(process.stderr);
-  const lines = message.split("\n").map((line) => `${paint(color, "red", "balsa:")} ${line}`);
-  const hints = hint?.split("\n").map((line) => `  ${paint(color, "dim", line)}`) ?? [];
-  return [...lines, ...hints];
+  const linesOf = (text: string) => printableLines(text).split("\n");
+  const lines = linesOf(message).map((line) => `${paint(color, "red", "balsa:")} ${line}`);
+  if (hint === undefined) return lines;
+  return [...lines, ...linesOf(hint).map((line) => `  ${paint(color, "dim", line)}`)];
 }
 
 /** Looks at the words themselves: a command line that cannot be parsed has no parsed flags. */

@@ -2,7 +2,7 @@ import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { decodeHeader, FRAME_HEADER_BYTES } from "../common/frame.ts";
 import type { Consistency, ReadAnswer } from "../runtime/node-api.ts";
-import { frameRecords, iterateFrames } from "../wire/frame-records.ts";
+import { frameRecords, halvedAbove, iterateFrames } from "../wire/frame-records.ts";
 import type {
   EntryRequest,
   EntryResponse,
@@ -22,9 +22,12 @@ import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "./conte
 
 export const NO_FRAMES = new Uint8Array(0);
 
+/** With its other fields, an answer stays within the 4 MiB that a stock gRPC client accepts. */
+const MAX_CONTENT_BYTES = MAX_READ_BYTES - 128;
+
 /** Bytes of an answer: as many as the reader asks for, within the limits. */
 export function readBytes(asked: number): number {
-  return asked === 0 ? DEFAULT_READ_BYTES : Math.min(asked, MAX_READ_BYTES);
+  return asked === 0 ? DEFAULT_READ_BYTES : Math.min(asked, MAX_CONTENT_BYTES);
 }
 
 /** `Read`: committed records from an offset on; none at the high watermark. */
@@ -44,8 +47,9 @@ export async function read(
   const frames = frameBytes(answer);
   const nextOffset = answer.nextOffset ?? offsetAfterFrames(frames);
   if (request.rawFrames) {
-    metrics.fetched(nextOffset - from, frames.length);
-    return { ...ends, records: [], frames, nextOffset };
+    const [page = { frames: NO_FRAMES, nextOffset }] = framePages(frames, from, nextOffset);
+    metrics.fetched(page.nextOffset - from, page.frames.length);
+    return { ...ends, records: [], ...page };
   }
   const pages = recordPages(frames, from, maxBytes);
   const page = pages.next().value;
@@ -158,6 +162,27 @@ export function offsetAfterFrames(bytes: Uint8Array): Offset {
   if (typeof header === "string")
     throw new LogError("CORRUPT", `bad frame at byte ${last} of what was read (${header})`);
   return (header.baseOffset + header.recordCount) as Offset;
+}
+
+/** Raw frames for one message, and the offset after them. */
+interface FramePage {
+  readonly frames: Uint8Array;
+  readonly nextOffset: Offset;
+}
+
+/**
+ * Frames that end before `nextOffset`, in pages that a stock gRPC client accepts. The frame of the
+ * largest batch is too large for that, so it is cut in two.
+ */
+export function framePages(frames: Uint8Array, from: Offset, nextOffset: Offset): FramePage[] {
+  if (frames.length <= MAX_CONTENT_BYTES) return [{ frames, nextOffset }];
+  return [...iterateFrames(frames)]
+    .flatMap((frame) => halvedAbove(MAX_CONTENT_BYTES, frame))
+    .filter(({ header }) => header.baseOffset + header.recordCount > from)
+    .map(({ bytes }, at, all) => ({
+      frames: bytes,
+      nextOffset: at === all.length - 1 ? nextOffset : offsetAfterFrames(bytes),
+    }));
 }
 
 /** Records for one message, and the offset after them. */

@@ -10,6 +10,7 @@ import { selectionOf } from "./keys.ts";
 import {
   endsOf,
   frameBytes,
+  framePages,
   NO_FRAMES,
   offsetAfterFrames,
   readBytes,
@@ -112,8 +113,11 @@ function* messagesOf(
   let position = from;
   if (rawFrames && frames.length > 0) {
     // Whole frames, from the one that holds the position on.
-    position = answer.nextOffset ?? offsetAfterFrames(frames);
-    yield { message: { ...ends, nextOffset: position, records: [], frames }, bytes: frames.length };
+    const end = answer.nextOffset ?? offsetAfterFrames(frames);
+    for (const page of framePages(frames, from, end)) {
+      yield { message: { ...ends, ...page, records: [] }, bytes: page.frames.length };
+      position = page.nextOffset;
+    }
   } else
     for (const { records, bytes, nextOffset } of recordPages(frames, from, maxBytes)) {
       yield { message: { ...ends, nextOffset, records, frames: NO_FRAMES }, bytes };

@@ -204,13 +204,19 @@ export function skipText(skip: readonly number[]): string {
   return ranges.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(",");
 }
 
+/** All numbers of six digits, once. */
+const MAX_SKIPPED = 1_000_000;
+
 /** @throws Error when `text` is not made of numbers and ranges. */
 export function parseSkip(text: string): readonly number[] {
   if (text === "") return [];
+  let count = 0;
   return text.split(",").flatMap((part) => {
     const [, first, last = first] = /^(\d{1,6})(?:-(\d{1,6}))?$/.exec(part.trim()) ?? [];
-    if (first === undefined) throw new Error(`"${part}" is neither a number nor a range like 3-7`);
-    const length = Math.max(0, Number(last) - Number(first) + 1);
+    const length = Number(last) - Number(first) + 1;
+    if (!(length > 0)) throw new Error(`"${part}" is neither a number nor a range like 3-7`);
+    count += length;
+    if (count > MAX_SKIPPED) throw new Error(`the ranges have more than ${MAX_SKIPPED} numbers`);
     return Array.from({ length }, (_, i) => Number(first) + i);
   });
 }

@@ -93,6 +93,16 @@ function partOf(
   return encodeFrame(stamp, joinBatch(records), 0);
 }
 
+/** The frame, or if it has more than `maxBytes`, two frames with about half of its bytes each. */
+export function halvedAbove(maxBytes: number, frame: Frame): Frame[] {
+  if (frame.bytes.length <= maxBytes || frame.header.recordCount < 2) return [frame];
+  const records = splitBatch(payloadOf(frame));
+  let rest = records.reduce((bytes, record) => bytes + record.bytes.length + 2, 0) / 2;
+  const middle = records.findIndex((record) => (rest -= record.bytes.length + 2) <= 0);
+  const cut = Math.max(1, middle);
+  return [partOf(frame, 0, records.slice(0, cut)), partOf(frame, cut, records.slice(cut))];
+}
+
 /** The frames in `bytes`, without the other records. */
 export function selectRecords(
   bytes: Uint8Array,

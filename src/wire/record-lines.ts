@@ -83,7 +83,14 @@ export function readFromIn(text: string): ReadFrom | undefined {
     return number === 0 ? "end" : { last: number };
   }
   const timestamp = /^@\d{4}-/.test(text) ? Date.parse(text.slice(1)) : Number.NaN;
-  return timestamp >= 0 ? { timestamp } : undefined;
+  return timestamp >= 0 && !hasImpossibleDay(text) ? { timestamp } : undefined;
+}
+
+/** `Date.parse` takes 31 February for a day in March. */
+function hasImpossibleDay(text: string): boolean {
+  const [, year, month, day] = (/^@(\d{4})-(\d\d?)-(\d\d?)/.exec(text) ?? []).map(Number);
+  if (year === undefined || month === undefined) return false;
+  return new Date(Date.UTC(year, month - 1, day)).getUTCDate() !== day;
 }
 
 /** Whether the bytes are the start of a gzip file. */

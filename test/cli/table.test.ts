@@ -22,6 +22,17 @@ describe("a table", () => {
     );
   });
 
+  it("shows the characters that would steer a terminal or begin a row", () => {
+    expect(asTable(["a\n\t\u001B[2J\u009B\u202E"], columns.slice(0, 2), 80)).toBe(
+      `${"NODE".padEnd(26)}  ROLE\n${String.raw`a\n\t\u001b[2J\u009b\u202e`}  follower\n`,
+    );
+  });
+
+  it("has more rows than a call has arguments", () => {
+    const rows = Array.from({ length: 150_000 }, () => "n1");
+    expect(asTable(rows, columns.slice(0, 1), 80)).toHaveLength("NODE\n".length + 3 * rows.length);
+  });
+
   it("has a headline that is wrapped between its parts", () => {
     expect(wrapped(["TERM 1", "LEADER n1", "UP 3/3"], 18)).toBe("TERM 1  LEADER n1\nUP 3/3\n");
   });

@@ -1,6 +1,9 @@
 import { describe, expect, it } from "vitest";
+import { MAX_BATCH_BYTES } from "../../src/common/limits.ts";
+import { frameRecords, iterateFrames } from "../../src/wire/frame-records.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
-import { answerOf, batchOf, errorOf, RawLogClient } from "../support/raw-log-client.ts";
+import { answerOf, batchOf, errorOf, observe, RawLogClient } from "../support/raw-log-client.ts";
+import { until } from "../support/until.ts";
 
 const READ = {
   fromOffset: 0,
@@ -15,6 +18,34 @@ function append(cluster: FakeCluster, ...values: readonly string[]): Promise<unk
     cluster.node("n1").append(batch, resolve);
   });
 }
+
+describe("Raw frames of the largest batch", () => {
+  const STOCK_LIMIT = 4 << 20;
+  const values = [..."abcd"].map((letter) => letter.repeat(MAX_BATCH_BYTES / 4 - 8));
+  const startsIn = (frames: Uint8Array) =>
+    [...iterateFrames(frames)]
+      .flatMap(frameRecords)
+      .map(({ offset, value }) => `${offset}${String.fromCharCode(value?.[0] ?? 0)}`);
+
+  it.each([0, 0xffff_ffff])("reach a stock gRPC client with max_bytes %i", async (maxBytes) => {
+    await using cluster = await startFakeCluster(1);
+    using log = new RawLogClient(cluster.addressOf("n1"), STOCK_LIMIT);
+    expect(batchOf(...values)).toHaveLength(MAX_BATCH_BYTES);
+    await append(cluster, ...values);
+    await append(cluster, "e");
+    const request = { ...READ, rawFrames: true, maxBytes };
+    const read: string[] = [];
+    for (let fromOffset = 0; fromOffset < 5; ) {
+      const answer = answerOf(await log.call("Read", { ...request, fromOffset }));
+      read.push(...startsIn(answer.frames));
+      fromOffset = answer.nextOffset;
+    }
+    expect(read).toEqual(["0a", "1b", "2c", "3d", "4e"]);
+    const { messages } = observe(log.tail(request));
+    await until(() => messages.at(-1)?.nextOffset === 5);
+    expect(messages.flatMap(({ frames }) => startsIn(frames))).toEqual(read);
+  });
+});
 
 describe("Read", () => {
   it("returns typed records with all fields of their frame", async () => {

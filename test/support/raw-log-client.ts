@@ -31,11 +31,11 @@ export interface Observed<Message> {
 export class RawLogClient {
   readonly client: Client;
 
-  constructor(address: string) {
+  constructor(address: string, maxReceivedBytes = 16 << 20) {
     this.client = new Client(address, credentials.createInsecure(), {
       "grpc.enable_retries": 0,
       "grpc.use_local_subchannel_pool": 1,
-      "grpc.max_receive_message_length": 16 << 20,
+      "grpc.max_receive_message_length": maxReceivedBytes,
     });
   }
 

@@ -16,7 +16,7 @@ import {
 import { defineCommand } from "../command.ts";
 import { EXIT, invalidValue, reportOf } from "../failure.ts";
 import { grouped } from "../numbers.ts";
-import { printRows, write } from "../output.ts";
+import { printRows, writeText } from "../output.ts";
 
 export const check = defineCommand({
   details:
@@ -39,7 +39,7 @@ export const check = defineCommand({
     if (format === "nagios") {
       const { exitCode, text } = await asPlugin(() => findings(stop, args));
       process.exitCode = exitCode;
-      return write(text);
+      return writeText(text);
     }
     const { found } = await findings(stop, args);
     await printRows(writeOut, found, [

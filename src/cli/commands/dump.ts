@@ -16,6 +16,7 @@ import { corruptionFound } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../hexdump.ts";
 import { GatheredOutput, type OutputFormat } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
+import { printable, printableLines } from "../printable.ts";
 
 export const dump = defineCommand({
   details:
@@ -72,9 +73,10 @@ export const dump = defineCommand({
           output.add(JSON.stringify(item.json()));
         } else if (writeOut === "ndjson") output.add(`${JSON.stringify(item.json())}\n`);
         else {
-          if (item.heading !== "" && item.heading !== heading) output.add(item.heading);
+          if (item.heading !== "" && item.heading !== heading)
+            output.add(printableLines(item.heading));
           heading = item.heading || heading;
-          output.add(item.text());
+          output.add(printableLines(item.text()));
         }
         await output.flushWhenFull();
       }
@@ -120,7 +122,7 @@ function wholeFile(found: SnapshotFile): DumpItem {
     json: () => ({ kind, file, bytes, ...contents, fault }),
     text: () => {
       if (fault !== undefined) return `${head} ✕ ${fault}\n`;
-      const lines = checkpoint && [placeOf(checkpoint), `  ${state}`];
+      const lines = checkpoint && [placeOf(checkpoint), `  ${printable(state ?? "")}`];
       return `${[head, ...(lines ?? manifestLines(manifest))].join("\n")}\n`;
     },
   };

@@ -12,6 +12,7 @@ import {
 import { defineCommand, integer } from "../command.ts";
 import { printObject, write } from "../output.ts";
 import { recordJson } from "../../wire/record-lines.ts";
+import { printable } from "../printable.ts";
 
 export const get = defineCommand({
   positionals: {
@@ -55,6 +56,9 @@ async function readOne(client: Client, offset: number): Promise<LogRecord> {
   });
 }
 
+/** One long name of a header must not widen the lines of all others. */
+const MAX_LABEL_WIDTH = 40;
+
 function asText(record: LogRecord, location: LocateResponse): string {
   const { offset, term, index, timestamp, producer } = record;
   const { nodeId, file, position, length, baseOffset, recordCount } = location;
@@ -77,8 +81,11 @@ function asText(record: LogRecord, location: LocateResponse): string {
     ["bytes", `${position} to ${position + length - 1} (frame of ${length} bytes)`],
     ["batch", `record ${offset - baseOffset + 1} of ${recordCount}, from offset ${baseOffset}`],
   );
-  const width = Math.max(...rows.map(([name]) => name.length));
-  return rows.map(([name, text]) => `${name.padEnd(width)}  ${text}`).join("\n");
+  const cells = rows.map(([name, text]) => [printable(name), printable(text)] as const);
+  const width = cells.reduce((widest, [name]) => Math.max(widest, name.length), 0);
+  return cells
+    .map(([name, text]) => `${name.padEnd(Math.min(width, MAX_LABEL_WIDTH))}  ${text}`)
+    .join("\n");
 }
 
 function shown(value: string | { readonly base64: string }): string {

@@ -4,6 +4,7 @@ import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { grouped } from "../numbers.ts";
 import { type Column, printObject, printRows } from "../output.ts";
+import { printable } from "../printable.ts";
 import { say } from "../terminal.ts";
 import { parseFrom } from "./tail.ts";
 
@@ -40,7 +41,7 @@ export const describe = defineCommand({
       throw invalidValue("group", `the log has no group "${args.group}"`, "`balsa group list`");
     const { id, lag, nextOffset, usedTimestamp } = found;
     const lines = [
-      `group        ${found.name}`,
+      `group        ${printable(args.group)}`,
       `next offset  ${nextOffset}`,
       `lag          ${lag}`,
       `last used    ${new Date(usedTimestamp).toISOString()}`,
@@ -73,11 +74,12 @@ export const seek = defineCommand({
       // Asked first, so that a failure does not hide a seek that has happened.
       const { highWatermark } = await client.offsets();
       const nextOffset = await client.admin.seekGroup(args.group, from);
-      say(`${args.group} continues at offset ${nextOffset}`);
+      const name = printable(args.group);
+      say(`${name} continues at offset ${nextOffset}`);
       const isOffset = typeof from === "object" && "offset" in from;
       if (isOffset && nextOffset > highWatermark)
         say(
-          `warning: the log ends at offset ${highWatermark}, so ${args.group} will skip the next ` +
+          `warning: the log ends at offset ${highWatermark}, so ${name} will skip the next ` +
             `${grouped(nextOffset - highWatermark)} records. \`--to end\` skips none of them`,
         );
     });
@@ -93,6 +95,6 @@ export const remove = defineCommand({
   examples: [["group delete billing", "nobody needs it any more"]],
   async run(args) {
     await withClient(args, ({ admin }) => admin.forgetName("group", args.group));
-    say(`deleted the group ${args.group}`);
+    say(`deleted the group ${printable(args.group)}`);
   },
 });

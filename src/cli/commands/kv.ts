@@ -6,6 +6,7 @@ import { parseInteger } from "../../runtime/config/quantity.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { GatheredOutput, type OutputFormat, printObject, write } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
+import { forStdout, printable } from "../printable.ts";
 
 const key = { required: true, describe: "The key" } as const;
 const changeFlags = {
@@ -36,7 +37,7 @@ export const get = defineCommand({
       throw new Failure(EXIT.error, "NOT_FOUND", `there is no key ${JSON.stringify(key)}`);
     const { offset, value } = entry;
     if (writeOut === "simple") return write(value);
-    if (writeOut === "table") return write(Buffer.concat([value, NEWLINE]));
+    if (writeOut === "table") return write(forStdout(Buffer.concat([value, NEWLINE])));
     await printObject(writeOut, { key, value: bytesJson(value), offset }, "");
   },
 });
@@ -83,6 +84,7 @@ export const ls = defineCommand({
   examples: [
     ["kv ls", "all keys"],
     ["kv ls -v svc/", "keys that begin with svc/, and their values"],
+    ["kv ls -v -w simple", "the same byte for byte, without escapes such as \\n"],
     ["kv ls -w ndjson", "one JSON object a key, with value and offset"],
   ],
   async run(args) {
@@ -170,7 +172,7 @@ class Printer {
     else
       for (const [at, cell] of cells.entries()) {
         if (at > 0) output.add("\t");
-        output.add(cell);
+        output.add(this.#format === "simple" ? cell : printable(cell));
       }
     if (this.#format !== "json") output.add(NEWLINE);
     await output.flushWhenFull();

@@ -7,6 +7,7 @@ import { defineCommand, type OutputArguments } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { elapsedText, grouped } from "../numbers.ts";
 import { asTable, printObject, printRows } from "../output.ts";
+import { printable } from "../printable.ts";
 import { say } from "../terminal.ts";
 
 const nodePositional = {
@@ -123,7 +124,7 @@ async function untilVoter(admin: Admin, nodeId: string, timeoutMs: number): Prom
     const catchUp = found?.catchUp;
     if (found !== undefined) last = catchUp ? catchUpText(catchUp) : found.role;
     if (catchUp?.connected && catchUp.bytesPerSecond > 0) progressMs = Date.now();
-    if (isTerminal) process.stderr.write(`\r\u001B[K${nodeId}: ${last}`);
+    if (isTerminal) process.stderr.write(`\r\u001B[K${printable(`${nodeId}: ${last}`)}`);
     else if (Date.now() - saidMs >= SAY_EVERY_MS) {
       saidMs = Date.now();
       say(`${nodeId}: ${last}`);

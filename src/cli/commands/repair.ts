@@ -6,7 +6,7 @@ import {
 } from "../../storage/recovery/repair.ts";
 import { defineCommand } from "../command.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";
-import { printObject, printRows, write } from "../output.ts";
+import { printObject, printRows, writeText } from "../output.ts";
 
 export const repair = defineCommand({
   details:
@@ -48,7 +48,7 @@ export const repair = defineCommand({
           { header: "TERM", align: "right", value: ({ term }) => term ?? "-" },
           { header: "WHAT", value: ({ what }) => what },
         ]);
-      if (writeOut === "table") await write(`${dir}: ${summaryOf(findings, apply)}\n`);
+      if (writeOut === "table") await writeText(`${dir}: ${summaryOf(findings, apply)}\n`);
     }
     const places = remaining.map((found) => `${placeOf(found)}: ${found.what.split(";")[0]}`);
     if (places.length > 0)

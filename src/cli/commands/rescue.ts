@@ -6,7 +6,7 @@ import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { counted, elapsedText, grouped } from "../numbers.ts";
-import { asTable, printObject, write } from "../output.ts";
+import { asTable, printObject, writeText } from "../output.ts";
 import { ask, say } from "../terminal.ts";
 import { requireDataDirectory } from "./repair.ts";
 
@@ -47,9 +47,9 @@ export const rescue = defineCommand({
     try {
       const { clusterId, survivors } = found;
       const isText = writeOut !== "json" && writeOut !== "ndjson";
-      if (isText) await write(`cluster ${clusterId}\n${tableOf(survivors)}\n`);
+      if (isText) await writeText(`cluster ${clusterId}\n${tableOf(survivors)}\n`);
       const plan = await found.preview();
-      if (isText) await write(planText(found, plan));
+      if (isText) await writeText(planText(found, plan));
       if (!dryRun) await confirmCluster(clusterId, cluster, paths);
       const newClusterId = dryRun ? undefined : await found.run();
       const { best, why, log } = plan;

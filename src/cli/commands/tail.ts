@@ -6,6 +6,7 @@ import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "
 import { EXIT, invalidValue } from "../failure.ts";
 import { GatheredOutput } from "../output.ts";
 import { type ReadFrom, readFromIn, recordJson } from "../../wire/record-lines.ts";
+import { forStdout } from "../printable.ts";
 import { parseTemplate } from "../record-text.ts";
 import { leaveForOutput, printFailure, say } from "../terminal.ts";
 
@@ -217,10 +218,11 @@ async function reportIfBeyond(client: Client, offset: number): Promise<void> {
 const NEWLINE = 0x0a;
 
 function printerFor({ format, writeOut }: Arguments, output: GatheredOutput) {
+  const shown = writeOut === "simple" ? (data: string | Uint8Array) => data : forStdout;
   if (format !== undefined) {
     const parts = parseTemplate(format);
     return (record: LogRecord) => {
-      for (const part of parts) output.add(typeof part === "function" ? part(record) : part);
+      for (const part of parts) output.add(typeof part === "function" ? shown(part(record)) : part);
     };
   }
   if (writeOut === "json" || writeOut === "ndjson") {
@@ -228,7 +230,7 @@ function printerFor({ format, writeOut }: Arguments, output: GatheredOutput) {
     return (record: LogRecord) => output.add(`${JSON.stringify(recordJson(record))}${end}`);
   }
   return ({ value }: LogRecord) => {
-    if (value !== null) output.add(value);
+    if (value !== null) output.add(shown(value));
     output.addByte(NEWLINE);
   };
 }
@@ -239,7 +241,6 @@ interface ReadUntil {
   readonly timestamp?: number;
 }
 
-/** @throws Failure */
 /** Reads an offset or `@time`. @throws Failure */
 export function parseUntil(flag: string, text: string): ReadUntil {
   const until = parseFrom(flag, text);

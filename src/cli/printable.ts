@@ -1,0 +1,41 @@
+import { isUtf8 } from "node:buffer";
+
+/**
+ * Characters that act instead of showing: controls, line separators, and those that reverse the
+ * direction of the text after them.
+ */
+const ACTIVE = /[\p{Cc}\u2028-\u202E\u2066-\u2069]/gu;
+
+const SHORT_ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
+
+/**
+ * A name, a key or a value for one cell or line. Active characters are written as in JSON, so
+ * that they cannot steer the terminal or fake a row, and JSON stays valid.
+ */
+export function printable(data: string | Uint8Array): string {
+  return textOf(data).replace(ACTIVE, escaped);
+}
+
+/** The same for a whole message or page, which keeps its newlines and tabs. */
+export function printableLines(data: string | Uint8Array): string {
+  return textOf(data).replace(ACTIVE, (one) => (one === "\n" || one === "\t" ? one : escaped(one)));
+}
+
+/** Data for stdout: byte for byte, unless a terminal would interpret it. */
+export function forStdout(data: string | Uint8Array): string | Uint8Array {
+  return process.stdout.isTTY === true ? printableLines(data) : data;
+}
+
+function escaped(character: string): string {
+  const code = character.charCodeAt(0).toString(16);
+  return SHORT_ESCAPES[character] ?? `\\u${code.padStart(4, "0")}`;
+}
+
+/** Bytes that are not UTF-8 are shown as ASCII and `\xHH`. */
+function textOf(data: string | Uint8Array): string {
+  if (typeof data === "string") return data;
+  const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
+  if (isUtf8(bytes)) return bytes.toString();
+  const hex = (byte: string) => `\\x${byte.charCodeAt(0).toString(16)}`;
+  return bytes.toString("latin1").replace(/[\x80-\xFF]/g, hex);
+}

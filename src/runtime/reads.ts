@@ -543,6 +543,8 @@ export class RecordSource {
 
   /** The same where that entry has left the log for the remote store. */
   #remoteContinuation(from: Offset): LogIndex | undefined {
+    // At the log start, nodes delete segments without records that the store never gets.
+    if (from <= this.#state.logStartOffset) return undefined;
     const index = this.#continuations.get(from);
     const isOlder = index !== undefined && index <= this.#log.start.last.index;
     return isOlder && this.#usesRemote && this.#remote.holdsEntry(index) ? index : undefined;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { Offset } from "../../../src/common/brand.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { SmallCluster } from "./small-cluster.ts";
 
@@ -42,5 +43,20 @@ describe("a log without appends", () => {
     const before = lastIndex();
     await simulation.runFor(20_000);
     expect(lastIndex()).toBe(before);
+  });
+
+  it("is read from the record at its start, not from older entries in the store", async () => {
+    const options = { nodes: 1, segmentBytes: 256, remoteStorage: true };
+    const cluster = await SmallCluster.started(1, REMOTE, options);
+    await cluster.fill(20);
+    await cluster.simulation.runFor(20_000);
+    const node = await cluster.leader();
+    // The node remembers where this read ended: before entries without records.
+    await cluster.result(node.read(Offset(19), 1, "local"));
+    await cluster.result(node.lifecycle.trim(Offset(20)));
+    await cluster.simulation.runFor(5000);
+    const { index } = await cluster.append("k", "after the trim");
+    const { run } = await cluster.result(node.read(Offset(20), 4096, "local"));
+    expect(run.first).toBe(index);
   });
 });

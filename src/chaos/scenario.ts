@@ -1,10 +1,11 @@
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { parse } from "yaml";
 import { z } from "zod";
 import { LogError } from "../common/errors.ts";
-import { InvalidValue, nearest, parseDurationMs } from "../runtime/config/quantity.ts";
+import { readTextFileSync } from "../common/system-text-file.ts";
+import { InvalidValue, nearest, parseDurationMs, quoted } from "../runtime/config/quantity.ts";
+import { parseYamlAs } from "../runtime/config/yaml-file.ts";
 
 /** What the driver must control for a fault to be possible. */
 type FaultNeed = "processes" | "links" | "disks";
@@ -66,48 +67,56 @@ export interface Scenario {
 const NAMES = Object.keys(FAULTS) as [FaultName, ...FaultName[]];
 const DEFAULT_BY = "50ms-300ms";
 
-const range = z.string().transform((text, context): RangeMs => {
-  try {
-    return parseRange(text);
-  } catch (error) {
-    if (!(error instanceof InvalidValue)) throw error;
-    context.addIssue(error.message);
-    return z.NEVER;
-  }
-});
+const range = z
+  .string("needs a time such as 2s or 500ms-3s")
+  .transform((text, context): RangeMs => {
+    try {
+      return parseRange(text);
+    } catch (error) {
+      if (!(error instanceof InvalidValue)) throw error;
+      context.addIssue(error.message);
+      return z.NEVER;
+    }
+  });
 
-const fileSchema = z.strictObject({
-  summary: z.string(),
-  calm: range,
-  "at-once": z.int().min(1).max(3).default(1),
-  faults: z
-    .array(
-      z.strictObject({
-        do: z.enum(NAMES),
-        node: z.enum(["leader", "follower", "any"]).default("any"),
-        for: range,
-        by: range.prefault(DEFAULT_BY),
-      }),
-    )
-    .min(1),
-});
+const faultSchema = z.strictObject(
+  {
+    do: z.enum(NAMES, "needs the name of a fault"),
+    node: z.enum(["leader", "follower", "any"], "is leader, follower or any").default("any"),
+    for: range,
+    by: range.prefault(DEFAULT_BY),
+  },
+  "a fault has the keys do, node, for and by",
+);
+
+const NO_FAULTS = "needs a list such as [{ do: kill, for: 2s }]";
+
+const schema = z.strictObject(
+  {
+    summary: z.string("needs one line of text"),
+    calm: range,
+    "at-once": z.enum(["1", "2", "3"], "is 1, 2 or 3").default("1").transform(Number),
+    faults: z.array(faultSchema, NO_FAULTS).min(1, NO_FAULTS),
+  },
+  "the keys are summary, calm, at-once and faults",
+);
+
+const FORMAT = {
+  schema,
+  keys: [...Object.keys(schema.shape), ...Object.keys(faultSchema.shape)],
+  hint: `faults: ${NAMES.join(", ")} (docs/chaos.md)`,
+};
 
 /** @throws LogError that names the invalid place */
 export function parseScenario(name: string, text: string, path: string): Scenario {
-  const result = fileSchema.safeParse(readYaml(text, path));
-  if (!result.success) {
-    const [issue] = result.error.issues;
-    throw invalidFile(
-      path,
-      `${issue?.path.join(".") ?? ""}: ${issue?.message ?? "cannot be read"}`,
-    );
-  }
-  const { summary, calm, faults, "at-once": atOnce } = result.data;
+  const { summary, calm, faults, "at-once": atOnce } = parseYamlAs(FORMAT, path, text);
   const cutsLinks = faults.some((one) => FAULTS[one.do].need === "links");
   if (cutsLinks && faults.some((one) => CHANGES_MEMBERS.has(one.do)))
-    throw invalidFile(
-      path,
-      "once the members have changed, nodes connect directly: no fault of links would work",
+    throw new LogError(
+      "INVALID_ARGUMENT",
+      `${path}: once the members have changed, nodes connect directly: ` +
+        "no fault of links would work",
+      { hint: FORMAT.hint },
     );
   return {
     name,
@@ -123,21 +132,8 @@ function parseRange(text: string): RangeMs {
   const [low = "", high = low, ...rest] = text.split("-");
   const range = { minMs: parseDurationMs(low), maxMs: parseDurationMs(high) };
   if (rest.length > 0 || range.maxMs < range.minMs)
-    throw new InvalidValue(`"${text}" is not a range such as 500ms-3s`);
+    throw new InvalidValue(`${quoted(text)} is not a range such as 500ms-3s`);
   return range;
-}
-
-function readYaml(text: string, path: string): unknown {
-  try {
-    return parse(text);
-  } catch (error) {
-    throw invalidFile(path, error instanceof Error ? error.message : String(error));
-  }
-}
-
-function invalidFile(path: string, reason: string): LogError {
-  const hint = `faults: ${NAMES.join(", ")} (docs/chaos.md)`;
-  return new LogError("INVALID_ARGUMENT", `${path}: ${reason}`, { hint });
 }
 
 const EXTENSION = ".yaml";
@@ -156,16 +152,16 @@ export function listScenarios(): readonly Scenario[] {
 export function findScenario(nameOrPath: string): Scenario {
   const named = join(FOLDER, `${nameOrPath}${EXTENSION}`);
   if (!nameOrPath.includes("/") && existsSync(named)) return read(named);
-  if (nameOrPath.endsWith(EXTENSION) && existsSync(nameOrPath)) return read(nameOrPath);
+  if (/\/|\.ya?ml$/i.test(nameOrPath) || existsSync(nameOrPath)) return read(nameOrPath);
   const names = listScenarios().map(({ name }) => name);
   const meant = nearest(nameOrPath, names);
   throw new LogError(
     "INVALID_ARGUMENT",
     `there is no scenario "${nameOrPath}"${meant === undefined ? "" : `, did you mean ${meant}?`}`,
-    { hint: `one of ${names.join(", ")}, or a file ending in ${EXTENSION}` },
+    { hint: `one of ${names.join(", ")}, or the path of a YAML file` },
   );
 }
 
 function read(path: string): Scenario {
-  return parseScenario(basename(path, EXTENSION), readFileSync(path, "utf8"), path);
+  return parseScenario(basename(path).replace(/\.ya?ml$/i, ""), readTextFileSync(path), path);
 }

@@ -4,10 +4,13 @@ import { hostOf, portOf } from "../common/address.ts";
 import type { Client, ClientOptions } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import { InvalidValue, parseAddress, parseDurationMs } from "../runtime/config/quantity.ts";
+import { variablesIn } from "../runtime/config/variables.ts";
 import type { Access } from "../wire/calls.ts";
 import type { WireNodeStatus } from "../wire/log-messages.ts";
 import type { ArgumentsOf, Flags } from "./command.ts";
 import { EXIT, Failure, invalidValue } from "./failure.ts";
+import { say } from "./terminal.ts";
+import { tokenIn } from "./token-file.ts";
 
 /** The flags of every command that talks to a cluster. */
 export const clusterFlags = {
@@ -48,6 +51,14 @@ let metClusterId: string | undefined;
 /** Notes the flags of the command: all its calls have the same identity. */
 export function useIdentityOf(args: Partial<ClusterArguments>): void {
   given = args;
+  warnOfMistypedVariables();
+}
+
+/** With a mistyped `BALSA_ENDPOINTS`, a command would reach the local cluster without a word. */
+function warnOfMistypedVariables(): void {
+  for (const { name, meaning } of variablesIn(process.env))
+    if (meaning.type === "unknown" && meaning.isMistyped)
+      say(`balsa: ${name}: is ignored: ${meaning.message}`);
 }
 
 /** How the command identifies itself: flags, else variables. */
@@ -64,27 +75,6 @@ export function clientIdentity(args: Partial<ClusterArguments> = given): Identit
   return {
     tls: ca === undefined ? undefined : { ca, cert, key },
     token: tokenFile === undefined ? undefined : tokenIn(tokenFile),
-  };
-}
-
-/** Returns how to get the newest token. @throws Failure when there is none now */
-function tokenIn(path: string): () => string {
-  const read = () => readFileSync(path, "utf8").trim();
-  let token: string;
-  try {
-    token = read();
-  } catch (thrown) {
-    const { code } = thrown as NodeJS.ErrnoException;
-    const reason = code === "ENOENT" ? "there is no such file" : `cannot be read (${code})`;
-    throw invalidValue("--token-file", `${path}: ${reason}`);
-  }
-  return () => {
-    try {
-      token = read();
-    } catch {
-      // It is being replaced.
-    }
-    return token;
   };
 }
 

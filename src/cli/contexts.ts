@@ -1,6 +1,7 @@
-import { mkdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
+import { readTextFileSync } from "../common/system-text-file.ts";
 import type { Command } from "./command.ts";
 import { invalidValue } from "./failure.ts";
 import { replaceFile } from "./replace-file.ts";
@@ -25,18 +26,24 @@ export function contextsPath(): string {
 /** @throws Failure when the file is there and is no such file */
 export function readContexts(): Contexts {
   const path = contextsPath();
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8");
-  } catch {
-    return { contexts: {} };
-  }
+  if (!existsSync(path)) return { contexts: {} };
+  const text = readTextFileSync(path);
+  const hint = "correct it, or delete it and add your contexts again";
+  let found: Contexts;
   try {
     const { current, contexts } = JSON.parse(text) as Contexts;
-    return { current, contexts: { ...contexts } };
+    found = { current, contexts: { ...contexts } };
   } catch {
-    throw invalidValue(path, "is no JSON", "correct it, or delete it and add your contexts again");
+    throw invalidValue(path, "is no JSON", hint);
   }
+  if (!Object.values(found.contexts).every(isContext))
+    throw invalidValue(path, "a context is no object of flags and texts", hint);
+  return found;
+}
+
+function isContext(value: unknown): boolean {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
+  return Object.values(value).every((text) => typeof text === "string");
 }
 
 /** Replaces the file as a whole. Only its owner may read it: it says where the keys are. */

@@ -1,6 +1,7 @@
 import { stat } from "node:fs/promises";
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
+import { isPipe } from "../common/system-text-file.ts";
 import type { NodeConfig } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics.ts";
 import { Access } from "../service/access.ts";
@@ -136,6 +137,8 @@ export class NodeAccess {
   async #readRules(): Promise<void> {
     const { accessFile } = this.#config;
     if (accessFile === undefined) return;
+    // Read again, a pipe would be an empty file, which revokes nothing and allows nothing.
+    if (this.access.rules !== undefined && (await isPipe(accessFile))) return;
     // Its schema library is loaded only where there is such a file.
     const { readAccessFile } = await import("../runtime/config/access-file.ts");
     const rules = await readAccessFile(accessFile);

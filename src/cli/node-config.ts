@@ -1,9 +1,11 @@
-import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { existsSync } from "node:fs";
+import { homedir } from "node:os";
+import { relative, resolve } from "node:path";
+import { readTextFile, withHome } from "../common/system-text-file.ts";
 import type { ResolvedConfig } from "../runtime/config/config.ts";
 import { CONFIG_KEYS, type ConfigKey, environmentName } from "../runtime/config/keys.ts";
 import { argumentName, type Flag, type Flags } from "./command.ts";
-import { EXIT, Failure } from "./failure.ts";
+import { EXIT, Failure, invalidValue } from "./failure.ts";
 
 /** What a value looks like. */
 const VALUES: Readonly<Record<Exclude<ConfigKey["kind"], "switch" | "choice">, string>> = {
@@ -47,7 +49,8 @@ export async function loadConfig(
 ): Promise<ResolvedConfig> {
   const environment = process.env;
   const path = flags["config"] ?? (environment["BALSA_CONFIG"] || undefined);
-  if (path === undefined && flags["data-dir"] === undefined && !environment["BALSA_DATA_DIR"])
+  const variable = environment["BALSA_DATA_DIR"] || environment["BALSA_NODE_DATA_DIR"];
+  if (path === undefined && flags["data-dir"] === undefined && !variable)
     throw new Failure(
       EXIT.invalidValue,
       "INVALID_ARGUMENT",
@@ -55,18 +58,26 @@ export async function loadConfig(
       "give --data-dir DIR for a single node, or --config FILE (cluster/n1.yaml)",
     );
   const { resolveConfig } = await import("../runtime/config/config.ts");
-  const file = path === undefined ? undefined : { path, text: readText(path, directory) };
-  return resolveConfig({ flags, environment, file });
+  const file = path === undefined ? undefined : { path, text: await readText(path, directory) };
+  const resolved = resolveConfig({ flags, environment, file });
+  refuseLiteralHome(resolved.config.node.dataDirectory, directory);
+  return resolved;
 }
 
-function readText(path: string, directory: string): string {
-  try {
-    return readFileSync(resolve(directory, path), "utf8");
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    const reason = code === "ENOENT" ? "there is no such file" : `cannot be read (${code})`;
-    throw new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", `--config ${path}: ${reason}`);
-  }
+function readText(path: string, directory: string): Promise<string> {
+  return readTextFile(resolve(directory, withHome(path)), { source: "--config", shown: path });
+}
+
+/** Earlier versions made a directory named `~`. A node must not start empty beside its log. */
+function refuseLiteralHome(dataDirectory: string, directory: string): void {
+  if (!`${dataDirectory}/`.startsWith(`${homedir()}/`)) return;
+  const literal = resolve(directory, "~", relative(homedir(), dataDirectory));
+  if (existsSync(literal))
+    throw invalidValue(
+      "node.data-dir",
+      `~ means the home directory, but there is also ${literal}`,
+      `move that to ${dataDirectory}, or name it by its full path`,
+    );
 }
 
 function flagOf({ key, flag, kind, choices, fallback, fallbackNote, describe }: ConfigKey): Flag {

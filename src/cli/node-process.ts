@@ -68,9 +68,10 @@ interface RunningNode {
 
 /** The composition root: connects a node to the clock, files and network of the machine. */
 export async function runNode(
-  { config: configured, settings }: ResolvedConfig,
+  { config: configured, notices, settings }: ResolvedConfig,
   { embedded, halt, limits, logger }: ProcessOptions,
 ): Promise<RunningNode> {
+  for (const notice of notices) logger.warn(notice);
   const config = await withClientPort(configured);
   const access = await NodeAccess.open(config, logger);
   const { tls } = access;

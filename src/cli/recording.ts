@@ -103,8 +103,11 @@ async function linesOf<T>(
   return found;
 }
 
+/** A file that is no recording may have no end of a line at all. */
+const MAX_FIRST_LINE_BYTES = 16 << 20;
+
 async function firstLineOf(file: string): Promise<string> {
-  const input = createReadStream(file);
+  const input = createReadStream(file, { end: MAX_FIRST_LINE_BYTES });
   try {
     for await (const line of createInterface({ input })) return line;
     return "";

@@ -5,11 +5,18 @@ import {
   formatSize,
   InvalidValue,
   nearest,
+  parseChoice,
   parseDurationMs,
   parseRatio,
   parseSizeBytes,
   parseSwitch,
 } from "../runtime/config/quantity.ts";
+import {
+  adviceFor,
+  COMPACTION_SWITCH,
+  isUnlimited,
+  meaningOf,
+} from "../runtime/config/spellings.ts";
 import { invalidValue } from "./failure.ts";
 
 export type SettingName = keyof LogSettings;
@@ -30,43 +37,39 @@ export function settingKey(name: SettingName): string {
 
 /** @throws Failure with a suggestion when `key` is no replicated setting */
 export function settingNamed(key: string): SettingName {
-  const known = SETTING_NAMES.get(shortKey(key));
+  const meaning = meaningOf(key) ?? meaningOf(`log.${key}`);
+  if (meaning?.type === "noEffect") throw invalidValue(key, `has no effect: ${meaning.reason}`);
+  if (meaning?.type !== "setting" || meaning.key === COMPACTION_SWITCH) throw unknownSetting(key);
+  const known = SETTING_NAMES.get(shortKey(meaning.key));
   if (known !== undefined) return known;
-  if (CONFIG_KEYS.some((other) => other.key === key || other.key === `log.${key}`))
-    throw invalidValue(
-      key,
-      "each node has its own; it is no setting of the log",
-      "change it in the node's file and start the node again",
-    );
+  throw invalidValue(
+    key,
+    "each node has its own; it is no setting of the log",
+    "change it in the node's file and start the node again",
+  );
+}
+
+function unknownSetting(key: string): Error {
   const keys = [...SETTING_NAMES.keys()];
   const guess = nearest(shortKey(key), keys);
-  const meant = guess === undefined ? "" : `, did you mean ${guess}?`;
-  throw invalidValue(key, `there is no such setting${meant}`, `settings: ${keys.join(", ")}`);
+  const advice = adviceFor(key, "") ?? (guess && `did you mean ${guess}?`);
+  const meant = advice === undefined ? "" : `, ${advice}`;
+  return invalidValue(key, `there is no such setting${meant}`, `settings: ${keys.join(", ")}`);
 }
 
 const UNLIMITED = "unlimited";
-const MAY_BE_UNLIMITED: ReadonlySet<SettingName> = new Set([
-  "segmentMs",
-  "retentionMs",
-  "retentionBytes",
-  "localRetentionMs",
-  "localRetentionBytes",
-]);
 
 /** @throws Failure when the text is no value of that setting */
 export function parseSetting(name: SettingName, text: string): LogSettings[SettingName] {
-  if (text === UNLIMITED) {
-    if (MAY_BE_UNLIMITED.has(name)) return null;
-    throw invalidValue(settingKey(name), "cannot be unlimited");
-  }
+  if (isUnlimited(SETTING_KEYS[name], text)) return null;
+  if (text === UNLIMITED) throw invalidValue(settingKey(name), "cannot be unlimited");
   try {
     const { kind, choices = [] } = definitionOf(name);
     if (kind === "size") return parseSizeBytes(text);
     if (kind === "duration") return parseDurationMs(text, "ms");
     if (kind === "ratio") return parseRatio(text);
     if (kind === "switch") return parseSwitch(text);
-    if (choices.includes(text)) return text as LogSettings[SettingName];
-    throw new InvalidValue(`"${text}" is none of ${choices.join(" | ")}`);
+    return parseChoice(choices, text) as LogSettings[SettingName];
   } catch (error) {
     if (error instanceof InvalidValue) throw invalidValue(settingKey(name), error.message);
     throw error;

@@ -105,7 +105,11 @@ export function diagnostics({
   return Promise.resolve({
     nodeId: node.nodeId,
     metrics: metricsText(node.metrics()),
-    configuration: configuration.map((one) => ({ ...one, value: settingText(one.value) })),
+    configuration: configuration.map((one) => ({
+      ...one,
+      // A command may have a token of a key service in it, or the keys themselves.
+      value: one.key === "encryption.key.command" ? "(not shown)" : settingText(one.value),
+    })),
   });
 }
 

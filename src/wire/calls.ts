@@ -164,10 +164,19 @@ export interface Identity {
 
 /** @throws LogError INVALID_ARGUMENT for a file that is no use */
 export async function accessOf({ tls, token }: Identity): Promise<Access> {
+  if (typeof token === "string") sendable(token);
+  const newest = typeof token === "string" ? () => token : token;
   return {
     tls: tls && (await TlsCredentials.load(tls)),
-    token: typeof token === "string" ? () => token : token,
+    token: newest && (() => sendable(newest())),
   };
+}
+
+/** gRPC would refuse such a token too, but with the token in its message. @throws LogError */
+function sendable(token: string): string {
+  const trimmed = String(token).trim();
+  if (!/[^ -~]/.test(trimmed)) return trimmed;
+  throw new LogError("INVALID_ARGUMENT", "a token is one line of printable ASCII characters");
 }
 
 /** Connections to nodes, each made when it is first used. */

@@ -1,10 +1,10 @@
 import { createPrivateKey, constants, X509Certificate } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import { isIP, type Socket } from "node:net";
 import {
   checkServerIdentity,
   connect,
   createServer,
+  type DetailedPeerCertificate,
   type SecureContextOptions,
   type Server,
   type TLSSocket,
@@ -12,6 +12,7 @@ import {
 import { hostOf } from "../common/address.ts";
 import { LogError, NO_TLS } from "../common/errors.ts";
 import { systemClock } from "../common/system-ports.ts";
+import { isPipe, readTextFile } from "../common/system-text-file.ts";
 
 /** Paths of PEM files. They are read again for new connections, so they can be replaced. */
 export interface TlsFiles {
@@ -53,7 +54,7 @@ export function expiryOf({ validTo }: { readonly validTo: string }): number {
 
 /** What the files contained when they were last read and found in order. */
 interface Loaded {
-  readonly texts: readonly (string | undefined)[];
+  readonly texts: Texts;
   readonly options: SecureContextOptions;
   readonly authorities: readonly X509Certificate[];
   readonly certificate: X509Certificate | undefined;
@@ -62,10 +63,12 @@ interface Loaded {
 /** A party whose certificate was accepted, for as long as its connection is open. */
 interface Accepted {
   readonly certificate: X509Certificate;
-  /** Certificates between it and the authority. */
+  /** The certificates that it showed above its own. */
   readonly between: readonly X509Certificate[];
   /** With which authorities it was last compared; the handshake may have used older ones. */
   trustedBy: Loaded | undefined;
+  /** The intermediate authorities through which these trust it. */
+  intermediates: readonly X509Certificate[];
 }
 
 /**
@@ -113,7 +116,7 @@ export class TlsCredentials {
    * @throws LogError as {@link load}; the earlier content stays in use
    */
   async refresh(): Promise<boolean> {
-    const texts = await readAll(this.files);
+    const texts = await readAll(this.files, this.#loaded.texts);
     if (texts.every((text, at) => text === this.#loaded.texts[at])) return false;
     this.#loaded = loadedFrom(this.files, texts, this.#owner);
     return true;
@@ -124,11 +127,16 @@ export class TlsCredentials {
     const { certificate, between } = accepted;
     if (expiryOf(certificate) < systemClock.wallMs()) return expired(certificate);
     if (this.revoked.has(certificate.serialNumber)) return "its certificate was revoked";
-    if (accepted.trustedBy === this.#loaded) return undefined;
-    if (!leadsTo(this.#loaded.authorities, certificate, between))
-      return "its certificate is from an authority that is not trusted any more";
-    accepted.trustedBy = this.#loaded;
-    return undefined;
+    if (accepted.trustedBy !== this.#loaded) {
+      const found = intermediatesOf(certificate, this.#loaded.authorities, between);
+      if (found === undefined)
+        return "its certificate is from an authority that is not trusted any more";
+      accepted.trustedBy = this.#loaded;
+      accepted.intermediates = found;
+    }
+    if (accepted.intermediates.some(({ serialNumber }) => this.revoked.has(serialNumber)))
+      return "its certificate is from an intermediate authority that was revoked";
+    return expiredAmong(accepted.intermediates);
   }
 
   /** Ends connections whose certificates have expired, were revoked, or lost their authority. */
@@ -137,44 +145,50 @@ export class TlsCredentials {
       if (this.#faultOf(accepted) !== undefined) socket.destroy();
   }
 
-  /** Notes the other party of a new connection. Returns why its certificate is not accepted. */
-  judge(socket: TLSSocket): string | undefined {
-    const certificate = socket.getPeerX509Certificate();
+  /** Notes the other party of a new connection. Returns its certificate, or why that is refused. */
+  judge(socket: TLSSocket): X509Certificate | string {
+    const [certificate, ...between] = chainOf(socket);
     if (certificate === undefined) return "it has no certificate";
     if (!socket.authorized) return wordsOf(String(socket.authorizationError), certificate);
-    const accepted = { certificate, between: issuersOf(socket), trustedBy: undefined };
+    const accepted = { certificate, between, trustedBy: undefined, intermediates: [] };
     const fault = this.#faultOf(accepted);
     if (fault !== undefined) return fault;
     this.#open.set(socket, accepted);
     socket.once("close", () => this.#open.delete(socket));
-    return undefined;
+    return certificate;
   }
 }
 
-/** The certificates above that of the other party, as far as they are known. */
-function issuersOf(socket: TLSSocket): readonly X509Certificate[] {
+/** The most certificates of one party that count, its own included. */
+const MAX_CHAIN = 10;
+
+/**
+ * The certificate of the other party and those above it, as far as they are known. It is read
+ * without `getPeerX509Certificate()`, which on Node 20 and 22 takes the chain off the socket.
+ */
+function chainOf(socket: TLSSocket): readonly X509Certificate[] {
   const found: X509Certificate[] = [];
-  let { issuerCertificate: next } = socket.getPeerCertificate(true);
-  // The last one is its own issuer.
-  while (next !== undefined && found.at(-1)?.fingerprint256 !== next.fingerprint256) {
+  // It is empty without a certificate, and null once the socket is closed.
+  let next: Partial<DetailedPeerCertificate> | null | undefined = socket.getPeerCertificate(true);
+  while (next?.raw !== undefined && found.length < MAX_CHAIN) {
     found.push(new X509Certificate(next.raw));
-    next = next.issuerCertificate;
+    // A root is its own issuer.
+    next = next.issuerCertificate === next ? undefined : next.issuerCertificate;
   }
   return found;
 }
 
-function readAll({ ca, cert, key }: TlsFiles): Promise<readonly (string | undefined)[]> {
-  return Promise.all([ca, cert, key].map(async (path) => path && readPem(path)));
-}
+type Texts = readonly (string | undefined)[];
 
-async function readPem(path: string): Promise<string> {
-  try {
-    return await readFile(path, "utf8");
-  } catch (thrown) {
-    const { code } = thrown as NodeJS.ErrnoException;
-    if (code === "ENOENT") throw wrong(`${path}: there is no such file`, MAKE);
-    throw wrong(`${path}: cannot be read (${code})`, "it must belong to the user who runs this");
-  }
+/** A pipe keeps its `earlier` content. */
+function readAll({ ca, cert, key }: TlsFiles, earlier?: Texts): Promise<Texts> {
+  return Promise.all(
+    [ca, cert, key].map(async (path, at) => {
+      if (!path) return undefined;
+      if (earlier !== undefined && (await isPipe(path))) return earlier[at];
+      return readTextFile(path, { hint: MAKE });
+    }),
+  );
 }
 
 const MAKE = "`balsa certs create` makes certificates";
@@ -185,11 +199,7 @@ function wrong(message: string, hint: string): LogError {
 }
 
 /** Checks all that can be checked without the other party. @throws LogError INVALID_ARGUMENT */
-function loadedFrom(
-  files: TlsFiles,
-  texts: readonly (string | undefined)[],
-  owner: string | undefined,
-): Loaded {
+function loadedFrom(files: TlsFiles, texts: Texts, owner: string | undefined): Loaded {
   const [ca = "", cert, key] = texts;
   const authorities = certificatesIn(files.ca, ca);
   if (files.cert === undefined || files.key === undefined)
@@ -200,8 +210,15 @@ function loadedFrom(
     throw wrong(`${files.key} does not belong to ${files.cert}`, "replace both files together");
   if (expiryOf(certificate) < systemClock.wallMs())
     throw wrong(`${files.cert}: ${expired(certificate)}`, RENEW);
-  if (!leadsTo(authorities, certificate, between))
-    throw wrong(`${files.cert}: no authority in ${files.ca} has signed it`, MAKE);
+  const intermediates = intermediatesOf(certificate, authorities, between.slice(0, MAX_CHAIN));
+  if (intermediates === undefined)
+    throw wrong(
+      `${files.cert}: no authority in ${files.ca} has signed it`,
+      `${MAKE}; intermediate certificates belong into ${files.cert}, after the own one`,
+    );
+  const fault = expiredAmong(intermediates);
+  if (fault !== undefined)
+    throw wrong(`${files.cert}: ${fault}`, "get a new chain from its issuer");
   const name = nameOf(certificate.subjectAltName);
   if (owner !== undefined && name !== owner)
     throw wrong(`${files.cert}: is for ${name}, not for ${owner}`, "is it another node's file?");
@@ -226,17 +243,35 @@ function privateKeyIn(path: string, text: string) {
   }
 }
 
-function leadsTo(
-  authorities: readonly X509Certificate[],
+/**
+ * The intermediate authorities on a path of signatures from the certificate to one of
+ * `authorities`; undefined if there is no such path. Like OpenSSL, it tries `authorities` before
+ * what the party `showed`, and newer certificates before older ones.
+ */
+function intermediatesOf(
   certificate: X509Certificate,
-  between: readonly X509Certificate[],
-): boolean {
-  const signed = (by: X509Certificate) =>
-    certificate.checkIssued(by) && certificate.verify(by.publicKey);
-  if (authorities.some(signed)) return true;
-  return between.some(
-    (next, at) => signed(next) && leadsTo(authorities, next, between.slice(at + 1)),
-  );
+  authorities: readonly X509Certificate[],
+  showed: readonly X509Certificate[],
+): readonly X509Certificate[] | undefined {
+  const newestFirst = (a: X509Certificate, b: X509Certificate) => expiryOf(b) - expiryOf(a);
+  const untried = new Set([...authorities.toSorted(newestFirst), ...showed.filter(({ ca }) => ca)]);
+  const above = (one: X509Certificate): readonly X509Certificate[] | undefined => {
+    for (const issuer of untried) {
+      if (!one.checkIssued(issuer) || !one.verify(issuer.publicKey)) continue;
+      untried.delete(issuer);
+      const isTrusted = authorities.includes(issuer);
+      if (isTrusted && issuer.checkIssued(issuer)) return [];
+      const rest = above(issuer) ?? (isTrusted ? [] : undefined);
+      if (rest !== undefined) return [issuer, ...rest];
+    }
+    return undefined;
+  };
+  return above(certificate);
+}
+
+function expiredAmong(intermediates: readonly X509Certificate[]): string | undefined {
+  const found = intermediates.find((one) => expiryOf(one) < systemClock.wallMs());
+  return found && `its intermediate authority expired on ${dayOf(expiryOf(found))}`;
 }
 
 function expired({ validTo }: { readonly validTo: string }): string {
@@ -252,7 +287,9 @@ export function dayOf(timeMs: number): string {
 function wordsOf(code: string, certificate: { readonly validTo: string } | undefined): string {
   switch (code) {
     case "CERT_HAS_EXPIRED":
-      return certificate === undefined ? "its certificate has expired" : expired(certificate);
+      if (certificate === undefined) return "its certificate has expired";
+      if (expiryOf(certificate) < systemClock.wallMs()) return expired(certificate);
+      return "an authority above its certificate has expired";
     case "CERT_NOT_YET_VALID":
       return "its certificate is not valid yet: are the clocks right?";
     case "INVALID_PURPOSE":
@@ -331,10 +368,10 @@ export class TlsServer {
     const offered = socket.alpnProtocol === protocol || protocol === "http/1.1";
     if (serve === undefined || !offered) return void socket.destroy();
     socket.on("error", () => undefined);
-    const fault = credentials.judge(socket);
-    const name = certificateName(socket.getPeerX509Certificate()?.subjectAltName);
-    if (fault !== undefined) serve(socket, { name: undefined, fault });
-    else serve(socket, { name, fault: "its certificate has no name such as balsa:client:alice" });
+    const judged = credentials.judge(socket);
+    if (typeof judged === "string") return serve(socket, { name: undefined, fault: judged });
+    const name = certificateName(judged.subjectAltName);
+    serve(socket, { name, fault: "its certificate has no name such as balsa:client:alice" });
   }
 }
 
@@ -380,9 +417,9 @@ export function secure(
       },
     });
     secured.once("secureConnect", () => {
-      const fault = credentials.judge(secured);
-      if (fault === undefined) resolve(secured);
-      else fail(fault);
+      const judged = credentials.judge(secured);
+      if (typeof judged === "string") fail(judged);
+      else resolve(secured);
     });
     secured.on("error", (error: NodeJS.ErrnoException) =>
       fail(handshakeFault(error, credentials.files.ca)),

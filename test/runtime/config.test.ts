@@ -183,9 +183,9 @@ describe("a mistake", () => {
       'n1.yaml:2: unknown key "listne", did you mean "listen"?',
     ],
     [
-      "a key that is not built yet",
-      ["node: { data-dir: d }", "log: { index.interval.bytes: 4096 }"],
-      'n1.yaml:2: unknown key "log.index.interval.bytes"',
+      "a key that no log has",
+      ["node: { data-dir: d }", "log: { colour.of.index: 4096 }"],
+      'n1.yaml:2: unknown key "log.colour.of.index"',
     ],
     [
       "a policy nobody knows",
@@ -277,7 +277,7 @@ describe("a mistake", () => {
     ]);
   });
 
-  it("in a variable's name is found; other variables are ignored", () => {
+  it("in a variable's name is found; those of Kubernetes are ignored", () => {
     const flags = { "data-dir": "d" };
     const typo = { BALSA_SEGMENT_BYTE: "1MiB" };
     const kubernetes = { BALSA_SERVICE_HOST: "10.0.0.1", BALSA_PORT: "tcp://10.0.0.1:1" };

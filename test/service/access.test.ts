@@ -190,13 +190,14 @@ describe("the access file", () => {
   it.each([
     ["", 0],
     ["clients:\n", 0],
-    [
-      "clients:\n  alice: [reed]",
-      "access.yaml:2: clients.alice.0: a right is one of read, append, admin",
-    ],
-    ["clients:\n  alice: read", "access.yaml:2: clients.alice: is no list such as [read, append]"],
-    ["clients: {}\ntokenz: {}", "access.yaml:2: tokenz: is no key of this file"],
-    ["tokens:\n  ci:\n    rights: [read]", "access.yaml:3: tokens.ci.sha256: is missing"],
+    ["clients:\n  alice: [read]\n  bob:\nanonymous:\nrevoked:\n#  - 8C36\n", 2],
+    ["clients:\n  alice: &all [read]\n  bob: *all", 2],
+    ["revoked: [1A]\nrevoked: [1B]", "access.yaml:2: the key of line 1 is there twice"],
+    [`tokens:\n  ci: { sha256: ${"a".repeat(64)} }`, "access.yaml:2: tokens.rights: is missing"],
+    ["clients:\n  alice: [reed]", "access.yaml:2: clients: a right is one of read, append, admin"],
+    ["clients:\n  alice: read", "access.yaml:2: clients: is no list such as [read, append]"],
+    ["clients: {}\ntokenz: {}", 'access.yaml:2: unknown key, did you mean "tokens"?'],
+    ["tokens:\n  ci:\n    rights: [read]", "access.yaml:2: tokens.sha256: is missing"],
   ])("%j gives %j", (text, expected) => expect(fault(text)).toBe(expected));
 });
 

@@ -1,8 +1,9 @@
 import { randomBytes, X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { RIGHTS } from "../../runtime/config/keys.ts";
+import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue } from "../../runtime/config/quantity.ts";
 import { certificateName, dayOf, expiryOf } from "../../wire/tls.ts";
 import type { Authority, Issued, Subject } from "../authority.ts";
@@ -236,11 +237,5 @@ function hostsOf({ subjectAltName = "" }: X509Certificate): readonly string[] {
 }
 
 function readText(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch (thrown) {
-    const { code } = thrown as NodeJS.ErrnoException;
-    const reason = code === "ENOENT" ? "there is no such file" : `cannot be read (${code})`;
-    throw invalidValue(path, reason, "`balsa certs create` makes an authority");
-  }
+  return readTextFileSync(path, { hint: "`balsa certs create` makes an authority" });
 }

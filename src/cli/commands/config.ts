@@ -14,6 +14,7 @@ import {
   settingNamed,
   valueText,
 } from "../settings-text.ts";
+import { say } from "../terminal.ts";
 
 export const print = defineCommand({
   details:
@@ -29,7 +30,8 @@ export const print = defineCommand({
   ],
   async run(args) {
     const { writeOut, origins } = args;
-    const { settings } = await loadConfig(configFlagsIn(args));
+    const { notices, settings } = await loadConfig(configFlagsIn(args));
+    for (const notice of notices) say(`balsa: ${notice}`);
     if (origins === true || writeOut === "simple")
       return printRows(writeOut, settings, [
         { header: "KEY", value: ({ key }) => key },
@@ -49,7 +51,7 @@ function sectionsOf(settings: readonly ResolvedSetting[]): object {
     const dot = key.indexOf(".");
     const section = (sections[key.slice(0, dot)] ??= {});
     // YAML writes these without quotes.
-    const isPlain = typeof value === "string" && /^(true|false|0|[1-9]\d*)$/.test(value);
+    const isPlain = typeof value === "string" && /^(true|false|0|-?[1-9]\d*)$/.test(value);
     section[key.slice(dot + 1)] = isPlain ? JSON.parse(value) : value;
   }
   return sections;
@@ -81,7 +83,7 @@ export const get = defineCommand({
 export const set = defineCommand({
   details:
     "Writes an entry to the log, so all nodes change at the same point of it. Settings that are\n" +
-    "not named stay. `unlimited` removes segment.ms, retention.* and local.retention.*.",
+    "not named stay. `unlimited` or -1 removes segment.ms, retention.* and local.retention.*.",
   positionals: {
     setting: {
       many: true,

@@ -1,5 +1,5 @@
-import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import { readTextFileSync, withHome } from "../../common/system-text-file.ts";
 import { clientIdentity, clusterFlags, resolveEndpoints } from "../cluster-client.ts";
 import { argumentName, defineCommand } from "../command.ts";
 import {
@@ -52,8 +52,8 @@ export const add = defineCommand({
     for (const flag of Object.keys(flags)) {
       const path = given.get(argumentName(flag));
       if (flag === "endpoints" || typeof path !== "string") continue;
-      if (!existsSync(path)) throw invalidValue(`--${flag}`, `${path}: there is no such file`);
-      context[flag] = resolve(path);
+      readTextFileSync(path, { source: `--${flag}:` });
+      context[flag] = resolve(withHome(path));
     }
     const { contexts, current } = readContexts();
     writeContexts({ current, contexts: { ...contexts, [name]: context } });

@@ -1,4 +1,5 @@
-import { readFile } from "node:fs/promises";
+import { access } from "node:fs/promises";
+import { readTextFile } from "../../common/system-text-file.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { Failure as Found } from "../../sim/campaign/summary.ts";
 import type { TraceFile } from "../../sim/campaign/trace-file.ts";
@@ -86,9 +87,14 @@ export function requireKept({ violations, unchecked, options }: RunResult): void
   if (unchecked.length > 0) throw unknownVerdict(unchecked);
 }
 
+/** Node's strings end just below 512 MiB. */
+const MAX_TRACE_BYTES = 500 << 20;
+
 /** @throws Failure when the file is no trace */
 export async function loadTrace(file: string): Promise<TraceFile> {
-  const text = await readFile(file, "utf8");
+  // A trace that is not there is an error of I/O, with that exit code.
+  await access(file);
+  const text = await readTextFile(file, { maxBytes: MAX_TRACE_BYTES });
   const { readTrace } = await import("../../sim/campaign/trace-file.ts");
   try {
     return readTrace(text);

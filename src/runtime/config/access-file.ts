@@ -1,8 +1,7 @@
-import { readFile } from "node:fs/promises";
-import { type Document, isNode, LineCounter, parseDocument } from "yaml";
 import { z } from "zod";
-import { LogError } from "../../common/errors.ts";
+import { readTextFile } from "../../common/system-text-file.ts";
 import { type Right, RIGHTS } from "./keys.ts";
+import { parseYamlAs } from "./yaml-file.ts";
 
 export interface TokenRule {
   readonly name: string;
@@ -23,53 +22,49 @@ export interface AccessRules {
   readonly revoked: ReadonlySet<string>;
 }
 
-const rights = z.array(
-  z.enum(RIGHTS, `a right is one of ${RIGHTS.join(", ")}`),
-  "is no list such as [read, append]",
-);
+/** A key without a value, such as one whose lines are all comments, is an empty list. */
+function list<Item extends z.ZodType>(item: Item, example: string) {
+  return z.preprocess((given) => given || [], z.array(item, `is no list such as ${example}`));
+}
 
-const token = z.strictObject({
-  sha256: z.string("is missing").regex(/^[0-9a-fA-F]{64}$/, "is not 64 hex digits"),
-  rights,
-  expires: z.iso.date("is no date such as 2027-01-31").optional(),
-});
+const rights = list(z.enum(RIGHTS, `a right is one of ${RIGHTS.join(", ")}`), "[read, append]");
+
+const token = z.strictObject(
+  {
+    sha256: z.string("is missing").regex(/^[0-9a-fA-F]{64}$/, "is not 64 hex digits"),
+    rights: z.custom((given) => given !== undefined, "is missing").pipe(rights),
+    expires: z.iso.date("is no date such as 2027-01-31").optional(),
+  },
+  "a token has the keys sha256, rights and expires",
+);
 
 /** A section without content is an empty one. */
 function section<Entry extends z.ZodType>(entry: Entry) {
   return z.preprocess((given) => given || {}, z.record(z.string(), entry, "is no map of names"));
 }
 
-const schema = z.strictObject({
-  clients: section(rights),
-  tokens: section(token),
-  anonymous: rights.default([]),
-  revoked: z.array(z.string().regex(/^[0-9a-fA-F:]+$/, "is no serial number in hex")).default([]),
-});
+const NO_SERIAL = "is no serial number in hex";
+
+const schema = z.strictObject(
+  {
+    clients: section(rights),
+    tokens: section(token),
+    anonymous: rights,
+    revoked: list(z.string(NO_SERIAL).regex(/^[0-9a-fA-F:]+$/, NO_SERIAL), "[8C36, 1F0A]"),
+  },
+  "the keys are clients, tokens, anonymous and revoked",
+);
+
+const FORMAT = { schema, keys: [...Object.keys(schema.shape), ...Object.keys(token.shape)] };
 
 /** @throws LogError INVALID_ARGUMENT naming file, line and mistake */
 export async function readAccessFile(path: string): Promise<AccessRules> {
-  try {
-    return parseAccess(path, await readFile(path, "utf8"));
-  } catch (thrown) {
-    if (thrown instanceof LogError) throw thrown;
-    const { code } = thrown as NodeJS.ErrnoException;
-    const reason = code === "ENOENT" ? "there is no such file" : `cannot be read (${code})`;
-    throw new LogError("INVALID_ARGUMENT", `${path}: ${reason}`);
-  }
+  return parseAccess(path, await readTextFile(path));
 }
 
-/** @throws LogError INVALID_ARGUMENT naming file, line and mistake */
+/** @throws LogError INVALID_ARGUMENT naming file, line and mistake, without any of the text */
 export function parseAccess(path: string, text: string): AccessRules {
-  const lines = new LineCounter();
-  // Everything is a text: a serial number may look like a number.
-  const document = parseDocument(text, { schema: "failsafe", lineCounter: lines });
-  const fail = (at: number, message: string) =>
-    new LogError("INVALID_ARGUMENT", `${path}:${lines.linePos(at).line}: ${message}`);
-  const [broken] = document.errors;
-  if (broken !== undefined) throw fail(broken.pos[0], broken.message.replace(/ at line [^]*$/, ""));
-  const found = schema.safeParse(document.toJS() || {});
-  if (!found.success) throw fail(...placeOf(document, found.error.issues[0]));
-  const { clients, tokens, anonymous, revoked } = found.data;
+  const { clients, tokens, anonymous, revoked } = parseYamlAs(FORMAT, path, text);
   return {
     clients: new Map(Object.entries(clients)),
     tokens: Object.entries(tokens).map(([name, token]) => ({
@@ -87,16 +82,4 @@ export function parseAccess(path: string, text: string): AccessRules {
 function serialNumber(text: string): string {
   const digits = text.replaceAll(":", "").replace(/^0+/, "").toUpperCase();
   return digits.length % 2 === 0 ? digits : `0${digits}`;
-}
-
-/** Where the mistake is in the text, and what it is. */
-function placeOf(document: Document, issue: z.core.$ZodIssue | undefined): [number, string] {
-  if (issue === undefined) return [0, "is no access file"];
-  const isUnknown = issue.code === "unrecognized_keys";
-  const path = [...issue.path, ...(isUnknown ? issue.keys.slice(0, 1) : [])];
-  const message = `${path.join(".")}: ${isUnknown ? "is no key of this file" : issue.message}`;
-  // What is missing has no place of its own.
-  while (path.length > 0 && !isNode(document.getIn(path, true))) path.pop();
-  const found = document.getIn(path, true);
-  return [(isNode(found) && found.range?.[0]) || 0, message];
 }

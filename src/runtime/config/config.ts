@@ -7,6 +7,7 @@ import {
   MAX_SEGMENT_BYTES,
   MIN_SEGMENT_BYTES,
 } from "../../common/limits.ts";
+import { withHome } from "../../common/system-text-file.ts";
 import {
   badCombination,
   CLEANUP_POLICIES,
@@ -18,19 +19,21 @@ import {
 import type { TlsFiles } from "../../wire/tls.ts";
 import type { NodeOptions } from "../context.ts";
 import type { KeySource } from "./encryption-keys.ts";
-import { SETTING_KEYS } from "./keys.ts";
+import { CONFIG_KEYS, SETTING_KEYS } from "./keys.ts";
 import {
   formatDuration,
   formatSize,
   InvalidValue,
   isReachable,
   parseAddress,
+  parseChoice,
   parseDurationMs,
   parseInteger,
   parseName,
   parseRatio,
   parseSizeBytes,
   parseSwitch,
+  quoted,
 } from "./quantity.ts";
 import {
   ConfigError,
@@ -40,6 +43,7 @@ import {
   type Origin,
   type SourcedValue,
 } from "./sources.ts";
+import { isUnlimited } from "./spellings.ts";
 
 /** Turns the text of a setting into its value. @throws InvalidValue */
 type Parse<T> = (text: string) => T;
@@ -51,6 +55,8 @@ function parseDirectory(text: string): string {
 
 function parseFile(text: string): string {
   if (text === "") throw new InvalidValue("needs the path of a file");
+  if (/\n|-----BEGIN/.test(text))
+    throw new InvalidValue("needs the path of a file, not its content");
   return text;
 }
 
@@ -89,20 +95,17 @@ function duration(minMs: number, maxMs: number, bareUnit?: "ms"): Parse<number> 
 }
 
 function choice<Known extends string>(known: readonly Known[]): Parse<Known> {
-  return (text) => {
-    const found = known.find((one) => one === text);
-    if (found === undefined) throw new InvalidValue(`"${text}" is none of ${known.join(" | ")}`);
-    return found;
-  };
+  return (text) => parseChoice(known, text);
 }
 
 function parseRange(text: string): { readonly minMs: number; readonly maxMs: number } {
   const [low = "", high, ...rest] = text.split("-");
-  if (rest.length > 0) throw new InvalidValue(`"${text}" is not a range such as 500ms-1000ms`);
+  if (rest.length > 0)
+    throw new InvalidValue(`${quoted(text)} is not a range such as 500ms-1000ms`);
   const minMs = parseDurationMs(low);
   const maxMs = high === undefined ? 2 * minMs : parseDurationMs(high);
   if (minMs < 10 || maxMs <= minMs)
-    throw new InvalidValue(`"${text}" must rise, from 10ms or more: 500ms-1000ms`);
+    throw new InvalidValue(`${quoted(text)} must rise, from 10ms or more: 500ms-1000ms`);
   return { minMs, maxMs };
 }
 
@@ -137,7 +140,7 @@ export const SETTING_PARSERS = {
   "raft.max.append-entries.bytes": bytes(1024, MAX_BATCH_BYTES),
   "raft.max.uncommitted.bytes": bytes(MAX_BATCH_BYTES, 2 ** 32),
   "log.segment.bytes": bytes(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES),
-  "log.segment.ms": duration(1, MAX_SETTING_MS, "ms"),
+  "log.segment.ms": optional(duration(1, MAX_SETTING_MS, "ms")),
   "log.retention.ms": optional(duration(1, MAX_SETTING_MS, "ms")),
   "log.retention.bytes": optional(bytes(MIN_SEGMENT_BYTES, 2 ** 50)),
   "log.cleanup.policy": choice(CLEANUP_POLICIES),
@@ -200,6 +203,8 @@ export interface ResolvedConfig {
   readonly config: NodeConfig;
   /** In the order of {@link SETTING_PARSERS}, derived values included. */
   readonly settings: readonly ResolvedSetting[];
+  /** Keys and variables that have no effect, each with its place and the reason. */
+  readonly notices: readonly string[];
 }
 
 /**
@@ -207,12 +212,35 @@ export interface ResolvedConfig {
  * @throws ConfigError with every problem found, each naming file and line, variable or flag
  */
 export function resolveConfig(sources: ConfigSources): ResolvedConfig {
-  const given = gatherSettings(sources);
+  const gathered = gatherSettings(sources);
+  const notices = [...gathered.notices];
+  const given = withPaths(gathered.given, sources, notices);
   const settings = parseSettings(given, sources);
   const config = assemble(settings);
   const problems = crossCheck(settings, config, given, sources);
   if (problems.length > 0) throw new ConfigError(problems);
-  return { config, settings: describeSettings(given, config) };
+  return {
+    config,
+    settings: describeSettings(given, config),
+    notices: notices.map(({ origin, message }) => `${origin}: ${message}`),
+  };
+}
+
+/** Expands `~/` in paths, and notes what else a shell would have expanded. */
+function withPaths(
+  given: ReadonlyMap<string, SourcedValue>,
+  { environment }: ConfigSources,
+  notices: ConfigProblem[],
+): ReadonlyMap<string, SourcedValue> {
+  const expanded = new Map(given);
+  for (const { key, kind } of CONFIG_KEYS) {
+    const { value, origin = "" } = given.get(key) ?? {};
+    if ((kind !== "path" && kind !== "file") || typeof value !== "string") continue;
+    expanded.set(key, { value: withHome(value, environment["HOME"]), origin });
+    if (/^~[^/]|\$[{A-Z]/.test(value))
+      notices.push({ origin, message: `${key} is used as it is written: only ~/ is expanded` });
+  }
+  return expanded;
 }
 
 /** @throws ConfigError */
@@ -223,7 +251,7 @@ function parseSettings(given: ReadonlyMap<string, SourcedValue>, sources: Config
   const settings: Record<string, unknown> = {};
   for (const [key, parse] of Object.entries(SETTING_PARSERS)) {
     const value = given.get(key)?.value;
-    if (value === undefined) continue;
+    if (value === undefined || (typeof value === "string" && isUnlimited(key, value))) continue;
     try {
       // `gatherSettings` gives addresses by name to the settings of that kind, and text to others.
       settings[key] = parse(value as never);
@@ -326,7 +354,8 @@ function crossCheck(
   const missing = voters.filter((voter) => !clientAddresses.has(voter));
   if (missing.length > 0 && voters.includes(nodeId))
     refuse("cluster.clients", `no client address for ${missing.join(", ")}`);
-  const unknown = clients.map(([name]) => name).filter((name) => !voters.includes(name));
+  const founders = new Set(voters);
+  const unknown = clients.map(([name]) => name).filter((name) => !founders.has(name));
   if (unknown.length > 0 && missing.length === 0 && node.join === undefined)
     refuse("cluster.clients", `${unknown.join(", ")} is not among cluster.voters`);
   const all = [...Object.values(settings["cluster.voters"] ?? {}), ...clientAddresses.values()];
@@ -334,7 +363,8 @@ function crossCheck(
     for (const [key, where] of Object.entries(advertised(settings)))
       if (!isReachable(where))
         refuse(key, `others cannot find this node at ${where}: name its host, and a fixed port`);
-  const twice = all.find((one, at) => portOf(one) !== 0 && all.indexOf(one) !== at);
+  const first = new Map(all.map((one, at) => [one, at] as const).toReversed());
+  const twice = all.find((one, at) => portOf(one) !== 0 && first.get(one) !== at);
   if (twice !== undefined) refuse("cluster.voters", `${twice} is used twice`);
   const conflict = badCombination(logSettingsOf(settings));
   if (conflict !== undefined) refuse(SETTING_KEYS[conflict.key], conflict.message);

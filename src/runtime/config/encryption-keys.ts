@@ -1,7 +1,7 @@
 import { exec, type ExecException } from "node:child_process";
-import { readFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { LogError } from "../../common/errors.ts";
+import { MAX_TEXT_FILE_BYTES, readTextFile } from "../../common/system-text-file.ts";
 import { aesCipher } from "../../storage/encryption/aes-gcm.ts";
 import { KEY_BYTES, type PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
 
@@ -23,11 +23,7 @@ export async function readEncryptionKeys(source: KeySource): Promise<PayloadCiph
     return parseEncryptionKeys(where, await outputOf(source.command));
   }
   const { file } = source;
-  const text = await readFile(file, "utf8").catch(({ code }: NodeJS.ErrnoException) => {
-    const reason = code === "ENOENT" ? "there is no such file" : `cannot be read (${code})`;
-    throw new LogError("INVALID_ARGUMENT", `encryption.key.file: ${file}: ${reason}`);
-  });
-  return parseEncryptionKeys(file, text);
+  return parseEncryptionKeys(file, await readTextFile(file, { source: "encryption.key.file:" }));
 }
 
 /**
@@ -58,12 +54,20 @@ function invalid(message: string): LogError {
 
 async function outputOf(command: string): Promise<string> {
   try {
-    const { stdout } = await promisify(exec)(command, { timeout: COMMAND_TIMEOUT_MS });
+    const limits = { timeout: COMMAND_TIMEOUT_MS, maxBuffer: MAX_TEXT_FILE_BYTES };
+    const { stdout } = await promisify(exec)(command, limits);
     return stdout;
   } catch (thrown) {
     const { code, killed, stderr = "" } = thrown as ExecException;
-    const [said = ""] = stderr.trim().split("\n");
+    if (String(code) === "ERR_CHILD_PROCESS_STDIO_MAXBUFFER")
+      throw invalid(`encryption.key.command printed more than ${MAX_TEXT_FILE_BYTES >> 20} MiB`);
     const how = killed === true ? "did not end within 30 seconds" : `failed with exit code ${code}`;
+    const said = withoutSecrets(stderr.trim().split("\n", 1)[0] ?? "");
     throw invalid(`encryption.key.command ${how}${said === "" ? "" : `: ${said}`}`);
   }
+}
+
+/** A command that fails may repeat a key or its own token: `sh -x` does, and `$(cat keys)`. */
+function withoutSecrets(line: string): string {
+  return line.replaceAll(/[\w+=-]{20,}|[0-9a-fA-F]{8,}/g, "…").slice(0, 200);
 }

@@ -1,5 +1,7 @@
 import { hostOf, portOf } from "../../common/address.ts";
 const DURATION_UNITS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+/** A number and a unit: `30s`, `30 seconds`. A unit is known by its first letter, except `ms`. */
+const DURATION_PART = /(\d+(?:\.\d+)?) *(ms|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhd]) */gy;
 const LONG_UNITS = ["d", "h", "m", "s"] as const;
 
 const SIZE_UNITS: Readonly<Record<string, number>> = {
@@ -8,14 +10,21 @@ const SIZE_UNITS: Readonly<Record<string, number>> = {
   KB: 1e3,
   MB: 1e6,
   GB: 1e9,
+  TB: 1e12,
   KiB: 2 ** 10,
   MiB: 2 ** 20,
   GiB: 2 ** 30,
+  TiB: 2 ** 40,
 };
 
 /** A text that is no value of its kind. The message is printed after the name of the setting. */
 export class InvalidValue extends Error {
   override readonly name = "InvalidValue";
+}
+
+/** A value in a message: on one line, and short. */
+export function quoted(text: string): string {
+  return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }
 
 /**
@@ -26,12 +35,14 @@ export class InvalidValue extends Error {
 export function parseDurationMs(text: string, bareUnit?: "ms"): number {
   const trimmed = text.trim();
   if (bareUnit === "ms" && /^\d+$/.test(trimmed)) return safe(Number(trimmed), text);
-  const parts = [...trimmed.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/g)];
+  const parts = [...trimmed.matchAll(DURATION_PART)];
   if (parts.length === 0 || parts.map((part) => part[0]).join("") !== trimmed)
-    throw new InvalidValue(`"${text}" is not a duration such as 250ms, 5s, 1m30s or 7d`);
+    throw new InvalidValue(`${quoted(text)} is not a duration such as 250ms, 5s, 1m30s or 7d`);
   let totalMs = 0;
-  for (const [, count = "", unit = ""] of parts)
-    totalMs += Number(count) * DURATION_UNITS_MS[unit as keyof typeof DURATION_UNITS_MS];
+  for (const [, count = "", word = ""] of parts) {
+    const unit = (word === "ms" ? word : word[0]) as keyof typeof DURATION_UNITS_MS;
+    totalMs += Number(count) * DURATION_UNITS_MS[unit];
+  }
   return safe(Math.round(totalMs), text);
 }
 
@@ -41,10 +52,15 @@ export function parseDurationMs(text: string, bareUnit?: "ms"): number {
  */
 export function parseSizeBytes(text: string): number {
   const [, count = "", unit = "B"] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]+)?$/.exec(text.trim()) ?? [];
-  const factor = SIZE_UNITS[unit];
-  if (count === "" || factor === undefined)
-    throw new InvalidValue(`"${text}" is not a size such as 65536, 64KiB or 8MiB`);
-  return safe(Math.round(Number(count) * factor), text);
+  const [, prefix = "", binary] = /^([kmgt])(i)?b?$/i.exec(unit) ?? [];
+  const letter = prefix.toUpperCase();
+  // `Mi` is how Kubernetes writes it.
+  const name = binary === undefined ? unit : `${letter}iB`;
+  if (count !== "" && Object.hasOwn(SIZE_UNITS, name))
+    return safe(Math.round(Number(count) * (SIZE_UNITS[name] ?? 1)), text);
+  const choice =
+    letter === "" ? "" : `: write ${letter}iB (powers of 1024) or ${letter}B (of 1000)`;
+  throw new InvalidValue(`${quoted(text)} is not a size such as 65536, 64KiB or 8MiB${choice}`);
 }
 
 /**
@@ -52,7 +68,7 @@ export function parseSizeBytes(text: string): number {
  * @throws InvalidValue
  */
 export function parseInteger(text: string): number {
-  if (!/^\d+$/.test(text.trim())) throw new InvalidValue(`"${text}" is not a whole number`);
+  if (!/^\d+$/.test(text.trim())) throw new InvalidValue(`${quoted(text)} is not a whole number`);
   return safe(Number(text), text);
 }
 
@@ -62,15 +78,26 @@ export function parseInteger(text: string): number {
  */
 export function parseRatio(text: string): number {
   const value = Number(text);
-  if (!/^\d+(?:\.\d+)?$/.test(text.trim()) || value > 1)
-    throw new InvalidValue(`"${text}" is not a share between 0 and 1, such as 0.5`);
+  if (!/^(?:\d+|\d*\.\d+)$/.test(text.trim()) || value > 1)
+    throw new InvalidValue(`${quoted(text)} is not a share between 0 and 1, such as 0.5`);
   return value;
 }
 
 /** @throws InvalidValue */
 export function parseSwitch(text: string): boolean {
-  if (text === "true" || text === "false") return text === "true";
-  throw new InvalidValue(`"${text}" is neither true nor false`);
+  if (/^(true|yes|on|1)$/i.test(text.trim())) return true;
+  if (/^(false|no|off|0)$/i.test(text.trim())) return false;
+  throw new InvalidValue(`${quoted(text)} is neither true nor false`);
+}
+
+/** One of `known`; `delete,compact` is `compact,delete`. @throws InvalidValue */
+export function parseChoice<Known extends string>(known: readonly Known[], text: string): Known {
+  const words = text.split(",").map((word) => word.trim().toLowerCase());
+  const sorted = words.toSorted().join(",");
+  const found = known.find((one) => one === sorted);
+  if (found === undefined)
+    throw new InvalidValue(`${quoted(text)} is none of ${known.join(" | ")}`);
+  return found;
 }
 
 /** The shortest exact text: `90s`, `1500ms`, `7d`. */
@@ -92,21 +119,23 @@ export function formatSize(bytes: number): string {
 }
 
 function safe(value: number, text: string): number {
-  if (!Number.isSafeInteger(value)) throw new InvalidValue(`"${text}" is too large`);
+  if (!Number.isSafeInteger(value)) throw new InvalidValue(`${quoted(text)} is too large`);
   return value;
 }
 
 /** Checks the name of a node. @throws InvalidValue */
 export function parseName(text: string): string {
   if (/^[A-Za-z][A-Za-z0-9-]{0,31}$/.test(text)) return text;
-  throw new InvalidValue(`"${text}" is no name such as n1: a letter, then letters and digits`);
+  throw new InvalidValue(
+    `${quoted(text)} is no name such as n1: a letter, then letters and digits`,
+  );
 }
 
 /** Checks `host:port` or `[v6]:port`; port 0 asks for a free one. @throws InvalidValue */
 export function parseAddress(text: string): string {
   const match = /^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})$/.exec(text.trim());
   if (match === null || Number(match[2]) > 65_535)
-    throw new InvalidValue(`"${text}" is not an address such as 127.0.0.1:7101`);
+    throw new InvalidValue(`${quoted(text)} is not an address such as 127.0.0.1:7101`);
   return text.trim();
 }
 
@@ -119,10 +148,10 @@ export function isReachable(address: string): boolean {
 export function parseAddressList(text: string): Readonly<Record<string, string>> {
   const pairs: Record<string, string> = {};
   for (const item of text.split(",")) {
-    const [name = "", address = ""] = item.split("=", 2).map((part) => part.trim());
-    if (name === "" || address === "")
-      throw new InvalidValue(`"${item}" is not a pair such as n1=127.0.0.1:7201`);
-    if (name in pairs) throw new InvalidValue(`"${name}" is there twice`);
+    const [name = "", address = "", ...rest] = item.split("=").map((part) => part.trim());
+    if (name === "" || address === "" || rest.length > 0 || name === "__proto__")
+      throw new InvalidValue(`${quoted(item)} is not a pair such as n1=127.0.0.1:7201`);
+    if (Object.hasOwn(pairs, name)) throw new InvalidValue(`${quoted(name)} is there twice`);
     pairs[name] = address;
   }
   return pairs;
@@ -142,6 +171,7 @@ export function nearest(word: string, known: readonly string[]): string | undefi
   let best: string | undefined;
   let bestDistance = limit + 1;
   for (const candidate of known) {
+    if (Math.abs(word.length - candidate.length) > limit) continue;
     const distance = editDistance(word.toLowerCase(), candidate.toLowerCase());
     if (distance < bestDistance) [best, bestDistance] = [candidate, distance];
   }

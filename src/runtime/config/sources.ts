@@ -1,6 +1,8 @@
-import { isMap, isScalar, isSeq, LineCounter, type Node, type Pair, parseDocument } from "yaml";
-import { CONFIG_KEYS, type ConfigKey, environmentName } from "./keys.ts";
-import { editDistance, InvalidValue, nearest, parseAddressList } from "./quantity.ts";
+import { CONFIG_KEYS, type ConfigKey } from "./keys.ts";
+import { InvalidValue, nearest, parseAddressList, parseSwitch } from "./quantity.ts";
+import { adviceFor, COMPACTION_SWITCH, isSection, meaningOf } from "./spellings.ts";
+import { variablesIn } from "./variables.ts";
+import { parseYaml, type YamlEntry, YamlMistake, type YamlNode } from "./yaml-file.ts";
 
 /** A setting as written: text, or names with addresses. */
 type RawValue = string | Readonly<Record<string, string>>;
@@ -18,40 +20,44 @@ export interface ConfigSources {
   readonly file: { readonly path: string; readonly text: string } | undefined;
 }
 
-/** Variables of Balsa that are no settings of a node. */
-const TOOL_VARIABLES = [
-  "BALSA_ENDPOINTS",
-  "BALSA_CONTEXT",
-  "BALSA_TOKEN_FILE",
-  "BALSA_CONFIG",
-  "BALSA_DEBUG",
-  "BALSA_SUPERVISED",
-];
+/** The settings by full key, and what was ignored. */
+export interface GatheredSettings {
+  readonly given: ReadonlyMap<string, SourcedValue>;
+  readonly notices: readonly ConfigProblem[];
+}
+
+/** What was found while the sources were read. Problems end the start, notices do not. */
+interface Findings {
+  readonly problems: ConfigProblem[];
+  readonly notices: ConfigProblem[];
+}
+
+/** A file with more mistakes than this is another kind of file. */
+const MAX_PROBLEMS = 50;
+const POLICY = "log.cleanup.policy";
 
 /**
  * Flag over environment over file over default, for each key.
  * @throws ConfigError
  */
-export function gatherSettings(sources: ConfigSources): ReadonlyMap<string, SourcedValue> {
-  const { flags, environment, file } = sources;
-  const problems: ConfigProblem[] = mistypedVariables(environment);
-  const fromFile = file === undefined ? undefined : readYaml(file.path, file.text);
-  const settings = new Map<string, SourcedValue>();
+export function gatherSettings({ flags, environment, file }: ConfigSources): GatheredSettings {
+  const findings: Findings = { problems: [], notices: [] };
+  const { problems, notices } = findings;
+  const fromVariables = withPolicy(readVariables(environment, findings), problems);
+  const fromFile = file && withPolicy(readFile(file.path, file.text, findings), problems);
+  const given = new Map<string, SourcedValue>();
   for (const { key, flag, kind, fallback } of CONFIG_KEYS) {
-    const variable = environmentName(flag);
-    const candidates: readonly (SourcedValue | undefined)[] = [
-      sourced(flags[flag], `--${flag}`),
-      sourced(environment[variable] === "" ? undefined : environment[variable], variable),
-      fromFile?.get(key),
-      sourced(fallback, "default"),
-    ];
-    const found = candidates.find((candidate) => candidate !== undefined);
+    const found =
+      sourced(flags[flag], `--${flag}`) ??
+      fromVariables.get(key) ??
+      fromFile?.get(key) ??
+      sourced(fallback, "default");
     if (found === undefined) continue;
-    if (kind !== "addresses" || typeof found.value !== "string") settings.set(key, found);
-    else settings.set(key, { ...found, value: listed(found.value, found.origin, problems) });
+    if (kind !== "addresses" || typeof found.value !== "string") given.set(key, found);
+    else given.set(key, { ...found, value: listed(found.value, found.origin, problems) });
   }
   if (problems.length > 0) throw new ConfigError(problems);
-  return settings;
+  return { given, notices };
 }
 
 function sourced(value: string | undefined, origin: Origin): SourcedValue | undefined {
@@ -68,74 +74,117 @@ function listed(text: string, origin: Origin, problems: ConfigProblem[]): RawVal
   }
 }
 
-/**
- * Variables that differ from a known one in one or two letters. Others that begin with `BALSA_` are
- * ignored: Kubernetes sets some for every service of that name.
- */
-function mistypedVariables(environment: ConfigSources["environment"]): ConfigProblem[] {
-  const known = [...CONFIG_KEYS.map(({ flag }) => environmentName(flag)), ...TOOL_VARIABLES];
-  const problems: ConfigProblem[] = [];
-  for (const name of Object.keys(environment)) {
-    if (!name.startsWith("BALSA_") || known.includes(name)) continue;
-    const near = known.find((candidate) => editDistance(name, candidate) <= 2);
-    if (near === undefined) continue;
-    problems.push({ origin: name, message: `unknown variable, did you mean ${near}?` });
+/** Replaces `log.compaction.enabled` by the policy that it means. Retention applies either way. */
+function withPolicy(values: Map<string, SourcedValue>, problems: ConfigProblem[]) {
+  const enabled = values.get(COMPACTION_SWITCH);
+  if (enabled === undefined) return values;
+  const { origin } = enabled;
+  try {
+    const compacts = parseSwitch(String(enabled.value));
+    const policy = values.get(POLICY);
+    if (policy === undefined)
+      values.set(POLICY, { value: compacts ? "compact,delete" : "delete", origin });
+    else if (/compact/i.test(String(policy.value)) !== compacts)
+      throw new InvalidValue(`contradicts ${POLICY} of ${policy.origin}; keep only that`);
+  } catch (error) {
+    if (!(error instanceof InvalidValue)) throw error;
+    problems.push({ origin, message: `${COMPACTION_SWITCH}: ${error.message}` });
   }
-  return problems;
+  return values;
 }
 
-const KEYS = new Map(CONFIG_KEYS.map((entry) => [entry.key, entry]));
+function readVariables(environment: ConfigSources["environment"], { problems, notices }: Findings) {
+  const values = new Map<string, SourcedValue>();
+  for (const { name: origin, value, meaning } of variablesIn(environment)) {
+    if (meaning.type === "setting") {
+      const other = values.get(meaning.key);
+      if (other === undefined) values.set(meaning.key, { value, origin });
+      else if (other.value !== value)
+        problems.push({ origin, message: `${other.origin} sets ${meaning.key} too; keep one` });
+    } else if (meaning.type === "noEffect")
+      notices.push({ origin, message: `has no effect: ${meaning.reason}` });
+    else if (meaning.type === "foreign")
+      notices.push({ origin, message: `is ignored: unknown variable, ${meaning.advice}` });
+    else if (meaning.isMistyped) problems.push({ origin, message: meaning.message });
+    // Scripts have variables of their own, such as BALSA_VERSION.
+    else notices.push({ origin, message: `is ignored: ${meaning.message}` });
+  }
+  return values;
+}
+
+const KINDS = new Map(CONFIG_KEYS.map(({ key, kind }) => [key, kind]));
 
 /**
  * The settings of a YAML file by full key, each with `file:line`. Nesting and dots are the same:
  * `log: { segment.bytes: 8MiB }` sets `log.segment.bytes`.
- * @throws ConfigError with every unknown or unreadable line
  */
-function readYaml(path: string, text: string): ReadonlyMap<string, SourcedValue> {
-  const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines });
-  const problems: ConfigProblem[] = document.errors.map((error) => ({
-    origin: `${path}:${lines.linePos(error.pos[0]).line}`,
-    message: firstLine(error.message),
-  }));
+function readFile(path: string, text: string, { problems, notices }: Findings) {
   const values = new Map<string, SourcedValue>();
-  const originOf = (node: unknown): string => {
-    const range = (node as Node | null)?.range;
-    return range ? `${path}:${lines.linePos(range[0]).line}` : path;
-  };
-  const visit = (prefix: string, pair: Pair): void => {
-    const key = prefix + String(isScalar(pair.key) ? pair.key.value : pair.key);
-    const origin = originOf(pair.key);
-    const known = KEYS.get(key);
-    const problem = (message: string) => problems.push({ origin, message });
-    if (known === undefined && isMap(pair.value) && isPrefix(key))
-      for (const inner of pair.value.items) visit(`${key}.`, inner);
-    else if (known === undefined) problem(unknownKey(key));
-    else if (values.has(key)) problem(`"${key}" is set twice`);
-    else {
-      const value = plain(pair.value, known.kind);
-      if (value === undefined) problem(`"${key}" needs ${needed(known.kind)}`);
-      else values.set(key, { value, origin });
+  const visit = (name: string, { line, value: node }: YamlEntry): void => {
+    if (problems.length >= MAX_PROBLEMS) return;
+    const origin = `${path}:${line}`;
+    const problem = (message: string) => void problems.push({ origin, message });
+    const meaning = meaningOf(name);
+    if (meaning?.type === "noEffect")
+      return void notices.push({ origin, message: `"${name}" has no effect: ${meaning.reason}` });
+    if (meaning?.type === "setting") {
+      const { key } = meaning;
+      const other = values.get(key);
+      if (other !== undefined) return problem(`"${key}" is set twice, first at ${other.origin}`);
+      try {
+        return void values.set(key, { value: plain(node, KINDS.get(key) ?? "switch"), origin });
+      } catch (error) {
+        if (!(error instanceof InvalidValue)) throw error;
+        return problem(`"${key}" ${error.message}`);
+      }
     }
+    if (node.type === "map" && (isSection(name) || hasAdvice(name, node)))
+      for (const [key, inner] of node.entries) visit(`${name}.${key}`, inner);
+    else if (!isSection(name)) problem(unknownKey(name, node));
+    else if (node.type !== "empty")
+      problem(`"${name}" is a section: its keys go below it, indented`);
   };
-  if (isMap(document.contents)) for (const pair of document.contents.items) visit("", pair);
-  else if (document.contents !== null && problems.length === 0)
-    problems.push({ origin: `${path}:1`, message: "a map of settings is expected" });
-  if (problems.length > 0) throw new ConfigError(problems);
+  for (const [key, entry] of topEntries(path, text)) visit(key, entry);
   return values;
 }
 
-function isPrefix(key: string): boolean {
-  return CONFIG_KEYS.some((known) => known.key.startsWith(`${key}.`));
+/** @throws ConfigError */
+function topEntries(path: string, text: string): ReadonlyMap<string, YamlEntry> {
+  try {
+    const tree = parseYaml(text);
+    if (tree.type === "map") return tree.entries;
+    if (tree.type === "empty") return new Map();
+    throw new YamlMistake(1, "a map of settings is expected, in YAML: `node.data-dir: data`");
+  } catch (error) {
+    if (!(error instanceof YamlMistake)) throw error;
+    throw new ConfigError([{ origin: `${path}:${error.line}`, message: error.message }]);
+  }
 }
 
-function unknownKey(key: string): string {
-  const names = [...new Set([...KEYS.keys()].flatMap(withSections))];
+/** No setting, of Balsa or of another log, has a longer name. */
+const MAX_KEY_LENGTH = 80;
+
+/** Whether an unknown section has a key whose spelling in Balsa is known. */
+function hasAdvice(name: string, node: YamlNode): boolean {
+  if (name.length > MAX_KEY_LENGTH) return false;
+  if (node.type !== "map") return adviceFor(name, "") !== undefined;
+  return [...node.entries].some(([key, { value }]) => hasAdvice(`${name}.${key}`, value));
+}
+
+/** Names the key only if it resembles a setting: the file may be a secret, named by mistake. */
+function unknownKey(key: string, node: YamlNode): string {
+  const unnamed = "unknown key; `balsa start --help` lists the settings";
+  if (key.length > MAX_KEY_LENGTH || !/^[\w.-]+$/.test(key)) return unnamed;
+  const advice = adviceFor(key, node.type === "text" ? node.text : "");
+  if (advice !== undefined) return `unknown key "${key}", ${advice}`;
+  const names = [...new Set([...KINDS.keys()].flatMap(withSections))];
   const leaf = (name: string) => name.slice(name.lastIndexOf(".") + 1);
   const guess =
+    CONFIG_KEYS.find(({ flag }) => flag === key)?.key ??
     nearest(key, names) ??
-    names.find((name) => name.endsWith(`.${key}`) || (leaf(name) === leaf(key) && key !== ""));
-  return `unknown key "${key}"${guess === undefined ? "" : `, did you mean "${guess}"?`}`;
+    names.find((name) => name.endsWith(`.${key}`) || leaf(name) === leaf(key));
+  if (guess !== undefined) return `unknown key "${key}", did you mean "${guess}"?`;
+  return isSection(key.split(".", 1)[0] ?? "") ? `unknown key "${key}"` : unnamed;
 }
 
 /** The key and its sections: `log`, `log.segment`, `log.segment.bytes`. */
@@ -144,26 +193,33 @@ function withSections(key: string): readonly string[] {
   return parts.map((_, at) => parts.slice(0, at + 1).join("."));
 }
 
-function plain(node: unknown, kind: ConfigKey["kind"]): RawValue | undefined {
-  if (isScalar(node) && node.value !== null && node.value !== "") return String(node.value);
-  if (kind === "contacts" && isSeq(node) && node.items.length > 0 && node.items.every(isScalar))
-    return node.items.map(({ value }) => String(value)).join(",");
-  if (kind !== "addresses" || !isMap(node) || node.items.length === 0) return undefined;
-  const pairs: Record<string, string> = {};
-  for (const { key, value } of node.items) {
-    if (!isScalar(key) || !isScalar(value) || value.value === null) return undefined;
-    pairs[String(key.value)] = String(value.value);
+/** @throws InvalidValue */
+function plain(node: YamlNode, kind: ConfigKey["kind"]): RawValue {
+  if (node.type === "text" && node.text !== "") return textOf(node, kind);
+  if (node.type === "list" && (kind === "contacts" || kind === "choice")) {
+    const texts = node.items.flatMap((item) => (item.type === "text" ? [item.text] : []));
+    if (texts.length > 0 && texts.length === node.items.length) return texts.join(",");
   }
-  return pairs;
+  if (node.type === "map" && kind === "addresses") {
+    const pairs = [...node.entries].flatMap(([name, { value }]) =>
+      value.type === "text" ? [[name, value.text] as const] : [],
+    );
+    if (pairs.length > 0 && pairs.length === node.entries.size) return Object.fromEntries(pairs);
+  }
+  throw new InvalidValue(`needs ${needed(kind)}`);
 }
 
-function needed(kind: string): string {
+/** YAML has more forms of a number than a flag has: `1e6`, `0x1000`, `.5`. @throws InvalidValue */
+function textOf({ text, number }: YamlNode & { type: "text" }, kind: ConfigKey["kind"]): string {
+  if (number === undefined || String(number) === text) return text;
+  if (kind === "path" || kind === "file")
+    throw new InvalidValue(`is a number for YAML: write "${text}" or "${number}", in quotes`);
+  return String(number);
+}
+
+function needed(kind: ConfigKey["kind"]): string {
   if (kind === "contacts") return "an address such as 127.0.0.1:7201, or a list";
   return kind === "addresses" ? "a map such as { n1: 127.0.0.1:7201 }" : `one value, a ${kind}`;
-}
-
-function firstLine(message: string): string {
-  return message.split("\n", 1)[0]?.replace(/ at line \d+.*$/, "") ?? message;
 }
 
 /** Where a value comes from: `cluster/n1.yaml:7`, `--data-dir`, `default`. */

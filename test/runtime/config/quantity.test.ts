@@ -16,6 +16,8 @@ describe("a duration", () => {
     ["1.5h", 5_400_000],
     ["7d", 604_800_000],
     ["0ms", 0],
+    ["7 days", 604_800_000],
+    ["1min 30 s", 90_000],
   ])("reads %s", (text, ms) => expect(parseDurationMs(text)).toBe(ms));
 
   it.each(["", "5", "abc", "5 parsecs", "-5s", "1e3ms", "5s!", "s", "99999999999999999999d"])(
@@ -41,10 +43,15 @@ describe("a size", () => {
     ["8MiB", 8_388_608],
     ["1GB", 1_000_000_000],
     ["1.5KiB", 1_536],
+    ["1TiB", 2 ** 40],
+    ["2 TB", 2e12],
+    ["8Mi", 8_388_608],
+    ["8mib", 8_388_608],
   ])("reads %s", (text, bytes) => expect(parseSizeBytes(text)).toBe(bytes));
 
-  it.each(["", "8M", "8mib", "MiB", "-1", "0x10", "1e3", "8 MiB MiB"])("refuses %j", (text) =>
-    expect(() => parseSizeBytes(text)).toThrow("is not a size such as"),
+  it.each(["", "8M", "8mb", "MiB", "-1", "0x10", "1e3", "8 MiB MiB", "8valueOf"])(
+    "refuses %j",
+    (text) => expect(() => parseSizeBytes(text)).toThrow("is not a size such as"),
   );
 
   it.each([0, 100, 1_024, 1_500, 8_388_608, 2 ** 30])("of %i bytes comes back", (bytes) =>

@@ -3,16 +3,16 @@ import type { Fault } from "./fault.ts";
 import type { SourceFile } from "./source-file.ts";
 
 const BLOCKING = new RegExp(
-  `\\b(${Object.keys(fs)
+  `\\b(${[...Object.keys(fs), "readTextFileSync"]
     .filter((name) => name.endsWith("Sync"))
     .join("|")})\\b`,
 );
 
 /**
  * Commands and simulations may wait for a disk: nobody's heartbeats depend on them. What lies in
- * `/proc` is on no disk.
+ * `/proc` is on no disk. `system-text-file.ts` defines `readTextFileSync` for commands.
  */
-const MAY_BLOCK = /^src\/(cli|sim|chaos)\//;
+const MAY_BLOCK = /^src\/(cli\/|sim\/|chaos\/|common\/system-text-file)/;
 
 /** Calls of `node:fs` that hold the event loop of a node for as long as its disk hangs. */
 export function blockingFileCalls(files: readonly SourceFile[]): readonly Fault[] {

@@ -1,0 +1,119 @@
+import { CONFIG_KEYS } from "./keys.ts";
+
+/** What a key means that somebody wrote. */
+export type Meaning =
+  /** The setting `key` of Balsa. */
+  | { readonly type: "setting"; readonly key: string }
+  /** A setting of other logs that has no effect here. */
+  | { readonly type: "noEffect"; readonly reason: string }
+  /** A name that is not accepted, and what to write instead. */
+  | { readonly type: "foreign"; readonly advice: string };
+
+/** The switch of other logs that stands for a `log.cleanup.policy`. */
+export const COMPACTION_SWITCH = "log.compaction.enabled";
+
+/** Names of Kafka's brokers and of the literature that mean exactly one setting of Balsa. */
+const SYNONYMS: Readonly<Record<string, string>> = {
+  [COMPACTION_SWITCH]: COMPACTION_SWITCH,
+  "log.compaction.min.cleanable.ratio": "log.min.cleanable.dirty.ratio",
+  "log.compaction.threads": "log.cleaner.threads",
+  "log.cleaner.min.cleanable.ratio": "log.min.cleanable.dirty.ratio",
+  "log.cleaner.min.compaction.lag.ms": "log.min.compaction.lag.ms",
+  "log.cleaner.delete.retention.ms": "log.delete.retention.ms",
+  "log.roll.ms": "log.segment.ms",
+};
+
+const RETENTION_CHECK = "retention is checked every second";
+const DENSE_INDEX = "the index has one entry for every batch";
+const ALWAYS_SYNCED = "every append is synced before it is acknowledged";
+
+const NO_EFFECT: Readonly<Record<string, string>> = {
+  "log.retention.check.interval.ms": RETENTION_CHECK,
+  "log.retention.check.interval": RETENTION_CHECK,
+  "log.index.interval.bytes": DENSE_INDEX,
+  "log.segment.index.interval": DENSE_INDEX,
+  "log.index.size.max.bytes": "an index grows with its segment, and never ends one",
+  "log.flush.interval.messages": ALWAYS_SYNCED,
+  "log.flush.interval.ms": ALWAYS_SYNCED,
+  "log.performance.mmap.indices": "indexes are read through a cache, not mapped into memory",
+  "log.performance.zero.copy": "frames are always sent as they are stored, without being decoded",
+};
+
+const FOREIGN: Readonly<Record<string, string>> = {
+  "log.segment.size.bytes": '"log.segment.bytes"',
+  "log.segment.time.ms": '"log.segment.ms"',
+  "log.roll.hours": '"log.segment.ms", with a unit: 168h',
+  "log.retention.size.bytes": '"log.retention.bytes"',
+  "log.retention.time.ms": '"log.retention.ms"',
+  "log.retention.hours": '"log.retention.ms", with a unit: 168h',
+  "log.retention.minutes": '"log.retention.ms", with a unit: 30m',
+  "log.compaction.min.ratio": '"log.min.cleanable.dirty.ratio"',
+  "log.cleaner.enable": '"log.cleanup.policy": compact or compact,delete turns compaction on',
+  "log.performance.compression": '"log.compression.type": none or deflate',
+  "log.dir": '"node.data-dir"',
+  "log.dirs": '"node.data-dir", one directory',
+  "broker.id": '"node.id", a name such as n1',
+};
+
+const MEANINGS: ReadonlyMap<string, Meaning> = new Map<string, Meaning>([
+  ...CONFIG_KEYS.map(({ key }) => [wordsOf(key), { type: "setting", key }] as const),
+  ...Object.entries(SYNONYMS).map(([name, key]) => [name, { type: "setting", key }] as const),
+  ...Object.entries(NO_EFFECT).map(([name, why]) => [name, noEffect(why)] as const),
+  ...Object.entries(FOREIGN).map(([name, key]) => [name, foreign(key)] as const),
+]);
+
+function noEffect(reason: string): Meaning {
+  return { type: "noEffect", reason };
+}
+
+function foreign(key: string): Meaning {
+  return { type: "foreign", advice: `Balsa's key is ${key}` };
+}
+
+/** `node.data.dir` for `node.data-dir`, `node.dataDir` and `NODE_DATA_DIR`. */
+function wordsOf(name: string): string {
+  return name
+    .replaceAll(/(?<=[a-z])(?=[A-Z])/g, ".")
+    .replaceAll(/[-_]/g, ".")
+    .toLowerCase();
+}
+
+/** The meaning of a full key. Dots, dashes, underscores and capitals make no difference. */
+export function meaningOf(name: string): Meaning | undefined {
+  return MEANINGS.get(wordsOf(name));
+}
+
+/** Whether settings, of Balsa or of other logs, have names that begin with this one. */
+export function isSection(name: string): boolean {
+  const prefix = `${wordsOf(name)}.`;
+  return [...MEANINGS.keys()].some((known) => known.startsWith(prefix));
+}
+
+/** What to write for a key that is not accepted, also in a section such as `segmented_log`. */
+export function adviceFor(name: string, value: string): string | undefined {
+  const words = wordsOf(name)
+    .replace(/^(segmented|commit)\.log\./, "log.")
+    .replace(".segments.", ".segment.");
+  const meaning = MEANINGS.get(words) ?? MEANINGS.get(`log.${words}`);
+  if (meaning === undefined) return undefined;
+  if (meaning.type === "foreign") return meaning.advice;
+  if (meaning.type === "noEffect") return `leave it out: ${meaning.reason}`;
+  if (meaning.key === COMPACTION_SWITCH) return adviceFor("log.cleaner.enable", value);
+  const isPolicy = meaning.key === "log.compaction.strategy" && /^(delete|compact)/.test(value);
+  return `Balsa's key is "${isPolicy ? "log.cleanup.policy" : meaning.key}"`;
+}
+
+/** The settings that may have no limit, with the words for that. Kafka's are the numbers. */
+const UNLIMITED: Readonly<Record<string, readonly string[]>> = {
+  "log.segment.ms": ["unlimited", "-1"],
+  "log.retention.ms": ["unlimited", "-1"],
+  "log.retention.bytes": ["unlimited", "-1"],
+  // -2: as much as the log keeps.
+  "log.local.retention.ms": ["unlimited", "-1", "-2"],
+  "log.local.retention.bytes": ["unlimited", "-1", "-2"],
+};
+
+/** Whether the text removes the limit that the setting `key` is. */
+export function isUnlimited(key: string, text: string): boolean {
+  return UNLIMITED[key]?.includes(text.trim().toLowerCase()) === true;
+}

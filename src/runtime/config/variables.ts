@@ -1,0 +1,63 @@
+import { CONFIG_KEYS, environmentName } from "./keys.ts";
+import { editDistance, nearest } from "./quantity.ts";
+import { adviceFor, type Meaning, meaningOf } from "./spellings.ts";
+
+const PREFIX = "BALSA_";
+
+/** Variables of Balsa that are no settings of a node. */
+const TOOL_VARIABLES = [
+  "BALSA_ENDPOINTS",
+  "BALSA_CONTEXT",
+  "BALSA_TOKEN_FILE",
+  "BALSA_CONFIG",
+  "BALSA_DEBUG",
+  "BALSA_SUPERVISED",
+];
+
+/** Kubernetes sets these for every service whose name begins with `balsa`. */
+const OF_KUBERNETES = /_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=(tcp|udp|sctp):/;
+
+const KEY_BY_FLAG = new Map(CONFIG_KEYS.map(({ key, flag }) => [environmentName(flag), key]));
+
+/** A `BALSA_*` variable that is set, and is meant for a node or unknown. */
+export interface Variable {
+  readonly name: string;
+  readonly value: string;
+  readonly meaning: Meaning | UnknownVariable;
+}
+
+interface UnknownVariable {
+  readonly type: "unknown";
+  /** It differs from a known one in one or two letters. */
+  readonly isMistyped: boolean;
+  readonly message: string;
+}
+
+/** A setting has two variables: that of its flag, and that of its key. Empty ones do not count. */
+export function variablesIn(
+  environment: Readonly<Record<string, string | undefined>>,
+): readonly Variable[] {
+  return Object.entries(environment).flatMap(([name, value]): Variable[] => {
+    if (!name.startsWith(PREFIX) || !value || TOOL_VARIABLES.includes(name)) return [];
+    if (OF_KUBERNETES.test(`${name}=${value.slice(0, 5)}`)) return [];
+    const key = KEY_BY_FLAG.get(name);
+    if (key !== undefined) return [{ name, value, meaning: { type: "setting", key } }];
+    return [{ name, value, meaning: meaningOf(name.slice(PREFIX.length)) ?? unknown(name, value) }];
+  });
+}
+
+function unknown(name: string, value: string): UnknownVariable {
+  const ofKeys = CONFIG_KEYS.map(({ key }) => environmentName(key.replaceAll(".", "-")));
+  const known = [...KEY_BY_FLAG.keys(), ...ofKeys, ...TOOL_VARIABLES];
+  const rest = name.slice(PREFIX.length);
+  const meant = nearest(
+    rest,
+    known.map((one) => one.slice(PREFIX.length)),
+  );
+  const near = known.find((candidate) => editDistance(name, candidate) <= 2);
+  const advice = near === undefined ? adviceFor(rest, value) : undefined;
+  const guess = near ?? (meant && PREFIX + meant);
+  const help = advice ?? (guess && `did you mean ${guess}?`);
+  const message = help === undefined ? "unknown variable" : `unknown variable, ${help}`;
+  return { type: "unknown", isMistyped: near !== undefined, message };
+}

@@ -1,0 +1,224 @@
+import {
+  Composer,
+  type CST,
+  type ErrorCode,
+  isAlias,
+  isMap,
+  isScalar,
+  isSeq,
+  Lexer,
+  LineCounter,
+  type ParsedNode,
+  Parser,
+} from "yaml";
+import type { z } from "zod";
+import { LogError } from "../../common/errors.ts";
+import { nearest } from "./quantity.ts";
+
+const MAX_DEPTH = 32;
+/** Words, signs and spaces. The parser needs several hundred bytes for each. */
+const MAX_TOKENS = 250_000;
+/** Characters of all keys and values, after each alias is replaced by what it names. */
+const MAX_EXPANDED_LENGTH = 2 << 20;
+
+/** A value of a YAML file, with its line. Aliases are resolved. */
+export type YamlNode = { readonly line: number } & (
+  | { readonly type: "empty" }
+  | {
+      readonly type: "text";
+      /** As it was written, without quotes. */
+      readonly text: string;
+      /** Present if YAML reads the text as a number. */
+      readonly number: number | undefined;
+    }
+  | { readonly type: "list"; readonly items: readonly YamlNode[] }
+  | { readonly type: "map"; readonly entries: ReadonlyMap<string, YamlEntry> }
+);
+
+export interface YamlEntry {
+  /** The line of the key. */
+  readonly line: number;
+  readonly value: YamlNode;
+}
+
+/** A mistake in a YAML file. It quotes nothing: the file may be a secret, named by mistake. */
+export class YamlMistake extends Error {
+  override readonly name = "YamlMistake";
+  readonly line: number;
+
+  constructor(line: number, message: string) {
+    super(message);
+    this.line = line;
+  }
+}
+
+/** The parser's own messages quote the text. */
+const SYNTAX_MISTAKES: Readonly<Partial<Record<ErrorCode, string>>> = {
+  TAB_AS_INDENT: "is indented with a tab; YAML needs spaces",
+  BAD_INDENT: "the indentation is wrong, or a bracket above is not closed",
+  MISSING_CHAR: "a quote, bracket, comma, colon or space is missing",
+  BAD_DQ_ESCAPE: "a backslash in double quotes begins an escape; use single quotes",
+  BAD_SCALAR_START: "a value that begins with this sign needs quotes",
+  BLOCK_AS_IMPLICIT_KEY: 'the indentation is wrong, or a value with ": " in it needs quotes',
+  MULTILINE_IMPLICIT_KEY: "is not `key: value`, with a space after the colon",
+};
+
+/** Parses one YAML document within the limits above. @throws YamlMistake */
+export function parseYaml(text: string): YamlNode {
+  const lines = new LineCounter();
+  const lineAt = (offset: number) => lines.linePos(offset).line;
+  // The composer's check for equal keys takes quadratic time.
+  const composer = new Composer({ schema: "core", resolveKnownTags: false, uniqueKeys: false });
+  let found: YamlNode = { type: "empty", line: 1 };
+  for (const { contents, errors, warnings } of composer.compose(tokensOf(text, lines), true)) {
+    const [error] = errors;
+    if (error !== undefined)
+      throw new YamlMistake(
+        lineAt(error.pos[0]),
+        SYNTAX_MISTAKES[error.code] ?? "is no valid YAML",
+      );
+    const tag = warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");
+    if (tag !== undefined)
+      throw new YamlMistake(lineAt(tag.pos[0]), "tags (!name) have no meaning here; use quotes");
+    const node = new TreeBuilder(lineAt).build(contents, 1);
+    if (node.type === "empty") continue;
+    if (found.type !== "empty")
+      throw new YamlMistake(node.line, "a second document begins; remove the line with ---");
+    found = node;
+  }
+  return found;
+}
+
+function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
+  const parser = new Parser(lines.addNewLine);
+  const mistake = (message: string) => new YamlMistake(lines.linePos(parser.offset).line, message);
+  lines.addNewLine(0);
+  let count = 0;
+  for (const lexeme of new Lexer().lex(text)) {
+    yield* parser.next(lexeme);
+    if (parser.stack.length > MAX_DEPTH) throw mistake(`is nested more than ${MAX_DEPTH} deep`);
+    if (++count > MAX_TOKENS) throw mistake(`the file has more than ${MAX_TOKENS} words and signs`);
+  }
+  yield* parser.end();
+}
+
+/** Turns the parser's nodes into {@link YamlNode}s, and counts what aliases expand to. */
+class TreeBuilder {
+  readonly #lineAt: (offset: number) => number;
+  readonly #anchors = new Map<string, { readonly node: YamlNode; readonly length: number }>();
+  #length = 0;
+
+  constructor(lineAt: (offset: number) => number) {
+    this.#lineAt = lineAt;
+  }
+
+  build(parsed: ParsedNode | null, lineOfKey: number): YamlNode {
+    if (parsed === null) return { type: "empty", line: lineOfKey };
+    const line = this.#lineAt(parsed.range[0]);
+    if (isAlias(parsed)) {
+      const named = this.#anchors.get(parsed.source);
+      if (named === undefined)
+        throw new YamlMistake(line, "an alias (*name) has no anchor above it; a text needs quotes");
+      this.#count(named.length, line);
+      return named.node;
+    }
+    const before = this.#length;
+    const node = this.#content(parsed, line);
+    this.#count(node.type === "text" ? node.text.length + 1 : 8, line);
+    if (parsed.anchor) this.#anchors.set(parsed.anchor, { node, length: this.#length - before });
+    return node;
+  }
+
+  #content(parsed: ParsedNode, line: number): YamlNode {
+    if (isSeq(parsed))
+      return { type: "list", line, items: parsed.items.map((item) => this.build(item, line)) };
+    if (isMap(parsed)) {
+      const entries = new Map<string, YamlEntry>();
+      for (const pair of parsed.items) {
+        const key = this.build(pair.key, line);
+        if (key.type !== "text") throw new YamlMistake(key.line, "a key must be a name");
+        const other = entries.get(key.text);
+        if (other !== undefined)
+          throw new YamlMistake(key.line, `the key of line ${other.line} is there twice`);
+        entries.set(key.text, { line: key.line, value: this.build(pair.value, key.line) });
+      }
+      return { type: "map", line, entries };
+    }
+    if (!isScalar(parsed) || parsed.value === null) return { type: "empty", line };
+    const { source: text, value } = parsed;
+    if (text.includes("\uFFFD"))
+      throw new YamlMistake(line, "is not UTF-8; save the file as UTF-8");
+    return { type: "text", line, text, number: typeof value === "number" ? value : undefined };
+  }
+
+  #count(length: number, line: number): void {
+    this.#length += length;
+    if (this.#length > MAX_EXPANDED_LENGTH)
+      throw new YamlMistake(line, `aliases expand to more than ${MAX_EXPANDED_LENGTH >> 20} MiB`);
+  }
+}
+
+/** A kind of YAML file. */
+export interface YamlFormat<Content> {
+  /** Gets every scalar as a text, and an empty value as undefined. */
+  readonly schema: z.ZodType<Content>;
+  /** The keys of the format. Messages show no others, which may be secrets. */
+  readonly keys: readonly string[];
+  readonly hint?: string;
+}
+
+/** @throws LogError INVALID_ARGUMENT naming file, line and mistake */
+export function parseYamlAs<Content>(
+  { schema, keys, hint }: YamlFormat<Content>,
+  path: string,
+  text: string,
+): Content {
+  try {
+    const tree = parseYaml(text);
+    const found = schema.safeParse(plainOf(tree) ?? {});
+    if (found.success) return found.data;
+    throw mistakeOf(tree, found.error.issues, keys);
+  } catch (thrown) {
+    if (!(thrown instanceof YamlMistake)) throw thrown;
+    const message = `${path}:${thrown.line}: ${thrown.message}`;
+    throw new LogError("INVALID_ARGUMENT", message, hint === undefined ? {} : { hint });
+  }
+}
+
+function plainOf(node: YamlNode): unknown {
+  if (node.type === "list") return node.items.map(plainOf);
+  if (node.type === "map")
+    return Object.fromEntries([...node.entries].map(([key, { value }]) => [key, plainOf(value)]));
+  return node.type === "text" ? node.text : undefined;
+}
+
+function mistakeOf(
+  tree: YamlNode,
+  issues: readonly z.core.$ZodIssue[],
+  keys: readonly string[],
+): YamlMistake {
+  // A mistyped key is the reason why the right one is missing.
+  const issue = issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0];
+  if (issue === undefined || tree.type === "text" || tree.type === "list")
+    return new YamlMistake(tree.line, "is not `key: value`; is this the right file?");
+  const shown = issue.path.filter((part) => keys.includes(String(part))).join(".");
+  const place = shown === "" ? "" : `${shown}: `;
+  if (issue.code !== "unrecognized_keys")
+    return new YamlMistake(lineOf(tree, issue.path), place + issue.message);
+  const [unknown = ""] = issue.keys;
+  const meant = keys.includes(unknown) ? undefined : nearest(unknown, keys);
+  const advice = meant === undefined ? `; ${issue.message}` : `, did you mean "${meant}"?`;
+  return new YamlMistake(lineOf(tree, [...issue.path, unknown]), `${place}unknown key${advice}`);
+}
+
+/** The line of the last part of the path that the file has. */
+function lineOf(tree: YamlNode, path: readonly PropertyKey[]): number {
+  let [node, line] = [tree, tree.line];
+  for (const part of path) {
+    const entry = node.type === "map" ? node.entries.get(String(part)) : undefined;
+    const next = node.type === "list" ? node.items[Number(part)] : entry?.value;
+    if (next === undefined) break;
+    [node, line] = [next, entry?.line ?? next.line];
+  }
+  return line;
+}

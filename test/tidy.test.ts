@@ -40,7 +40,6 @@ const SHORT_FOR_A_REASON: ReadonlyMap<string, string> = new Map([
   ["src/cli/commands/upgrade.ts", "a command, loaded when it is used"],
   ["src/cli/commands/version.ts", "a command, loaded when it is used"],
   ["src/cli/token-file.ts", "a format, which is tested by itself"],
-  ["src/client/failed-sequences.ts", "a data structure"],
   ["src/client/time-slice.ts", "a rule for every loop that calls the user's code"],
   ["src/runtime/segment-at-time.ts", "a rule that is tested by itself"],
   ["src/runtime/system-metrics.ts", "an adapter: what only a real process can measure"],

@@ -1,12 +1,6 @@
-import type { Edit, Mutant } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const CLIENTS = { faults: "clients" } as const;
-
-const ACCEPTS_LATER_NUMBERS: Edit = {
-  file: "client/producer.ts",
-  find: "    if (missing === undefined || sequence <= missing) return;",
-  replace: "    if (missing === undefined || sequence >= 0) return;",
-};
 
 /** Bugs between the nodes and the user's program. */
 export const CLIENT_BUGS: readonly Mutant[] = [
@@ -27,7 +21,6 @@ export const CLIENT_BUGS: readonly Mutant[] = [
         replace: "        await this.#nextTurn();",
       },
       { file: "client/import.ts", find: "stopOnFailure: true", replace: "stopOnFailure: false" },
-      ACCEPTS_LATER_NUMBERS,
     ],
     simulation: CLIENTS,
   },
@@ -36,7 +29,13 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     title: "a named producer accepts higher numbers after an append has failed",
     source: "an earlier version of the client",
     breaks: "A program that starts again continues after a record that was never written.",
-    edits: [ACCEPTS_LATER_NUMBERS],
+    edits: [
+      {
+        file: "client/producer.ts",
+        find: "    if (missing === undefined || sequence <= missing) return;",
+        replace: "    if (missing === undefined || sequence >= 0) return;",
+      },
+    ],
     simulation: CLIENTS,
   },
   {

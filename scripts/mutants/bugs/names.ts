@@ -41,7 +41,7 @@ export const NAME_BUGS: readonly Mutant[] = [
       {
         file: "runtime/admission.ts",
         find: "      (isNamed ? this.#known(producer, recordCount) : undefined) ??",
-        replace: `      (expect && this.#unexpected(expect)) ??
+        replace: `      (expect && this.#unexpected(expect, records)) ??
       (isNamed ? this.#known(producer, recordCount) : undefined) ??`,
       },
     ],

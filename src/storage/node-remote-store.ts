@@ -43,18 +43,19 @@ async function openS3Store(location: string): Promise<RemoteStore> {
   const { sdk, Upload } = await loadSdk();
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3 = AWS_ENDPOINT_URL } = process.env;
   // Servers other than Amazon's seldom have a host name for each bucket.
-  const client = new sdk.S3Client({ forcePathStyle: AWS_ENDPOINT_URL_S3 !== undefined });
+  const shared = new sdk.S3Client({ forcePathStyle: AWS_ENDPOINT_URL_S3 !== undefined });
   return {
     place: location,
-    async put(name, content) {
+    async put(name, content, _bytes, signal) {
+      const client = endingWith(shared, signal);
       const params = { Bucket, Key: keyOf(name), Body: Readable.from(content) };
       await new Upload({ client, params, partSize: PART_BYTES, queueSize: 1 }).done();
     },
-    async get(name, position, length) {
+    async get(name, position, length, signal) {
       const Range = `bytes=${position}-${position + length - 1}`;
       const command = new sdk.GetObjectCommand({ Bucket, Key: keyOf(name), Range });
       try {
-        const { Body } = await client.send(command);
+        const { Body } = await endingWith(shared, signal).send(command);
         return (await Body?.transformToByteArray()) ?? new Uint8Array(0);
       } catch (thrown) {
         if (thrown instanceof sdk.NoSuchKey) return undefined;
@@ -62,10 +63,12 @@ async function openS3Store(location: string): Promise<RemoteStore> {
         throw thrown;
       }
     },
-    async delete(name) {
+    async delete(name, signal) {
+      const client = endingWith(shared, signal);
       await client.send(new sdk.DeleteObjectCommand({ Bucket, Key: keyOf(name) }));
     },
-    async list(clusterId) {
+    async list(clusterId, signal) {
+      const client = endingWith(shared, signal);
       const names: string[] = [];
       const Prefix = keyOf(`${clusterId}/`);
       for await (const { Contents = [] } of sdk.paginateListObjectsV2(
@@ -76,6 +79,16 @@ async function openS3Store(location: string): Promise<RemoteStore> {
       return names;
     },
   };
+}
+
+/**
+ * The same client, whose requests end with `abortSignal`. `Upload` needs this: its own `abort`
+ * leaves the request under way open.
+ */
+function endingWith(client: Sdk.S3Client, abortSignal: AbortSignal | undefined): Sdk.S3Client {
+  if (abortSignal === undefined) return client;
+  const send = (command: Sdk.GetObjectCommand) => client.send(command, { abortSignal });
+  return Object.assign(Object.create(client) as Sdk.S3Client, { send });
 }
 
 /** The object ends before the range begins. */

@@ -8,19 +8,30 @@ import { directoryOf, join } from "../disk/layout.ts";
 
 /**
  * Where old segments are kept. All nodes use the same one. A name is written once, and never again
- * after it was deleted. Any call may fail, or never answer.
+ * after it was deleted. Any call may fail, or never answer. `signal` says that nobody waits for the
+ * call any more.
  */
 export interface RemoteStore {
   /** For messages; without credentials. */
   readonly place: string;
   /** Stores an object of `bytes`. It may exist afterwards although this rejects. */
-  put(name: string, content: AsyncIterable<Uint8Array>, bytes: number): Promise<void>;
+  put(
+    name: string,
+    content: AsyncIterable<Uint8Array>,
+    bytes: number,
+    signal?: AbortSignal,
+  ): Promise<void>;
   /** `length` bytes from `position`, fewer only at the end. Absent: there is no such object. */
-  get(name: string, position: number, length: number): Promise<Uint8Array | undefined>;
+  get(
+    name: string,
+    position: number,
+    length: number,
+    signal?: AbortSignal,
+  ): Promise<Uint8Array | undefined>;
   /** Also resolves when there is no such object. */
-  delete(name: string): Promise<void>;
+  delete(name: string, signal?: AbortSignal): Promise<void>;
   /** The names of a cluster's objects. */
-  list(clusterId: string): Promise<readonly string[]>;
+  list(clusterId: string, signal?: AbortSignal): Promise<readonly string[]>;
 }
 
 /** A store that has not answered by then counts as away. */
@@ -170,7 +181,7 @@ const SLOWEST_UPLOAD = 256;
 /** The same store, whose calls end in time, and fail with a LogError that names the place. */
 export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteStore {
   const { place } = store;
-  const within = <T>(ms: number, call: () => Promise<T>): Promise<T> =>
+  const within = <T>(ms: number, call: (signal: AbortSignal) => Promise<T>): Promise<T> =>
     new Promise((resolve, reject) => {
       const fail = (why: string, cause?: unknown) =>
         reject(
@@ -179,8 +190,13 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
             cause,
           }),
         );
-      const cancel = scheduler.after(ms, () => fail(`did not answer within ${ms / 1000} seconds`));
-      call()
+      const late = new AbortController();
+      const cancel = scheduler.after(ms, () => {
+        fail(`did not answer within ${ms / 1000} seconds`);
+        // A call that hangs would keep one of the store's few connections for ever.
+        late.abort();
+      });
+      call(late.signal)
         .finally(cancel)
         .then(resolve, (thrown: unknown) => {
           const reason = thrown instanceof Error ? thrown.message : String(thrown);
@@ -190,9 +206,12 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
   return {
     place,
     put: (name, content, bytes) =>
-      within(ANSWER_MS + Math.ceil(bytes / SLOWEST_UPLOAD), () => store.put(name, content, bytes)),
-    get: (name, position, length) => within(ANSWER_MS, () => store.get(name, position, length)),
-    delete: (name) => within(ANSWER_MS, () => store.delete(name)),
-    list: (clusterId) => within(ANSWER_MS, () => store.list(clusterId)),
+      within(ANSWER_MS + Math.ceil(bytes / SLOWEST_UPLOAD), (signal) =>
+        store.put(name, content, bytes, signal),
+      ),
+    get: (name, position, length) =>
+      within(ANSWER_MS, (signal) => store.get(name, position, length, signal)),
+    delete: (name) => within(ANSWER_MS, (signal) => store.delete(name, signal)),
+    list: (clusterId) => within(ANSWER_MS, (signal) => store.list(clusterId, signal)),
   };
 }

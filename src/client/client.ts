@@ -5,7 +5,8 @@ import {
   systemRandom,
   systemScheduler,
 } from "../common/system-ports.ts";
-import { accessOf, type Identity, NodeConnections } from "../wire/calls.ts";
+import { accessOf, type Identity } from "../wire/calls.ts";
+import { ClientConnections } from "../wire/client-connections.ts";
 import { startAppend } from "../wire/tracing.ts";
 import type { CallOptions, ClientPorts } from "./calls.ts";
 import { type Client, type ClientSettings, openClient } from "./log-client.ts";
@@ -35,7 +36,7 @@ export async function connect(
     background: backgroundScheduler,
     endOfTick: (run) => queueMicrotask(() => process.nextTick(run)),
     random: systemRandom,
-    network: new NodeConnections(await accessOf(given)),
+    network: new ClientConnections(await accessOf(given)),
     startSpan: startAppend,
   };
   return openClient(ports, endpoints, given, call);

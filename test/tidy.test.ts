@@ -36,6 +36,7 @@ const reading = markdown.find(({ path }) => path === "docs/READING.md");
 const SHORT_FOR_A_REASON: ReadonlyMap<string, string> = new Map([
   ["src/chaos/free-ports.ts", "tests and scripts use it, too"],
   ["src/cli/commands/members.ts", "commands, loaded when they are used"],
+  ["src/cli/commands/producer.ts", "commands, loaded when they are used"],
   ["src/cli/commands/rescue.ts", "a command, loaded when it is used"],
   ["src/cli/commands/upgrade.ts", "a command, loaded when it is used"],
   ["src/cli/commands/version.ts", "a command, loaded when it is used"],

@@ -3,7 +3,7 @@ import { useIdentityOf } from "./cluster-client.ts";
 import { badUsage, type CommandGroup, readArguments } from "./command.ts";
 import { withContext } from "./contexts.ts";
 import { EXIT, Failure } from "./failure.ts";
-import { commandHelp, completionsOf, groupHelp } from "./help.ts";
+import { commandHelp, completionsOf, elsewhere, groupHelp } from "./help.ts";
 import { write } from "./output.ts";
 import { printFailure } from "./terminal.ts";
 import { packageVersion } from "./package-files.ts";
@@ -16,6 +16,7 @@ const segments = () => import("./commands/segments.ts");
 const members = () => import("./commands/members.ts");
 const snapshot = () => import("./commands/snapshot.ts");
 const group = () => import("./commands/group.ts");
+const producer = () => import("./commands/producer.ts");
 const context = () => import("./commands/context.ts");
 const backup = () => import("./commands/backup.ts");
 const certs = () => import("./commands/certs.ts");
@@ -150,6 +151,23 @@ const PROGRAM: CommandGroup = {
         delete: {
           summary: "Delete a group and its position",
           load: async () => (await group()).remove,
+        },
+      },
+    },
+    producer: {
+      summary: "See and delete the named producers",
+      details:
+        "A producer gets its name by `client.producer({ name })` or `append --producer`.\n" +
+        "The log remembers how far it is, so it can continue after a crash.",
+      commands: {
+        list: {
+          summary: "List the named producers",
+          alias: "ls",
+          load: async () => (await producer()).list,
+        },
+        delete: {
+          summary: "Forget a producer; its records stay",
+          load: async () => (await producer()).remove,
         },
       },
     },
@@ -542,7 +560,7 @@ async function runIn(group: CommandGroup, path: string, words: readonly string[]
     ([name, entry]) => name === word || ("alias" in entry && entry.alias === word),
   );
   if (found === undefined) {
-    const known = path === "" ? elsewhere(word) : undefined;
+    const known = path === "" ? elsewhere(word, PROGRAM) : undefined;
     if (known !== undefined) throw badUsage(`unknown command "${word}"`, known);
     const guess = nearest(word, Object.keys(group.commands));
     const meant = guess === undefined ? "" : `, did you mean ${guess}?`;
@@ -558,25 +576,4 @@ async function runIn(group: CommandGroup, path: string, words: readonly string[]
   if (args === undefined) return write(await commandHelp(full, entry.summary, command));
   if ("endpoints" in command.flags) useIdentityOf(args);
   await command.run(args as never);
-}
-
-/** Commands of similar programs, and the command here. */
-const ELSEWHERE: readonly (readonly [words: RegExp, hint: string])[] = [
-  [/^(topics?|streams?)$/, "there is one log, without topics: `balsa append`, `balsa tail`"],
-  [/^put$/, "`balsa kv put KEY VALUE` stores a value under a key"],
-  [/^(produce|publish|pub|add|write|send|push)$/, "`balsa append VALUE` appends a record"],
-  [/^(subscribe|sub|read|cat|fetch|follow)$/, "`balsa tail` prints records"],
-  [/^(del|delete|rm)$/, "`balsa kv del KEY` deletes a key where the log is compacted by key"],
-  [/^(health|doctor)$/, "`balsa check` says whether all is well, and what to do"],
-  [/^(nodes?|info|endpoint)$/, "`balsa status` shows all nodes"],
-];
-
-/** What to type for the command of another program, or for one that is in a group here. */
-function elsewhere(word: string): string | undefined {
-  const [, hint] = ELSEWHERE.find(([words]) => words.test(word)) ?? [];
-  const inGroup = ["cluster", "segments", "snapshot"].find((name) => {
-    const group = PROGRAM.commands[name];
-    return group !== undefined && "commands" in group && Object.hasOwn(group.commands, word);
-  });
-  return hint ?? (inGroup === undefined ? undefined : `did you mean \`balsa ${inGroup} ${word}\`?`);
 }

@@ -185,18 +185,12 @@ export class Names implements NamesApi {
   #makeRoom(names: NameTable, kind: NameKind): readonly number[] {
     const others = names.all().filter((name) => name.kind === kind);
     if (others.length < MAX_NAMES) return [];
-    const full = `the log knows ${MAX_NAMES} ${kind}s already`;
-    // Waiting does not help, so the error is one that clients do not retry.
-    if (kind === "group" && this.#namesLast)
-      throw new LogError("INVALID_ARGUMENT", full, {
-        hint: "find one that nobody needs with `balsa group list`, then: balsa group delete NAME",
-      });
     const oldest = others.reduce((one, other) => (other.usedMs < one.usedMs ? other : one));
-    if (hasExpired(oldest, this.#context.log.tail.timestamp)) return [oldest.id];
-    throw new LogError("BACKPRESSURE", full, {
-      hint:
-        `use fewer names, or delete one with admin.forgetName("${kind}", name): ` +
-        "a name gives way only after 7 days without use",
+    const lasts = kind === "group" && this.#namesLast;
+    if (!lasts && hasExpired(oldest, this.#context.log.tail.timestamp)) return [oldest.id];
+    // Waiting does not help, so the error is one that clients do not retry.
+    throw new LogError("INVALID_ARGUMENT", `the log knows ${MAX_NAMES} ${kind}s already`, {
+      hint: `find an unused one with \`balsa ${kind} list\`, then: balsa ${kind} delete NAME`,
     });
   }
 }
@@ -207,7 +201,7 @@ function hashOf(kind: NameKind, name: string): string {
 
 function unknownName(kind: NameKind, name: string): LogError {
   return new LogError("INVALID_ARGUMENT", `the log knows no ${kind} "${name}"`, {
-    hint: "balsa group list shows the groups",
+    hint: `balsa ${kind} list shows the ${kind}s`,
   });
 }
 

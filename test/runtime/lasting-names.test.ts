@@ -88,7 +88,11 @@ describe("a full table", () => {
 
   it("forgets only the producer that has rested longest, and only after seven days", async () => {
     const cluster = await withFullTable("producer");
-    await expect(open(cluster, "producer", "new")).rejects.toMatchObject({ code: "BACKPRESSURE" });
+    await expect(open(cluster, "producer", "new")).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      retryable: false,
+      hint: expect.stringContaining("balsa producer delete"),
+    });
     await rest(cluster);
     await open(cluster, "producer", "name-0");
     await open(cluster, "producer", "new");

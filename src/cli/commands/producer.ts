@@ -1,0 +1,40 @@
+import type { NamedProducer } from "../../client/index.ts";
+import { clusterFlags, withClient } from "../cluster-client.ts";
+import { defineCommand } from "../command.ts";
+import { grouped } from "../numbers.ts";
+import { type Column, printRows } from "../output.ts";
+import { say } from "../terminal.ts";
+
+const COLUMNS: readonly Column<NamedProducer>[] = [
+  { header: "PRODUCER", value: ({ name }) => name ?? "(encrypted)" },
+  {
+    header: "LAST SEQUENCE",
+    align: "right",
+    value: ({ lastSequence }) => (lastSequence === undefined ? "-" : grouped(lastSequence)),
+  },
+  { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
+];
+
+export const list = defineCommand({
+  details: "The one that has rested longest comes first.",
+  flags: clusterFlags,
+  examples: [["producer list", "how far every named producer is"]],
+  async run(args) {
+    const { producers } = await withClient(args, ({ admin }) => admin.names());
+    const rows = producers.toSorted((one, other) => one.usedTimestamp - other.usedTimestamp);
+    await printRows(args.writeOut, rows, COLUMNS);
+  },
+});
+
+export const remove = defineCommand({
+  details:
+    "Its records stay. The log forgets how far it is: a program that uses the name now fails,\n" +
+    "and an import that is repeated under it writes everything again.",
+  positionals: { producer: { required: true, describe: "Name of the producer" } },
+  flags: clusterFlags,
+  examples: [["producer delete import", "this import will not be repeated"]],
+  async run(args) {
+    await withClient(args, ({ admin }) => admin.forgetName("producer", args.producer));
+    say(`deleted the producer ${args.producer}`);
+  },
+});

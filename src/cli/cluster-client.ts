@@ -6,7 +6,8 @@ import { LogError } from "../common/errors.ts";
 import { InvalidValue, parseAddress, parseDurationMs } from "../runtime/config/quantity.ts";
 import { variablesIn } from "../runtime/config/variables.ts";
 import type { Access } from "../wire/calls.ts";
-import type { WireNodeStatus } from "../wire/log-messages.ts";
+import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
+import { statusWithSegments } from "../wire/segment-pages.ts";
 import type { ArgumentsOf, Flags } from "./command.ts";
 import { EXIT, Failure, invalidValue } from "./failure.ts";
 import { say } from "./terminal.ts";
@@ -126,7 +127,7 @@ async function explained(thrown: unknown, endpoints: readonly string[]): Promise
   if (!(thrown instanceof LogError) || thrown.outcome === "unknown") return thrown;
   if (thrown.code !== "UNAVAILABLE" && thrown.code !== "TIMEOUT") return thrown;
   try {
-    const nodes = await askStatus(endpoints, DIAGNOSIS_TIMEOUT_MS);
+    const nodes = await askBriefStatus(endpoints, DIAGNOSIS_TIMEOUT_MS);
     if (nodes.some(({ role }) => role === "leader")) return thrown;
     const up = nodes.filter(({ role }) => role !== "down").map(({ nodeId }) => nodeId);
     const message = `no node leads: ${up.join(", ")} of ${nodes.length} up`;
@@ -236,17 +237,46 @@ function reasonOf({ code, message }: NodeJS.ErrnoException): string {
 type Nodes = readonly WireNodeStatus[];
 
 /**
- * Asks all endpoints at once for the status of all nodes. Returns the first answer that knows a
- * leader, else any answer. So a paused node does not delay the command.
+ * The status of all nodes, without their segments.
  * @throws LogError of the last endpoint when none answers
  */
-export async function askStatus(endpoints: readonly string[], timeoutMs: number): Promise<Nodes> {
+export async function askBriefStatus(
+  endpoints: readonly string[],
+  timeoutMs: number,
+): Promise<Nodes> {
+  return (await askAll(endpoints, timeoutMs, { cluster: true, brief: true })).nodes;
+}
+
+/** As {@link askBriefStatus}, with all segments: its cost grows with the log. */
+export function askStatus(endpoints: readonly string[], timeoutMs: number): Promise<Nodes> {
+  let asked = endpoints;
+  return statusWithSegments(async (request) => {
+    const answer = await askAll(asked, timeoutMs, request);
+    asked = [answer.endpoint];
+    return answer;
+  });
+}
+
+interface StatusAnswer {
+  readonly endpoint: string;
+  readonly nodes: Nodes;
+}
+
+/**
+ * Asks all endpoints at once. Returns the first answer that knows a leader, else any answer. So a
+ * paused node does not delay the command.
+ */
+async function askAll(
+  endpoints: readonly string[],
+  timeoutMs: number,
+  request: StatusRequest,
+): Promise<StatusAnswer> {
   const { callNode } = await import("../wire/calls.ts");
   const { logService } = await import("../wire/protos.ts");
   const caller = { ...(await clusterAccess()), clusterId: undefined };
-  const answer = await new Promise<Nodes>((resolve, reject) => {
+  const answer = await new Promise<StatusAnswer>((resolve, reject) => {
     let open = endpoints.length;
-    let withoutLeader: Nodes | undefined;
+    let withoutLeader: StatusAnswer | undefined;
     let failure: unknown;
     const settle = () => {
       if (--open > 0) return;
@@ -254,10 +284,10 @@ export async function askStatus(endpoints: readonly string[], timeoutMs: number)
       else reject(LogError.from(failure));
     };
     for (const endpoint of endpoints)
-      callNode(endpoint, logService().Status, { cluster: true }, timeoutMs, caller).then(
+      callNode(endpoint, logService().Status, request, timeoutMs, caller).then(
         ({ nodes }) => {
-          if (nodes.some(({ role }) => role === "leader")) resolve(nodes);
-          withoutLeader = nodes;
+          if (nodes.some(({ role }) => role === "leader")) resolve({ endpoint, nodes });
+          withoutLeader = { endpoint, nodes };
           settle();
         },
         async (thrown: unknown) => {
@@ -266,7 +296,7 @@ export async function askStatus(endpoints: readonly string[], timeoutMs: number)
         },
       );
   });
-  metClusterId = answer.find(({ clusterId }) => clusterId !== "")?.clusterId;
+  metClusterId = answer.nodes.find(({ clusterId }) => clusterId !== "")?.clusterId;
   return answer;
 }
 
@@ -327,7 +357,7 @@ export async function addressOfNode(
   if (node.includes(":")) return parseAddress(node);
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  const nodes = await askStatus(endpoints, args.timeout);
+  const nodes = await askBriefStatus(endpoints, args.timeout);
   const found = nodes.find(({ nodeId }) => nodeId === node);
   if (found !== undefined && found.clientAddress !== "") return found.clientAddress;
   const names = nodes.map(({ nodeId }) => nodeId).join(", ");

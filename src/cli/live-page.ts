@@ -4,7 +4,7 @@ import type { Readable } from "node:stream";
 import type { Client, Producer } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import type { AppendRecord, StructurePicture, Subject } from "../common/scene.ts";
-import { askStatus, clientIdentity, clusterAccess } from "./cluster-client.ts";
+import { askBriefStatus, clientIdentity, clusterAccess } from "./cluster-client.ts";
 import { packagePath } from "./package-files.ts";
 import { LOG_DIRECTORY } from "../storage/disk/layout.ts";
 import type { LiveCluster, LiveNode } from "../view/live-cluster.ts";
@@ -206,12 +206,12 @@ export async function findNodes(
   const given = new Map<string, string>();
   await Promise.allSettled(
     endpoints.map(async (address) => {
-      const request = { cluster: false };
+      const request = { cluster: false, brief: true };
       const { nodes } = await callNode(address, logService().Status, request, timeoutMs, access);
       if (nodes[0] !== undefined) given.set(nodes[0].nodeId, address);
     }),
   );
-  const members = await askStatus(endpoints, timeoutMs);
+  const members = await askBriefStatus(endpoints, timeoutMs);
   return members.map(({ nodeId, clientAddress }) => {
     return { nodeId, address: given.get(nodeId) ?? clientAddress };
   });

@@ -13,13 +13,14 @@ import {
   type WireTransfer,
   type WireVoters,
 } from "../wire/admin-messages.ts";
-import type { RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
+import type { Channel, RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
 import type {
   NamesResponse,
   WireNodeStatus,
   WirePeerProgress,
   WireSegment,
 } from "../wire/log-messages.ts";
+import { allSegments, statusWithSegments } from "../wire/segment-pages.ts";
 import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
 import { checkFrom, type From, startOffset } from "./tail.ts";
 
@@ -178,9 +179,11 @@ export interface Admin {
 export function createAdmin(context: ClientContext): Admin {
   return {
     async status(options) {
-      const request = { cluster: true };
-      const { nodes } = await callCluster(context, "read", "Status", request, options);
-      return clusterStatus(nodes);
+      using scope = openScope(context, options ?? {});
+      const within = { ...options, signal: scope.signal };
+      return clusterStatus(
+        await statusWithSegments((page) => callCluster(context, "read", "Status", page, within)),
+      );
     },
     async settings(options = {}) {
       const { settings } = await callMember(context, "GetSettings", {}, options);
@@ -235,7 +238,10 @@ export function createAdmin(context: ClientContext): Admin {
     async forgetName(kind, name, options) {
       await callCluster(context, "change", "ForgetName", { kind, name }, options);
     },
-    segments: (options = {}) => callMember(context, "Segments", {}, options),
+    segments: (options = {}) =>
+      atMember(context, options, (channel, signal) =>
+        allSegments((page) => channel.unary("Segments", page, signal)),
+      ),
     snapshots: (options = {}) => callMember(context, "Snapshots", {}, options),
   };
 }
@@ -396,24 +402,33 @@ function memberStatus({ nodeId, role, ...rest }: WireNodeStatus): MemberStatus {
   return { ...rest, id: nodeId, role: role as MemberRole };
 }
 
+function callMember<Name extends UnaryName>(
+  context: ClientContext,
+  name: Name,
+  request: RequestOf<Name>,
+  options: MemberOptions,
+): Promise<ResponseOf<Name>> {
+  return atMember(context, options, (channel, signal) => channel.unary(name, request, signal));
+}
+
 /**
  * Asks one member, or the leader, about itself. The call is not tried again at another member.
  * @throws LogError INVALID_ARGUMENT when there is no such member, NO_QUORUM without a leader
  */
-async function callMember<Name extends UnaryName>(
+async function atMember<Answer>(
   context: ClientContext,
-  name: Name,
-  request: RequestOf<Name>,
   { member, ...options }: MemberOptions,
-): Promise<ResponseOf<Name>> {
+  ask: (channel: Channel, signal: AbortSignal) => Promise<Answer>,
+): Promise<Answer> {
   using scope = openScope(context, options);
   const signal = scope.signal;
-  const { nodes } = await callCluster(context, "read", "Status", { cluster: true }, { signal });
+  const request = { cluster: true, brief: true };
+  const { nodes } = await callCluster(context, "read", "Status", request, { signal });
   const { leader, members } = clusterStatus(nodes);
   const address = addressOf(members, member, leader);
   try {
     const channel = await context.binding.channel(address, signal);
-    return await channel.unary(name, request, signal);
+    return await ask(channel, signal);
   } catch (thrown) {
     throw context.binding.failed(address, thrown);
   }

@@ -194,12 +194,16 @@ export interface NodeStatus {
   readonly logStartOffset: Offset;
   readonly highWatermark: Offset;
   readonly nextOffset: Offset;
+  /** Listed when this is read, so that the rest costs the same for any log. */
   readonly segments: readonly SegmentStatus[];
   readonly uptimeMs: number;
   /** Client addresses of all members; absent where nobody has said it yet. */
   readonly clientAddresses: ReadonlyMap<NodeId, string | undefined>;
   readonly peerAddresses: ReadonlyMap<NodeId, string | undefined>;
 }
+
+/** Chooses some of all segments. */
+export type SegmentSelection = (all: readonly SegmentStatus[]) => readonly SegmentStatus[];
 
 /** Corruption for which a node has asked all others in vain. */
 export interface CorruptionStatus {
@@ -358,7 +362,7 @@ export interface LifecycleApi {
    */
   upgrade(): Promise<number>;
   /** Compacted segments first, then those of the log, oldest first. */
-  outlook(): readonly SegmentRetention[];
+  outlook(select?: SegmentSelection): readonly SegmentRetention[];
   snapshots(): SnapshotStatus;
 }
 

@@ -207,6 +207,7 @@ export class LogNode implements NodeApi {
 
   status(): NodeStatus {
     const { clock, members } = this.#context;
+    const replica = this.#replica;
     return {
       clusterId: this.#directory.identity.current.cluster?.clusterId,
       waiting: this.#waiting ?? this.#apartBecause(),
@@ -214,7 +215,10 @@ export class LogNode implements NodeApi {
       uptimeMs: clock.nowMs() - this.#startedAtMs,
       clientAddresses: members.addresses((nodeId) => members.clientAddress(nodeId)),
       peerAddresses: members.addresses((nodeId) => members.peerAddress(nodeId)),
-      ...(this.#replica?.status() ?? NOT_RECOVERED),
+      ...(replica?.status() ?? NOT_RECOVERED),
+      get segments() {
+        return replica?.segments() ?? [];
+      },
     };
   }
 
@@ -508,7 +512,6 @@ const NOT_RECOVERED = {
   logStartOffset: Offset(0),
   highWatermark: Offset(0),
   nextOffset: Offset(0),
-  segments: [],
 };
 
 /** The error that ends the node, with the exit code for its kind. */

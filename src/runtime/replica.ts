@@ -246,9 +246,9 @@ export class Replica {
     if (this.#started) this.#entryRepair.start();
   }
 
-  status(): Omit<
+  status(): Pick<
     NodeStatus,
-    "clusterId" | "clusterVersion" | "waiting" | "uptimeMs" | "clientAddresses" | "peerAddresses"
+    "raft" | "corruption" | "voter" | "logStartOffset" | "highWatermark" | "nextOffset"
   > {
     const { core, log, state } = this.#context;
     return {
@@ -259,8 +259,11 @@ export class Replica {
       logStartOffset: this.reader.logStartOffset,
       highWatermark: state.highWatermark,
       nextOffset: log.tail.nextOffset,
-      segments: log.segments(),
     };
+  }
+
+  segments(): NodeStatus["segments"] {
+    return this.#context.log.segments();
   }
 
   terms(): LogTerms {

@@ -10,6 +10,8 @@ import {
   UNLIMITED_SETTINGS,
   type WireLogSettings,
 } from "../wire/admin-messages.ts";
+import type { SegmentPage } from "../wire/log-messages.ts";
+import { pageOf } from "../wire/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 import { metricsText } from "./metrics-text.ts";
 
@@ -57,9 +59,12 @@ export function transferLeadership(
   return node.transferLeadership(to === "" ? undefined : to);
 }
 
-export function segments({ node }: ServiceContext): Promise<admin.SegmentsResponse> {
+export function segments(
+  { node }: ServiceContext,
+  page: SegmentPage,
+): Promise<admin.SegmentsResponse> {
   const { logStartOffset, highWatermark } = node.status();
-  const outlook = node.lifecycle.outlook();
+  const outlook = node.lifecycle.outlook((all) => pageOf(all, page));
   return Promise.resolve({
     nodeId: node.nodeId,
     logStartOffset,

@@ -5,7 +5,7 @@ import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../runtime/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { CallNetwork, ServerCall } from "../wire/call-port.ts";
-import type { WireNodeStatus } from "../wire/log-messages.ts";
+import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 
 /** What all handlers share. */
@@ -189,17 +189,20 @@ export class MemberStatus {
   }
 
   /** The status of all members but `node`. One that does not answer is `down`, with the reason. */
-  others(node: NodeApi): Promise<WireNodeStatus[]> {
+  others(node: NodeApi, request: StatusRequest): Promise<WireNodeStatus[]> {
     const { clientAddresses, clusterId } = node.status();
     const others = [...clientAddresses].filter(([nodeId]) => nodeId !== node.nodeId);
-    return Promise.all(others.map(([nodeId, address]) => this.ask(nodeId, address, clusterId)));
+    return Promise.all(
+      others.map(([nodeId, address]) => this.ask(nodeId, address, clusterId, request)),
+    );
   }
 
-  /** The status of another member of the cluster. */
+  /** The status of another member of the cluster; by default without its segments. */
   async ask(
     nodeId: NodeId,
     address: string | undefined,
     clusterId: string | undefined,
+    request: Omit<StatusRequest, "cluster"> = { brief: true },
   ): Promise<WireNodeStatus> {
     if (address === undefined) return downStatus(nodeId, "", "has not answered any member yet");
     const channel = this.#network.channel(address, clusterId);
@@ -208,7 +211,7 @@ export class MemberStatus {
       limit.abort(new LogError("TIMEOUT", `no answer within ${MEMBER_STATUS_TIMEOUT_MS} ms`)),
     );
     try {
-      const { nodes } = await channel.unary("Status", { cluster: false }, limit.signal);
+      const { nodes } = await channel.unary("Status", { ...request, cluster: false }, limit.signal);
       return nodes[0] ?? downStatus(nodeId, address, "answered without a status");
     } catch (thrown) {
       return downStatus(nodeId, address, LogError.from(thrown).message);

@@ -15,6 +15,7 @@ import type {
   WireTraceEvent,
 } from "../wire/log-messages.ts";
 import type { Received } from "../wire/protos.ts";
+import { pageOf } from "../wire/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 
 /** `Status`: of this node, or of all members, in the order of their names. */
@@ -22,10 +23,11 @@ export async function status(
   context: ServiceContext,
   request: StatusRequest,
 ): Promise<StatusResponse> {
-  const own = ownStatus(context, context.node.status());
-  if (request.brief === true) return { nodes: [{ ...own, segments: [] }] };
+  const now = context.node.status();
+  const segments = request.brief === true ? [] : pageOf(now.segments, request);
+  const own = ownStatus(context, now, segments);
   if (!request.cluster) return { nodes: [own] };
-  const others = await context.members.others(context.node);
+  const others = await context.members.others(context.node, request);
   const nodes = [own, ...others].toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
   return { nodes };
 }
@@ -37,7 +39,11 @@ function roleOf({ raft, voter }: NodeStatus): string {
   return voter ? raft.role : "nonVoter";
 }
 
-function ownStatus(context: ServiceContext, status: NodeStatus): WireNodeStatus {
+function ownStatus(
+  context: ServiceContext,
+  status: NodeStatus,
+  segments: WireNodeStatus["segments"],
+): WireNodeStatus {
   const { node, version, httpAddress } = context;
   const { raft } = status;
   const clientAddress = status.clientAddresses.get(node.nodeId) ?? "";
@@ -60,7 +66,7 @@ function ownStatus(context: ServiceContext, status: NodeStatus): WireNodeStatus 
     logStartOffset: status.logStartOffset,
     highWatermark: status.highWatermark,
     nextOffset: status.nextOffset,
-    segments: status.segments,
+    segments,
     uptimeMs: Math.floor(status.uptimeMs),
     waiting: status.waiting ?? "",
     corruption: status.corruption,
@@ -85,6 +91,8 @@ function reachable(address: string, clientAddress: string): string {
 
 /** A page that shows a node is never more than this behind. */
 const WATCH_EVERY_MS = 100;
+/** A page cannot draw more, and the node would do little else than send them. */
+const MAX_WATCHED_SEGMENTS = 1000;
 
 /** `Watch`: the status of this node again and again, with all that a picture of it needs. */
 export function watch(
@@ -109,8 +117,9 @@ export function watch(
     const view = viewOf(context, status, afterSeq);
     afterSeq = view.events.at(-1)?.seq ?? afterSeq;
     const { lifecycle } = context.node;
-    const segments = lifecycle.outlook().map(({ segment, reason }) => ({ ...segment, reason }));
-    call.write({ ...ownStatus(context, status), segments, view }, () => (isWriting = false));
+    const newest = lifecycle.outlook((all) => all.slice(-MAX_WATCHED_SEGMENTS));
+    const segments = newest.map(({ segment, reason }) => ({ ...segment, reason }));
+    call.write({ ...ownStatus(context, status, segments), view }, () => (isWriting = false));
   };
   signal.addEventListener("abort", () => {
     cancel();

@@ -264,9 +264,15 @@ export interface EntryResponse {
   readonly frame: Uint8Array;
 }
 
-export interface StatusRequest {
+/** The segments from a first index on, and at most so many. Absent or 0: all. */
+export interface SegmentPage {
+  readonly fromIndex?: number;
+  readonly maxSegments?: number;
+}
+
+export interface StatusRequest extends SegmentPage {
   readonly cluster: boolean;
-  /** Only this node, and without its segments. */
+  /** Without the lists of segments. */
   readonly brief?: boolean;
 }
 

@@ -57,7 +57,7 @@ export interface AdminService {
     admin.TransferLeadershipRequest,
     admin.TransferLeadershipResponse
   >;
-  readonly Segments: Method<object, admin.SegmentsResponse>;
+  readonly Segments: Method<log.SegmentPage, admin.SegmentsResponse>;
   readonly Snapshots: Method<object, admin.SnapshotsResponse>;
   readonly ReadFile: Method<admin.ReadFileRequest, admin.ReadFileResponse>;
   readonly Diagnostics: Method<object, admin.DiagnosticsResponse>;

@@ -1,5 +1,10 @@
 import { LogIndex, type Offset } from "../../src/common/brand.ts";
-import type { LifecycleApi, SegmentRetention, SnapshotStatus } from "../../src/runtime/node-api.ts";
+import type {
+  LifecycleApi,
+  SegmentRetention,
+  SegmentSelection,
+  SnapshotStatus,
+} from "../../src/runtime/node-api.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../src/statemachine/settings.ts";
 
 /** A log whose life is what a test says it is: every call is remembered and does nothing. */
@@ -41,8 +46,9 @@ export class FakeLifecycle implements LifecycleApi {
     return 2;
   }
 
-  outlook(): readonly SegmentRetention[] {
-    return this.segments;
+  outlook(select: SegmentSelection = (all) => all): readonly SegmentRetention[] {
+    const chosen = new Set(select(this.segments.map(({ segment }) => segment)));
+    return this.segments.filter(({ segment }) => chosen.has(segment));
   }
 
   snapshots(): SnapshotStatus {

@@ -47,6 +47,9 @@ export class FakeNode implements NodeApi {
   readonly addresses = new Map<NodeId, string>();
   /** Everything stamped, committed or not. */
   frames: Frame[] = [];
+  /** The segments in its status, and how often they were asked for. */
+  segments: NodeStatus["segments"] = [];
+  listings = 0;
   /** Frames that are committed. */
   committed = 0;
   term = 0;

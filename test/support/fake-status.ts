@@ -38,7 +38,10 @@ export function fakeStatus(node: FakeNode): NodeStatus {
     logStartOffset: Offset(node.logStartOffset),
     highWatermark: node.highWatermark,
     nextOffset: node.nextOffset,
-    segments: [],
+    get segments() {
+      node.listings++;
+      return node.segments;
+    },
     uptimeMs: 1234.5,
     clientAddresses: node.addresses,
     peerAddresses: new Map(),

@@ -114,7 +114,7 @@ export const adminMessages: Record<string, object> = {
     leaderId: "n2",
     term: 3,
   } satisfies admin.TransferLeadershipResponse,
-  SegmentsRequest: {},
+  SegmentsRequest: { fromIndex: 7, maxSegments: 9 },
   SegmentsResponse: {
     nodeId: "n1",
     logStartOffset: 1,

@@ -361,7 +361,12 @@ const logMessages: Record<string, object> = {
     position: 6,
     length: 7,
   } satisfies log.LocateResponse,
-  StatusRequest: { cluster: true, brief: true } satisfies log.StatusRequest,
+  StatusRequest: {
+    cluster: true,
+    brief: true,
+    fromIndex: 7,
+    maxSegments: 9,
+  } satisfies log.StatusRequest,
   WatchRequest: { afterSeq: 1 } satisfies log.WatchRequest,
   NodeView: view,
   TermRun: view.terms[0] ?? {},

@@ -4,6 +4,7 @@ import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import type { Method } from "../../wire/protos.ts";
+import { allSegments } from "../../wire/segment-pages.ts";
 import {
   askStatus,
   clusterAccess,
@@ -142,7 +143,8 @@ async function addCluster(files: BundleFiles, args: ClusterArguments): Promise<E
       const answers: Readonly<Record<string, () => Promise<object>>> = {
         settings: () => ask(GetSettings),
         members: () => ask(Members),
-        segments: () => ask(Segments),
+        segments: () =>
+          allSegments((page) => callNode(clientAddress, Segments, page, timeout, access)),
         snapshots: () => ask(Snapshots),
       };
       for (const [name, answer] of Object.entries(answers))

@@ -13,7 +13,12 @@ import {
 } from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
 import type { LogView } from "../gauges.ts";
-import type { LifecycleApi, SegmentRetention, SnapshotStatus } from "../node-api.ts";
+import type {
+  LifecycleApi,
+  SegmentRetention,
+  SegmentSelection,
+  SnapshotStatus,
+} from "../node-api.ts";
 import type { MaintenanceEntry, ProposalQueue } from "../proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { RestoredState } from "./checkpoints.ts";
@@ -190,9 +195,9 @@ export class LogMaintenance implements LifecycleApi {
     return state.clusterVersion;
   }
 
-  outlook(): readonly SegmentRetention[] {
+  outlook(select?: SegmentSelection): readonly SegmentRetention[] {
     const { keys } = this.#context.state;
-    const found = retentionStatusOf(this.#retentionInput());
+    const found = retentionStatusOf(this.#retentionInput(), select);
     if (keys.length === 0) return found;
     return found.map((one) => ({ ...one, keyIds: keysOf(keys, one.segment) }));
   }

@@ -2,7 +2,7 @@ import type { LogIndex } from "../../common/brand.ts";
 import { compacts, deletes } from "../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../storage/types.ts";
 import { ageText, bytesText } from "../config/quantity.ts";
-import type { SegmentRetention, SegmentReason } from "../node-api.ts";
+import type { SegmentRetention, SegmentSelection, SegmentReason } from "../node-api.ts";
 import {
   bytesOf,
   decideRetention,
@@ -25,26 +25,55 @@ export interface RetentionStatusInput extends RetentionInput {
 type Why = readonly [SegmentReason, string];
 
 /** Explains for every segment, compacted ones first, why it exists and when it will be deleted. */
-export function retentionStatusOf(input: RetentionStatusInput): readonly SegmentRetention[] {
-  const decision = decideRetention(input);
+export function retentionStatusOf(
+  input: RetentionStatusInput,
+  select: SegmentSelection = (all) => all,
+): readonly SegmentRetention[] {
+  const survey = surveyOf(input);
   const objects = new Map(input.remote.map(({ firstIndex, file }) => [firstIndex, file]));
-  return [...input.compacted, ...onlyRemote(input), ...input.segments].map((segment) => {
-    const [reason, explanation] = why(input, decision, segment);
+  return select([...input.compacted, ...onlyRemote(input), ...input.segments]).map((segment) => {
+    const [reason, explanation] = why(input, survey, segment);
     const goesAtWallMs = goesAt(input, segment, reason);
     return { segment, reason, explanation, goesAtWallMs, object: objects.get(segment.firstIndex) };
   });
 }
 
-function why(
-  input: RetentionStatusInput,
-  decision: RetentionDecision,
-  segment: SegmentStatus,
-): Why {
+/** What is computed once for all segments: for each of them, it would take quadratic time. */
+interface Survey {
+  readonly decision: RetentionDecision;
+  /** Positions in `decision.expired`. */
+  readonly expiredAt: ReadonlyMap<SegmentStatus, number>;
+  readonly compacted: ReadonlySet<SegmentStatus>;
+  /** Bytes of the retained segments after each of them, and of all. */
+  readonly newerBytes: ReadonlyMap<SegmentStatus, number>;
+  readonly retainedBytes: number;
+  readonly uncoveredBytes: number;
+}
+
+function surveyOf(input: RetentionStatusInput): Survey {
+  const decision = decideRetention(input);
+  const newerBytes = new Map<SegmentStatus, number>();
+  let retainedBytes = 0;
+  for (const segment of retained(input).toReversed()) {
+    newerBytes.set(segment, retainedBytes);
+    retainedBytes += segment.bytes;
+  }
+  return {
+    decision,
+    expiredAt: new Map(decision.expired.map(({ segment }, at) => [segment, at])),
+    compacted: new Set(input.compacted),
+    newerBytes,
+    retainedBytes,
+    uncoveredBytes: bytesOf(uncovered(input)),
+  };
+}
+
+function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
   const { compactedTo, snapshot, logStartOffset, settings, pinnedFrom } = input;
   const { lastIndex, nextOffset, bytes } = segment;
   if (segment.state === "active")
     return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(settings.segmentBytes)}`];
-  const compacted = input.compacted.includes(segment);
+  const compacted = survey.compacted.has(segment);
   const remote = segment.state === "remote";
   if (!compacted && !remote && !isSealed(input, segment))
     return ["not sealed yet", "its entries are not committed, applied and sealed here yet"];
@@ -57,12 +86,13 @@ function why(
       return ["pinned by a transfer", "it is being sent to a follower"];
     return ["goes next", behindStart ? "it is below the log start" : "it is compacted"];
   }
-  const at = decision.expired.findIndex((expired) => expired.segment === segment);
+  const { decision, expiredAt } = survey;
+  const at = expiredAt.get(segment) ?? -1;
   if (at >= 0 && at < decision.goes)
     return ["goes next", `${decision.expired[at]?.why} no longer keeps it`];
   if (at >= 0) return heldBack(input, decision);
   if (compacted) return ["compacted", `holds the newest record of each of its keys`];
-  return stays(input, segment);
+  return stays(input, survey, segment);
 }
 
 function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDecision): Why {
@@ -70,16 +100,15 @@ function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDeci
   return ["held back for a follower", `${heldFor} does not have it yet; ${limit} wait at most`];
 }
 
-function stays(input: RetentionStatusInput, segment: SegmentStatus): Why {
+function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
   const { settings, snapshot } = input;
   if (compacts(settings) && segment.lastIndex <= snapshot.index)
     return ["waits for compaction", `snapshot ${snapshot.index} covers it`];
-  if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input)];
+  if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
   const { retentionBytes, retentionMs } = settings;
   const reasons: string[] = [];
   if (retentionBytes !== undefined) {
-    const all = retained(input);
-    const newer = bytesOf(all.slice(all.indexOf(segment) + 1));
+    const newer = survey.newerBytes.get(segment) ?? survey.retainedBytes;
     reasons.push(
       `retention.bytes keeps ${bytesText(retentionBytes)}, ${bytesText(newer)} are newer`,
     );
@@ -101,12 +130,11 @@ function ageReason(
   return `retention.ms keeps ${ageText(retentionMs)}, its newest record is ${age} old`;
 }
 
-function untilSnapshot(input: RetentionStatusInput): string {
+function untilSnapshot(input: RetentionStatusInput, { uncoveredBytes }: Survey): string {
   const { snapshotMaxRecordBytes, snapshotMaxIntervalMs } = input.settings;
-  const bytes = bytesOf(uncovered(input));
   return (
     `a snapshot is taken at ${bytesText(snapshotMaxRecordBytes)} or ` +
-    `after ${ageText(snapshotMaxIntervalMs)}; ${bytesText(bytes)} since the last one`
+    `after ${ageText(snapshotMaxIntervalMs)}; ${bytesText(uncoveredBytes)} since the last one`
   );
 }
 

@@ -31,6 +31,18 @@ describe("the retention status of a segment", () => {
     );
   });
 
+  it.each([
+    { retentionBytes: 1 << 30 },
+    { retentionBytes: 1 },
+    { cleanupPolicy: "compact" },
+  ] as const)("looks at each segment a fixed number of times with %j", (settings) => {
+    let looks = 0;
+    const counting = { get: (...read: [object, string]) => (looks++, Reflect.get(...read)) };
+    const segments = segmentsOf(500).map((segment) => new Proxy<typeof segment>(segment, counting));
+    expect(told({ segments, settings: settingsOf(settings) })).toHaveLength(500);
+    expect(looks / 500).toBeLessThan(50);
+  });
+
   it("says that it is deleted next, for a limit, for a trim, or because it is compacted", () => {
     const byBytes = told({ settings: settingsOf({ retentionBytes: 4000 }) });
     expect(byBytes[0]).toBe("0.log goes next: retention.bytes no longer keeps it");

@@ -173,6 +173,8 @@ export interface RunOptions {
   readonly skip: readonly number[];
 }
 
+export const MAX_NODES = 7;
+
 export const DEFAULT_RUN: Omit<RunOptions, "seed"> = {
   nodes: 3,
   faultsMs: 22_000,

@@ -1,11 +1,11 @@
 import { isUtf8 } from "node:buffer";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
-import { type Member, membersOf } from "./json-members.ts";
 import { hasLoneSurrogate } from "./record-batch.ts";
 import { beginsLikeGzip, type RecordInput, withHead } from "./record-lines.ts";
 
-const EXAMPLE = 'such as {"key":"o-1","value":"42"}, or what `balsa tail -w ndjson` prints';
+const EXAMPLE =
+  'write records such as {"key":"o-1","value":"42"}, or what `balsa tail -w ndjson` prints';
 const ONE_PER_LINE =
   "each line is one record: `jq -c .` joins the lines, `jq -c '.[]'` splits a list";
 
@@ -16,6 +16,8 @@ const PRINTED: ReadonlySet<string> = new Set([...PLACE, "timestamp", "producer",
 /** How many ignored fields a warning names, and how many characters of a name. */
 const MAX_NAMED_FIELDS = 20;
 const MAX_NAME_LENGTH = 64;
+/** A million open brackets take `JSON.parse` half a second and 100 MB. */
+const MAX_JSON_DEPTH = 1000;
 /** The encoding of an empty header. */
 const LEAST_HEADER_BYTES = 6;
 
@@ -78,12 +80,16 @@ export class JsonRecords {
   #checkObject(text: string): void {
     if (text.includes("\0")) throw this.#notUtf8(Buffer.from(text));
     if (text.startsWith("[")) throw this.#refusal("is a list, not a record", ONE_PER_LINE);
+    if (isDeeperThan(MAX_JSON_DEPTH, text))
+      throw this.#refusal(`is nested more than ${MAX_JSON_DEPTH} deep`, "give the value as a text");
     try {
       JSON.parse(text);
-    } catch {
-      if (/\}\s*\{/.test(text) || /[{,]$/.test(text))
-        throw this.#refusal("is not JSON", ONE_PER_LINE);
-      throw this.#refusal("is not JSON");
+    } catch (error) {
+      const isOtherLayout = /\}\s*\{/.test(text) || /[{,]$/.test(text);
+      throw this.#refusal(
+        "is not JSON",
+        isOtherLayout ? ONE_PER_LINE : `${(error as Error).message}; ${EXAMPLE}`,
+      );
     }
     if (!text.startsWith("{")) throw this.#refusal("is no JSON object");
   }
@@ -215,4 +221,64 @@ function converterFrom(encoding: string): (chunk?: Buffer) => Buffer {
       });
     }
   };
+}
+
+/** A member of a JSON object. */
+interface Member {
+  readonly name: string;
+  /** The value as it is written. */
+  readonly source: string;
+}
+
+/**
+ * The members of `object`, which must be valid JSON. `JSON.parse` alone would round large numbers
+ * and drop the first of two members with one name.
+ */
+export function* membersOf(object: string): Generator<Member> {
+  for (let at = object.indexOf('"'); at !== -1; at = object.indexOf('"', at)) {
+    const nameEnd = afterString(object, at);
+    const name = JSON.parse(object.slice(at, nameEnd)) as string;
+    const start = object.indexOf(":", nameEnd) + 1;
+    at = afterValue(object, start);
+    yield { name, source: object.slice(start, at).trim() };
+  }
+}
+
+/** Whether objects and lists lie more than `maxDepth` deep in each other. `text` may be invalid. */
+function isDeeperThan(maxDepth: number, text: string): boolean {
+  if (text.length <= maxDepth) return false;
+  let depth = 0;
+  for (let at = 0; at < text.length && depth <= maxDepth; at = afterToken(text, at))
+    depth += depthChange(text[at]);
+  return depth > maxDepth;
+}
+
+function depthChange(mark: string | undefined): number {
+  if (mark === "{" || mark === "[") return 1;
+  return mark === "}" || mark === "]" ? -1 : 0;
+}
+
+/** The position after the string or other character at `at`. */
+function afterToken(text: string, at: number): number {
+  return text[at] === '"' ? afterString(text, at) : at + 1;
+}
+
+/** The position after the string whose quotation mark is at `start`. */
+function afterString(text: string, start: number): number {
+  let at = start + 1;
+  while (at < text.length && text[at] !== '"') at += text[at] === "\\" ? 2 : 1;
+  return at + 1;
+}
+
+/** The position of the comma or brace that ends the value at `start`. */
+function afterValue(text: string, start: number): number {
+  let depth = 0;
+  let at = start;
+  while (at < text.length) {
+    const mark = text[at];
+    if (depth === 0 && (mark === "," || mark === "}")) break;
+    depth += depthChange(mark);
+    at = afterToken(text, at);
+  }
+  return at;
 }

@@ -43,6 +43,7 @@ describe("A record as a line of JSON", () => {
     ['has the header "a" twice', '{"value":"v","headers":{"a":"1","a":"2"}}'],
     ['has "value" twice', '{"value":"a","valu\\u0065":"b"}'],
     ["has no value", '{"Value":"a"}'],
+    ["is nested more than 1000 deep", `{"value":${"[".repeat(1000)}${"]".repeat(1000)}}`],
     ["is a list", '[{"value":"a"}]'],
     ["is no JSON object", '"a"'],
     ["is not JSON", '{"value":"a"}\r{"value":"b"}'],

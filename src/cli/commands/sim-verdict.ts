@@ -3,7 +3,7 @@ import { readTextFile } from "../../common/system-text-file.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { Failure as Found } from "../../sim/campaign/summary.ts";
 import type { TraceFile } from "../../sim/campaign/trace-file.ts";
-import { parseSkip, replayLine, type RunOptions } from "../../sim/options.ts";
+import { MAX_NODES, parseSkip, replayLine, type RunOptions } from "../../sim/options.ts";
 import type { RunResult } from "../../sim/run.ts";
 import { type ArgumentsOf, type Flags, integer } from "../command.ts";
 import { EXIT, Failure, invalidValue, unknownVerdict } from "../failure.ts";
@@ -23,8 +23,6 @@ export const simulationFlags = {
     describe: "A mix (default, none, network, process, disk …) or kinds: kill,isolate",
   },
 } as const satisfies Flags;
-
-const MAX_NODES = 7;
 
 /** Checks the flags, and makes the options of a run. */
 export async function runOptions(

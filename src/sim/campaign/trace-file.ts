@@ -1,4 +1,4 @@
-import type { RunOptions } from "../options.ts";
+import { MAX_NODES, type RunOptions } from "../options.ts";
 import type { RunResult } from "../run.ts";
 
 const FORMAT = 1;
@@ -32,7 +32,26 @@ export function readTrace(text: string): TraceFile {
   if (found?.["balsaTrace"] !== FORMAT)
     throw new Error(`the first line is not that of a trace of format ${FORMAT}`);
   const { options, violations } = found as unknown as TraceFile;
+  // The trace of running nodes has no options.
+  const wrong = found["options"] === undefined ? undefined : wrongField(found);
+  if (wrong !== undefined) throw new Error(`the first line has no valid "${wrong}"`);
   return { options, violations, lines };
+}
+
+/** The first field in the head of a simulation's trace that no run can have written. */
+function wrongField({
+  options,
+  violations,
+}: Readonly<Record<string, unknown>>): string | undefined {
+  const { seed, nodes, faultsMs, faults, skip } = Object(options) as Record<string, unknown>;
+  const isWhole = (value: unknown): value is number =>
+    Number.isSafeInteger(value) && (value as number) >= 0;
+  if (!isWhole(seed)) return "seed";
+  if (!isWhole(nodes) || nodes < 1 || nodes > MAX_NODES) return "nodes";
+  if (!isWhole(faultsMs)) return "faultsMs";
+  if (typeof faults !== "string") return "faults";
+  if (!Array.isArray(skip) || !skip.every(isWhole)) return "skip";
+  return Array.isArray(violations) ? undefined : "violations";
 }
 
 /** The JSON object in `line`, or undefined. */

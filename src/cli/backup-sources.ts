@@ -1,4 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { Scope } from "../client/scope.ts";
+import { systemScheduler } from "../common/system-ports.ts";
 import type { BackupSource } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { Channel } from "../wire/call-port.ts";
@@ -28,7 +30,9 @@ export async function findSources(
 ): Promise<Sources> {
   const deadlineMs = Date.now() + timeout;
   const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
-    new NodeFiles(nodeId, connections.channel(clientAddress), timeout);
+    new NodeFiles(nodeId, connections.channel(clientAddress), () =>
+      new Scope().limit(systemScheduler, timeout, () => connections.sinceCongested(clientAddress)),
+    );
   do {
     const all = await askStatus(resolveEndpoints(endpoints), timeout);
     const names = all.map(({ nodeId }) => nodeId);
@@ -69,17 +73,18 @@ function hasSealed(segments: WireNodeStatus["segments"], firstIndex: number): bo
 class NodeFiles implements BackupSource {
   readonly nodeId: string;
   readonly #connection: Channel;
-  readonly #timeoutMs: number;
+  /** Begins the time of one call. */
+  readonly #limit: () => Scope;
 
-  constructor(nodeId: string, connection: Channel, timeoutMs: number) {
+  constructor(nodeId: string, connection: Channel, limit: () => Scope) {
     this.nodeId = nodeId;
     this.#connection = connection;
-    this.#timeoutMs = timeoutMs;
+    this.#limit = limit;
   }
 
   async segments(): ReturnType<BackupSource["segments"]> {
-    const signal = AbortSignal.timeout(this.#timeoutMs);
-    const { segments } = await this.#connection.unary("Segments", {}, signal);
+    using scope = this.#limit();
+    const { segments } = await this.#connection.unary("Segments", {}, scope.signal);
     return segments.filter(({ state }) => state !== "compacted") as unknown as SegmentStatus[];
   }
 
@@ -87,8 +92,8 @@ class NodeFiles implements BackupSource {
     ...[file, position]: Parameters<BackupSource["read"]>
   ): ReturnType<BackupSource["read"]> {
     const request = { index: 0, sha256: "", ...file, position };
-    const signal = AbortSignal.timeout(this.#timeoutMs);
-    const answer = await this.#connection.unary("ReadFile", request, signal);
+    using scope = this.#limit();
+    const answer = await this.#connection.unary("ReadFile", request, scope.signal);
     const { totalBytes, content: bytes } = answer;
     return totalBytes === undefined ? undefined : { totalBytes, bytes };
   }

@@ -1,3 +1,4 @@
+import { isRefused } from "../common/address.ts";
 import { type ErrorCode, FatalError, LogError, type Outcome } from "../common/errors.ts";
 
 /** The error codes of a command: those of the cluster, and its own. */
@@ -108,8 +109,9 @@ function hintOf(error: LogError): string | undefined {
     return error.message.includes(error.leader) ? undefined : `the leader is at ${error.leader}`;
   if (error.code === "PERMISSION_DENIED")
     return "--tls-cert or --token-file says who you are, the nodes' access file what you may do";
-  if (error.code === "UNAVAILABLE")
+  if (error.code === "UNAVAILABLE" && isRefused(error.message))
     return "is the cluster up? `balsa cluster status`, or name it with --endpoints";
+  if (error.code === "UNAVAILABLE") return "`balsa status` shows which nodes answer";
   if (error.code === "NO_QUORUM" || error.code === "NOT_LEADER")
     return "a majority of the nodes must be up: `balsa status`";
   return undefined;

@@ -79,6 +79,8 @@ export interface PendingAppend {
   readonly bytes: number;
   /** Time of the monotonic clock. */
   readonly deadlineMs: number;
+  /** The caller gave no time of its own: the deadline moves while a slow link carries appends. */
+  readonly isPatient?: boolean;
   /** Sequence of its first record, if the program numbers them. */
   readonly sequence: number | undefined;
   /** An append with a condition is a batch of its own. */

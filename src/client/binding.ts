@@ -1,5 +1,6 @@
+import { ADVERTISE_HINT, isRefused, notReachable } from "../common/address.ts";
 import { LogError, type LogErrorDetails } from "../common/errors.ts";
-import type { Scheduler } from "../common/ports.ts";
+import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { type CallNetwork, type Channel, clusterMismatch } from "../wire/call-port.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { Scope } from "./scope.ts";
@@ -28,6 +29,12 @@ export class ClusterBinding {
   readonly #own = new Set<string>();
   /** Addresses at which another cluster has answered, with what it said. */
   readonly #foreign = new Map<string, LogError>();
+  /** Addresses at which the cluster has ever answered. */
+  readonly #reached = new Set<string>();
+  /** Why the others could not be reached, if a node has named them. */
+  readonly #unreached = new Map<string, LogError>();
+  /** The address of the leader, as a node named it last. */
+  #namedLeader: string | undefined;
 
   constructor(options: BindingOptions) {
     this.#options = options;
@@ -45,10 +52,17 @@ export class ClusterBinding {
    */
   async channel(address: string, signal: AbortSignal): Promise<Channel> {
     if (!this.#own.has(address)) {
-      using scope = new Scope().follow(signal).limit(this.#options.scheduler, CHECK_TIMEOUT_MS);
+      using scope = new Scope()
+        .follow(signal)
+        .limit(this.#options.scheduler, CHECK_TIMEOUT_MS, this.congestion(address));
       await this.check(address, scope.signal);
     }
     return this.#options.network.channel(address, this.#clusterId);
+  }
+
+  /** For time limits of calls to `address` (absent: to any node), which a slow link extends. */
+  congestion(address?: string): SinceCongested {
+    return () => this.#options.network.sinceCongested?.(address) ?? Number.POSITIVE_INFINITY;
   }
 
   /** Asks the node at `address` for its cluster. @throws LogError CLUSTER_MISMATCH */
@@ -65,6 +79,8 @@ export class ClusterBinding {
     const mismatch = clusterMismatch(found, this.#clusterId);
     if (mismatch !== undefined) throw mismatch;
     this.#own.add(address);
+    this.#reached.add(address);
+    this.#unreached.delete(address);
     this.#foreign.delete(address);
   }
 
@@ -82,7 +98,28 @@ export class ClusterBinding {
     }
     if (code === "CLUSTER_MISMATCH") return this.#unreachable(address, error);
     if (leader !== undefined && this.#foreign.has(leader)) return this.#unreachable(leader, error);
-    return withAddress(error, address);
+    return this.#advertised(address, error) ?? withAddress(error, address, this.#own.size === 0);
+  }
+
+  /** The error if the leader's advertised address is the cause, as behind one forwarded port. */
+  #advertised(address: string, error: LogError): LogError | undefined {
+    const { code, leader } = error;
+    if (code === "NOT_LEADER" && leader === address) {
+      const message = `the leader advertises ${address}, but another node answers there`;
+      return changed(error, message, { hint: ADVERTISE_HINT });
+    }
+    if (code === "NOT_LEADER" || code === "NO_QUORUM") this.#namedLeader = leader;
+    else if (code !== "UNAVAILABLE" && code !== "TIMEOUT") return undefined;
+    else if (this.#reached.has(address) || this.#options.view.endpoints.includes(address))
+      return undefined;
+    else this.#unreached.set(address, error);
+    const named = this.#namedLeader;
+    const cause = named === undefined ? undefined : this.#unreached.get(named);
+    if (named === undefined || cause === undefined) return undefined;
+    const { message, hint } = notReachable("the leader", named, cause.message);
+    const { outcome, term } = error;
+    const details = { outcome, leader, term, hint: cause.hint ?? hint, cause };
+    return new LogError("UNAVAILABLE", message, details);
   }
 
   /** Only nodes of other clusters answer. */
@@ -102,17 +139,18 @@ export class ClusterBinding {
   #unreachable(address: string, cause: LogError): LogError {
     const { outcome, leader } = cause;
     const message = `another cluster answers at ${address}, not cluster ${this.#clusterId}`;
-    const hint =
-      "a client must reach every node, above all the leader, at the address that the node " +
-      "advertises: `balsa status` lists them";
+    const hint = ADVERTISE_HINT;
     return new LogError("CLUSTER_MISMATCH", message, { outcome, leader, hint, cause });
   }
 }
 
-/** The same error with its address, unless the message names it. */
-function withAddress(error: LogError, address: string): LogError {
+/**
+ * The same error with its address, unless the message names it.
+ * @param isAlone no other node is known to answer
+ */
+function withAddress(error: LogError, address: string, isAlone: boolean): LogError {
   if (error.message.includes(address)) return error;
-  const isDown = error.code === "UNAVAILABLE";
+  const isDown = isAlone && isRefused(error.message);
   const hint = error.hint ?? (isDown ? "is the cluster up at this address?" : undefined);
   return changed(error, `${address}: ${error.message}`, { hint });
 }

@@ -40,11 +40,17 @@ export function sawEnd(context: ClientContext, end: number): void {
   context.seenEnd = Math.max(context.seenEnd, end);
 }
 
-/** A scope that ends with the caller's signal, its time, or the client. */
+/**
+ * A scope that ends with the caller's signal, its time, or the client. The default time does not
+ * run out while a slow link moves data.
+ */
 export function openScope(context: ClientContext, options: CallOptions): Scope {
   checkCallOptions(options);
   const scope = new Scope().follow(context.closing).follow(options.signal);
-  return scope.limit(context.scheduler, options.timeoutMs ?? context.policy.maxElapsedMs);
+  const { binding, policy, scheduler } = context;
+  return options.timeoutMs === undefined || options.timeoutMs === null
+    ? scope.limit(scheduler, policy.maxElapsedMs, binding.congestion())
+    : scope.limit(scheduler, options.timeoutMs);
 }
 
 /** A member that does not answer a read within this is given up: it may be paused. */
@@ -80,7 +86,7 @@ export async function callCluster<Name extends UnaryName>(
     try {
       using attempt = new Scope().follow(scope.signal);
       // A leader may have to seal a large segment first; one that is gone is found by pings.
-      if (!isChange) attempt.limit(scheduler, READ_TIMEOUT_MS);
+      if (!isChange) attempt.limit(scheduler, READ_TIMEOUT_MS, binding.congestion(address));
       const channel = await binding.channel(address, attempt.signal);
       isSent = true;
       return await channel.unary(name, request, attempt.signal, isChange);

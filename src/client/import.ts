@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import type { Client } from "./log-client.ts";
-import type { Producer } from "./producer.ts";
+import { LogProducer, type Producer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
 import { Scope, sleep, within } from "./scope.ts";
 
@@ -220,7 +220,11 @@ class Import {
     const { scheduler, silenceMs } = this.#options;
     this.#silence?.[Symbol.dispose]();
     if (silenceMs === undefined || this.#pending.length === 0) return;
-    this.#silence = new Scope().limit(scheduler, silenceMs);
+    // On a slow link one message may take longer than that.
+    const producer = this.#producer;
+    const congestion =
+      producer instanceof LogProducer ? () => producer.sinceCongested() : undefined;
+    this.#silence = new Scope().limit(scheduler, silenceMs, congestion);
     this.#silence.signal.addEventListener("abort", () =>
       this.#waiting.end(new LogError("TIMEOUT", "no acknowledgement came in the time allowed")),
     );

@@ -1,4 +1,5 @@
 import { setMaxListeners } from "node:events";
+import { isRefused } from "../common/address.ts";
 import { LogError, NO_TLS } from "../common/errors.ts";
 import { randomInteger } from "../common/ports.ts";
 import { type Admin, createAdmin } from "./admin.ts";
@@ -209,7 +210,9 @@ async function followMembers(context: ClientContext): Promise<void> {
     delayMs = MEMBERS_EVERY_MS;
     const next = view.anyMember();
     for (const address of [next, ...view.addresses.filter((other) => other !== next)]) {
-      using scope = new Scope().follow(closing).limit(scheduler, MEMBERS_TIMEOUT_MS);
+      using scope = new Scope()
+        .follow(closing)
+        .limit(scheduler, MEMBERS_TIMEOUT_MS, binding.congestion(address));
       const asked = binding
         .channel(address, scope.signal)
         .then((channel) => channel.unary("Members", {}, scope.signal));
@@ -241,8 +244,14 @@ function noAnswer(addresses: readonly string[], errors: readonly LogError[]): Lo
   const isCertain = ({ code, message }: LogError) =>
     final.includes(code) || message.includes(NO_TLS);
   if (first !== undefined && errors.every(isCertain)) return first;
-  return new LogError("UNAVAILABLE", `no member answers at ${addresses.join(", ")}`, {
-    hint: "is the cluster up? `balsa cluster up` starts one; --endpoints names another",
-    cause: first,
-  });
+  const message = `no member answers at ${addresses.join(", ")}`;
+  const other = errors.find((error) => !isRefused(error.message));
+  if (other === undefined) {
+    const hint = "is the cluster up? `balsa cluster up` starts one; --endpoints names another";
+    return new LogError("UNAVAILABLE", message, { hint, cause: first });
+  }
+  const hint =
+    other.hint ??
+    "check the address, and what lies between (a firewall, a proxy); a node with TLS needs tls.ca";
+  return new LogError("UNAVAILABLE", `${message} (${other.message})`, { hint, cause: other });
 }

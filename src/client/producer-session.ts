@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { FrameHeader } from "../common/frame.ts";
-import { type Random, randomInteger } from "../common/ports.ts";
+import { afterCongestion, type Random, randomInteger } from "../common/ports.ts";
 import type { Channel } from "../wire/call-port.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import type { FoundAppend, OpenProducer, ProducerOpened } from "../wire/log-messages.ts";
@@ -44,6 +44,10 @@ export class ProducerSession {
   /** When the attempts began to fail; undefined while appends are acknowledged. */
   #failingSinceMs: number | undefined;
   #lastFailure: LogError | undefined;
+  /** The node of the last stream that opened. */
+  #uploadsTo: string | undefined;
+  /** The last stream ended because the leader takes no appends for now. */
+  #isRefused = false;
   #epoch = 0;
   #running = false;
   /** Settled when the name is open for the first time, with the sequence that is next. */
@@ -75,6 +79,15 @@ export class ProducerSession {
   /** Why the last attempt failed; undefined once a stream is ready. */
   get lastFailure(): LogError | undefined {
     return this.#lastFailure;
+  }
+
+  /** Milliseconds since appends were last seen on their way over a slow link. */
+  sinceCongested(): number {
+    const address = this.#uploadsTo;
+    // Appends that are sent and refused again and again make no progress.
+    const isStuck = this.#isRefused && this.#sender.stream?.acknowledged !== true;
+    if (address === undefined || isStuck) return Number.POSITIVE_INFINITY;
+    return this.#context.binding.congestion(address)();
   }
 
   /** Why this named producer can never append again: another program has the name, for instance. */
@@ -119,6 +132,7 @@ export class ProducerSession {
       if (!policy.enabled || isFinal(reason) || this.#ended !== undefined)
         this.#rejectAll(this.#ended ?? reason);
       this.#lastFailure = reason;
+      this.#isRefused = reason.code === "BACKPRESSURE" || reason.code === "STORAGE_FULL";
       // A named leader is asked at once, but two nodes that name each other are not asked in turn.
       hinted = named && !hinted;
       if (!hinted) await this.#pause(reason);
@@ -148,7 +162,7 @@ export class ProducerSession {
   /** One stream from its opening to its end; resolves with the reason of the end. */
   async #serve(address: string): Promise<LogError> {
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
-    const open = await this.#nextEpoch(channel);
+    const open = await this.#nextEpoch(channel, address);
     const stream = new AppendStream(
       this.#context,
       address,
@@ -163,6 +177,7 @@ export class ProducerSession {
     try {
       const opened = await this.#opened(stream);
       liveness.term = opened.term;
+      this.#uploadsTo = address;
       this.#context.view.leaderFound(address, { id: opened.leaderId, term: opened.term });
       await this.#resolveUnknown(channel, opened.barrier, scope.signal);
       this.#barrier = opened.barrier;
@@ -184,9 +199,9 @@ export class ProducerSession {
     }
   }
 
-  async #nextEpoch(channel: Channel): Promise<OpenProducer> {
+  async #nextEpoch(channel: Channel, address: string): Promise<OpenProducer> {
     if (this.#name === undefined) this.#epoch++;
-    else await this.#openName(channel, this.#name);
+    else await this.#openName(channel, address, this.#name);
     return { producerId: this.#producerId, producerEpoch: this.#epoch };
   }
 
@@ -194,10 +209,11 @@ export class ProducerSession {
    * Opens the name at the leader, under a new epoch. A program that had it and lost it to another
    * one never takes it back: both would write.
    */
-  async #openName(channel: Channel, name: string): Promise<void> {
+  async #openName(channel: Channel, address: string, name: string): Promise<void> {
+    const { binding, scheduler } = this.#context;
     using scope = new Scope()
       .follow(this.#closing.signal)
-      .limit(this.#context.scheduler, OPEN_TIMEOUT_MS);
+      .limit(scheduler, OPEN_TIMEOUT_MS, binding.congestion(address));
     const request = { name, holder: this.#holder, resumes: this.#producerId !== 0 };
     const opening = channel.unary("OpenName", request, scope.signal, true);
     const opened = await opening.catch((thrown: unknown) => {
@@ -219,7 +235,9 @@ export class ProducerSession {
   }
 
   async #opened(stream: AppendStream): Promise<ProducerOpened> {
-    const cancel = this.#context.scheduler.after(OPEN_TIMEOUT_MS, () =>
+    const { binding, scheduler } = this.#context;
+    const congestion = binding.congestion(stream.address);
+    const cancel = afterCongestion(scheduler, OPEN_TIMEOUT_MS, congestion, () =>
       stream.cancel(new LogError("UNAVAILABLE", `no answer within ${OPEN_TIMEOUT_MS} ms`)),
     );
     const opened = await stream.opened.finally(cancel);

@@ -129,6 +129,11 @@ export class LogProducer<V> implements Producer<V> {
     return this.#findLastSequence();
   }
 
+  /** Milliseconds since appends were last seen on their way over a slow link. */
+  sinceCongested(): number {
+    return this.#session.sinceCongested();
+  }
+
   // One promise an append: whatever its executor throws rejects it.
   append(input: Appendable<V>, options: AppendOptions = {}): Promise<AppendAck> {
     return new Promise((resolve, reject) => {
@@ -222,6 +227,7 @@ export class LogProducer<V> implements Producer<V> {
       recordCount,
       bytes,
       deadlineMs: this.#context.clock.nowMs() + Number(timeoutMs),
+      isPatient: options.timeoutMs === undefined,
       sequence,
       expect,
       resolve: (offset, term, index, duplicate) => {
@@ -379,9 +385,13 @@ export class LogProducer<V> implements Producer<V> {
     const nowMs = this.#context.clock.nowMs();
     const error = new LogError("TIMEOUT", "no acknowledgement came in the time allowed");
     let next = Number.POSITIVE_INFINITY;
-    for (const append of this.#buffer.unsettled())
-      if (append.deadlineMs <= nowMs) this.#giveUp(append, error);
-      else next = Math.min(next, append.deadlineMs);
+    const patientMs = nowMs - this.sinceCongested() + this.#context.policy.maxElapsedMs;
+    for (const append of this.#buffer.unsettled()) {
+      const { deadlineMs, isPatient } = append;
+      const dueMs = isPatient ? Math.max(deadlineMs, patientMs) : deadlineMs;
+      if (dueMs <= nowMs) this.#giveUp(append, error);
+      else next = Math.min(next, dueMs);
+    }
     this.#timerMs = Number.POSITIVE_INFINITY;
     this.#setTimer(next);
   }

@@ -1,5 +1,5 @@
 import { LogError } from "../common/errors.ts";
-import type { Scheduler } from "../common/ports.ts";
+import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
 
 /**
@@ -40,10 +40,14 @@ export class Scope {
    * Ends after `timeoutMs`. A process that was paused, or got no processor, finds its timers
    * expired before it has read the answers that arrived meanwhile. So the last quarter of the time
    * begins only when the process has seen the end of the first three.
+   * @param sinceCongested the time counts from the last congestion of this link
    */
-  limit(scheduler: Scheduler, timeoutMs: number): this {
-    const expire = () =>
-      this.end(new LogError("TIMEOUT", `no answer within ${Math.round(timeoutMs)} ms`));
+  limit(scheduler: Scheduler, timeoutMs: number, sinceCongested?: SinceCongested): this {
+    const expire = (): void => {
+      const leftMs = timeoutMs - (sinceCongested?.() ?? Number.POSITIVE_INFINITY);
+      if (leftMs > 0) this.#cleanups.push(scheduler.after(leftMs, expire));
+      else this.end(new LogError("TIMEOUT", `no answer within ${Math.round(timeoutMs)} ms`));
+    };
     const lastMs = timeoutMs / 4;
     const cancel = scheduler.after(timeoutMs - lastMs, () =>
       this.#cleanups.push(scheduler.after(lastMs, expire)),

@@ -330,9 +330,10 @@ export class LogTail<V> implements Tail<V> {
       keyPrefix: keyPrefix === undefined ? undefined : Buffer.from(keyPrefix),
       newestOnly,
     };
-    const channel = await this.#context.binding.channel(address, signal);
+    const { binding, scheduler } = this.#context;
+    const channel = await binding.channel(address, signal);
     // A connection to a paused node is not refused, and no ping tests it before it is ready.
-    using beginning = new Scope().limit(this.#context.scheduler, BEGIN_TIMEOUT_MS);
+    using beginning = new Scope().limit(scheduler, BEGIN_TIMEOUT_MS, binding.congestion(address));
     using stream = new Scope().follow(signal).follow(beginning.signal);
     for await (const message of channel.serverStream("Tail", request, stream.signal)) {
       beginning[Symbol.dispose]();

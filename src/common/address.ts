@@ -17,6 +17,27 @@ export function isThisMachine(host: string): boolean {
   return host === "localhost" || host === "::1" || /^(::ffff:)?127(\.\d{1,3}){3}$/.test(host);
 }
 
+/** What to do when a node's own address does not lead to it. */
+export const ADVERTISE_HINT =
+  "a client must reach each node at the address that it advertises: forward one port for each " +
+  'node, and set its advertise.client (docs/operating.md, "Forwarded ports")';
+
+/** The words for a node that cannot be reached at the address that the cluster names. */
+export function notReachable(
+  node: string,
+  address: string,
+  reason: string,
+): { readonly message: string; readonly hint: string } {
+  const why = isRefused(reason) ? "connection refused" : reason;
+  const message = `${node} advertises ${address}, which cannot be reached from here: ${why}`;
+  return { message, hint: ADVERTISE_HINT };
+}
+
+/** Whether the text of an error says that nothing listens at the address. */
+export function isRefused(reason: string): boolean {
+  return /ECONNREFUSED|connection refused/.test(reason);
+}
+
 /** What a browser says of a request. */
 interface SiteHeaders {
   readonly host?: string | undefined;

@@ -17,6 +17,25 @@ export interface Scheduler {
   defer(run: () => void): void;
 }
 
+/** Milliseconds since a slow link last made calls wait behind moving data; infinite: never. */
+export type SinceCongested = () => number;
+
+/** Calls `run` after `delayMs`, but not before the link has been free of congestion for as long. */
+export function afterCongestion(
+  scheduler: Pick<Scheduler, "after">,
+  delayMs: number,
+  sinceCongested: SinceCongested | undefined,
+  run: () => void,
+): Cancel {
+  const look = (): void => {
+    const leftMs = delayMs - (sinceCongested?.() ?? Number.POSITIVE_INFINITY);
+    if (leftMs > 0) cancel = scheduler.after(leftMs, look);
+    else run();
+  };
+  let cancel = scheduler.after(delayMs, look);
+  return () => cancel();
+}
+
 /** Random numbers, injected, so that a seed reproduces a run. */
 export interface Random {
   /** A float in [0, 1). */

@@ -51,9 +51,6 @@ const SERVER_OPTIONS = {
   "grpc.max_receive_message_length": MAX_MESSAGE_BYTES,
   "grpc.max_send_message_length": MAX_MESSAGE_BYTES,
   "grpc.max_concurrent_streams": MAX_CONCURRENT_STREAMS,
-  // Finds the connections of clients that vanished.
-  "grpc.keepalive_time_ms": 10_000,
-  "grpc.keepalive_timeout_ms": 10_000,
 };
 
 /**
@@ -71,6 +68,7 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     streaming: [logService().AppendStream.path, logService().JoinGroup.path],
     windowBytes: FLOW_CONTROL_WINDOW_BYTES,
     callsKeep: true,
+    keepalive: { everyMs: 10_000, timeoutMs: 10_000, withoutCalls: true },
     tls: options.tls,
     guard: options.access,
   });

@@ -77,6 +77,14 @@ export class AppendEntriesStream {
     return this.#state.tag;
   }
 
+  /**
+   * Whether heartbeats should be left out. Behind the frames for a slow link they would pile up
+   * until the stream ends, and the next one says all that a missing one did.
+   */
+  get isBacklogged(): boolean {
+    return this.#unsentMessages >= MAX_UNSENT_MESSAGES / 4;
+  }
+
   /** Sends an encoded AppendEntriesRequest, keeps it while connecting, or drops it. */
   send(message: Buffer): void {
     const state = this.#state;

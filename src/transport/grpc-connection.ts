@@ -5,6 +5,7 @@ import { NO_TLS } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { credentialsOf } from "../wire/calls.ts";
+import { Congestion, keepAlive, type KeepaliveTimes, sessionOf } from "../wire/keepalive.ts";
 import { secure, type TlsCredentials } from "../wire/tls.ts";
 import { readIdentity, writeIdentity } from "./call-codec.ts";
 import type { PeerHandler } from "./peer-transport.ts";
@@ -22,16 +23,14 @@ export const MAX_CALLS = 256;
 /** HTTP/2 window: one message of frames is on its way while the next is encoded. */
 export const RECEIVE_WINDOW_BYTES = 2 << 20;
 
+/** A peer that vanished is noticed after six seconds at the latest. */
+export const KEEPALIVE: KeepaliveTimes = { everyMs: 2000, timeoutMs: 4000, withoutCalls: true };
+
 const COMMON_OPTIONS: ChannelOptions = {
   // Channelz keeps a record of every message of every call.
   "grpc.enable_channelz": 0,
   "grpc.max_send_message_length": MAX_MESSAGE_BYTES,
   "grpc.max_receive_message_length": MAX_MESSAGE_BYTES,
-  // A peer that vanished is noticed after six seconds at the latest. The timeout leaves room for a
-  // full window of frames ahead of the ping's answer on a slow link.
-  "grpc.keepalive_time_ms": 2000,
-  "grpc.keepalive_timeout_ms": 4000,
-  "grpc.keepalive_permit_without_calls": 1,
 };
 
 const CLIENT_OPTIONS: ChannelOptions = {
@@ -64,6 +63,7 @@ export class PeerConnection {
   readonly nodeId: NodeId;
   readonly address: string;
   readonly handler: PeerHandler;
+  readonly congestion = new Congestion();
   readonly #tls: TlsCredentials | undefined;
   readonly #warn: ((message: string) => void) | undefined;
   readonly #sockets = new Set<Socket>();
@@ -136,24 +136,29 @@ export class PeerConnection {
   }
 
   #connect(): Client {
-    const tls = this.#tls;
     const credentials = credentialsOf(async (socket) => {
       if (this.#closed || this.#client !== client) socket.destroy();
       else this.#track(socket);
-      if (tls === undefined) return socket;
-      // A node that joins knows only the address.
-      const node = this.nodeId === this.address ? undefined : this.nodeId;
-      try {
-        return await secure(socket, tls, { address: this.address, node });
-      } catch (thrown) {
-        const { message } = thrown as Error;
-        if (message.includes(NO_TLS)) this.#warn?.(`${this.nodeId} at ${message}`);
-        throw thrown;
-      }
+      const carrier = await this.#secure(socket);
+      keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, this.congestion);
+      return carrier;
     });
     // The name of the host is resolved again for each connection: it may have another address.
-    const client = new Client(`dns:${this.address}`, credentials, CLIENT_OPTIONS);
+    const client: Client = new Client(`dns:${this.address}`, credentials, CLIENT_OPTIONS);
     return client;
+  }
+
+  async #secure(socket: Socket): Promise<Socket> {
+    if (this.#tls === undefined) return socket;
+    // A node that joins knows only the address.
+    const node = this.nodeId === this.address ? undefined : this.nodeId;
+    try {
+      return await secure(socket, this.#tls, { address: this.address, node });
+    } catch (thrown) {
+      const { message } = thrown as Error;
+      if (message.includes(NO_TLS)) this.#warn?.(`${this.nodeId} at ${message}`);
+      throw thrown;
+    }
   }
 
   #track(socket: Socket): void {

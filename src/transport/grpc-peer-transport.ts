@@ -2,7 +2,7 @@ import { type ClientUnaryCall, type Metadata, Server, status } from "@grpc/grpc-
 import { assert, unreachable } from "../common/assert.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import type { Clock, Random, Scheduler } from "../common/ports.ts";
+import { afterCongestion, type Clock, type Random, type Scheduler } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
 import type { AppendEntries, Message } from "../raft/messages.ts";
 import { GrpcPort, type GrpcPortLimits, type PortGuard, portLimits } from "../wire/grpc-port.ts";
@@ -26,6 +26,7 @@ import {
 import { AppendEntriesStream } from "./grpc-append-entries-stream.ts";
 import {
   CALL_TIMEOUT_MS,
+  KEEPALIVE,
   MAX_CALLS,
   PeerConnection,
   RECEIVE_WINDOW_BYTES,
@@ -104,6 +105,7 @@ export class GrpcPeerTransport implements PeerTransport {
       streaming: [AppendEntries.path, InstallSnapshot.path],
       windowBytes: RECEIVE_WINDOW_BYTES,
       callsKeep: false,
+      keepalive: KEEPALIVE,
       tls: options.tls,
       guard: nodesOnly(options.warn),
     });
@@ -264,6 +266,7 @@ class GrpcPeer {
   sendAppendEntries(message: PeerMessage, appendEntries: AppendEntries): void {
     const { state } = this.#stream;
     if (state === "backoff" || state === "closed") return;
+    if (appendEntries.entries.length === 0 && this.#stream.isBacklogged) return;
     this.#stream.send(this.#encoder.encode(message, appendEntries));
   }
 
@@ -398,8 +401,11 @@ class GrpcPeer {
     { path, requestSerialize, responseDeserialize }: Method<Request, Response>,
     request: Request,
     timeoutMs: number,
-    key = `ask ${this.#asked++}`,
+    coreKey?: string,
   ): Promise<{ readonly answer: Response; readonly metadata: Metadata | undefined }> {
+    const key = coreKey ?? `ask ${this.#asked++}`;
+    // A late answer is of no use to the core. A repair waits for it while bytes move.
+    const sinceCongested = coreKey === undefined ? this.#connection.congestion.sinceMs : undefined;
     const answered = deferred<{ answer: Response; metadata: Metadata | undefined }>();
     const { client, identity } = this.#connection;
     let metadata: Metadata | undefined;
@@ -421,7 +427,7 @@ class GrpcPeer {
       metadata = initial;
     });
     this.#calls.set(key, call);
-    const cancelTimer = this.#scheduler.after(timeoutMs, () => {
+    const cancelTimer = afterCongestion(this.#scheduler, timeoutMs, sinceCongested, () => {
       call.cancel();
       // On a live connection the other core is silent, as it may be.
       if (this.#connection.connecting) this.#connection.reconnect();

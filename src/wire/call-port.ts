@@ -21,6 +21,11 @@ export type MethodOf<Name extends CallName> = Method<RequestOf<Name>, ResponseOf
 export interface CallNetwork {
   /** @param clusterId a node of another cluster refuses the calls with `CLUSTER_MISMATCH` */
   channel(address: string, clusterId: string | undefined): Channel;
+  /**
+   * Milliseconds since calls to `address` (absent: to any node) last waited behind data on a slow
+   * link. Time limits begin again then. A network without it has no slow links.
+   */
+  sinceCongested?(address?: string): number;
   close(): void;
 }
 

@@ -12,7 +12,10 @@ import {
 import { isLoopback } from "../common/address.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
+import { afterCongestion } from "../common/ports.ts";
+import { backgroundScheduler } from "../common/system-ports.ts";
 import type { CallName, CallNetwork, Channel, MethodOf } from "./call-port.ts";
+import { Congestion, keepAlive, type KeepaliveTimes, sessionOf } from "./keepalive.ts";
 import { adminService, logService, type Method } from "./protos.ts";
 import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } from "./status.ts";
 import { secure, TlsCredentials, type TlsFiles } from "./tls.ts";
@@ -107,7 +110,12 @@ function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
   return (service as unknown as Record<Name, MethodOf<Name>>)[name];
 }
 
-function grpcChannel(client: Client, clusterId: string | undefined): Channel {
+/** @param forGroups the connection that carries the heartbeats of group members */
+function grpcChannel(
+  client: Client,
+  forGroups: () => Client,
+  clusterId: string | undefined,
+): Channel {
   return {
     unary: (name, request, signal, mayHaveEffect) =>
       callUnary(client, methodOf(name), request, signal, mayHaveEffect, clusterId),
@@ -116,7 +124,7 @@ function grpcChannel(client: Client, clusterId: string | undefined): Channel {
     duplex(name, listener, mayHaveEffect) {
       const { path, requestSerialize, responseDeserialize } = methodOf(name);
       const metadata = boundTo(clusterId);
-      return client
+      return (name === "JoinGroup" ? forGroups() : client)
         .makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
         .on("data", (message) => listener.message(message))
         .on("drain", () => listener.drain?.())
@@ -135,13 +143,12 @@ const OPTIONS: ClientOptions = {
   "grpc.service_config_disable_resolution": 1,
   "grpc.initial_reconnect_backoff_ms": 20,
   "grpc.max_reconnect_backoff_ms": 500,
-  // A paused or vanished node closes no connection; a ping without an answer ends it. The wait is
-  // longer than an ordinary pause of this process, after which the timer runs before the answer.
-  "grpc.keepalive_time_ms": 1000,
-  "grpc.keepalive_timeout_ms": 3000,
   "grpc.use_local_subchannel_pool": 1,
   "grpc-node.flow_control_window": 4 << 20,
 };
+
+/** A paused or vanished node closes no connection; a ping without an answer ends it. */
+const KEEPALIVE: KeepaliveTimes = { everyMs: 1000, timeoutMs: 3000, withoutCalls: false };
 
 /** How a caller identifies itself, and what it expects of the nodes. */
 export interface Access {
@@ -152,6 +159,8 @@ export interface Access {
   readonly toNodes?: boolean;
   /** The cluster that the nodes must belong to; absent: any. */
   readonly clusterId?: string | undefined;
+  /** Gives a failed call to one node a better reason, if it knows one. */
+  readonly explain?: (address: string, error: LogError) => LogError;
 }
 
 /** What a program gives to identify itself. */
@@ -182,6 +191,9 @@ function sendable(token: string): string {
 /** Connections to nodes, each made when it is first used. */
 export class NodeConnections implements CallNetwork {
   readonly #clients = new Map<string, Client>();
+  /** Apart from the others: behind records on a slow link, a member would lose its lease. */
+  readonly #groupClients = new Map<string, Client>();
+  readonly #congestion = new Map<string, Congestion>();
   readonly #access: Access;
 
   constructor(access: Access = {}) {
@@ -189,12 +201,29 @@ export class NodeConnections implements CallNetwork {
   }
 
   channel(address: string, clusterId = this.#access.clusterId): Channel {
-    return grpcChannel(this.get(address), clusterId);
+    const forGroups = () => this.#clientIn(this.#groupClients, address);
+    return grpcChannel(this.get(address), forGroups, clusterId);
+  }
+
+  sinceCongested(address?: string): number {
+    const links = [...this.#congestion].filter(([to]) => to === (address ?? to));
+    return Math.min(...links.map(([, congestion]) => congestion.sinceMs()));
   }
 
   /** @throws LogError INVALID_ARGUMENT when a token would be sent in plain text */
   get(address: string): Client {
-    const known = this.#clients.get(address);
+    return this.#clientIn(this.#clients, address);
+  }
+
+  close(): void {
+    for (const clients of [this.#clients, this.#groupClients]) {
+      for (const client of clients.values()) client.close();
+      clients.clear();
+    }
+  }
+
+  #clientIn(clients: Map<string, Client>, address: string): Client {
+    const known = clients.get(address);
     if (known !== undefined) return known;
     const { tls, token, toNodes } = this.#access;
     if (token !== undefined && tls === undefined && !isLoopback(address))
@@ -202,21 +231,24 @@ export class NodeConnections implements CallNetwork {
         hint: "name the authority of the cluster: --tls-ca, or tls.ca in a program",
       });
     const expected = toNodes ? { address, node: undefined } : { address };
+    const congestion = this.#congestion.get(address) ?? new Congestion();
+    this.#congestion.set(address, congestion);
     const channel = credentialsOf(async (socket) => {
-      if (tls === undefined) return socket;
       // While files are being replaced, the earlier ones are used.
-      await tls.refresh().catch(() => undefined);
-      return secure(socket, tls, expected);
+      await tls?.refresh().catch(() => undefined);
+      const carrier = tls === undefined ? socket : await secure(socket, tls, expected);
+      keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, congestion);
+      return carrier;
     });
     const interceptors = token === undefined ? [] : [sendingToken(token)];
-    const client = new Client(`dns:${address}`, channel, { ...OPTIONS, interceptors });
-    this.#clients.set(address, client);
+    const client = new Client(`dns:${address}`, channel, {
+      ...OPTIONS,
+      interceptors,
+      // A proxy's loopback is another machine, and a token would travel there in plain text.
+      "grpc.enable_http_proxy": isLoopback(address) ? 0 : 1,
+    });
+    clients.set(address, client);
     return client;
-  }
-
-  close(): void {
-    for (const client of this.#clients.values()) client.close();
-    this.#clients.clear();
   }
 }
 
@@ -247,7 +279,11 @@ function sendingToken(token: () => string): Interceptor {
     });
 }
 
-/** Makes one call to the node at `address`, over a connection of its own. @throws LogError */
+/**
+ * Makes one call to the node at `address`, over a connection of its own. Its time does not run out
+ * while a slow link moves data.
+ * @throws LogError
+ */
 export async function callNode<Request, Response>(
   address: string,
   method: Method<Request, Response>,
@@ -256,11 +292,18 @@ export async function callNode<Request, Response>(
   access?: Access,
 ): Promise<Response> {
   const connections = new NodeConnections(access);
+  const limit = new AbortController();
+  const sinceCongested = () => connections.sinceCongested();
+  const cancel = afterCongestion(backgroundScheduler, timeoutMs, sinceCongested, () =>
+    limit.abort(new LogError("TIMEOUT", `${address}: no answer within ${timeoutMs} ms`)),
+  );
   try {
-    const signal = AbortSignal.timeout(timeoutMs);
     const client = connections.get(address);
-    return await callUnary(client, method, request, signal, false, access?.clusterId);
+    return await callUnary(client, method, request, limit.signal, false, access?.clusterId);
+  } catch (thrown) {
+    throw access?.explain?.(address, LogError.from(thrown)) ?? thrown;
   } finally {
+    cancel();
     connections.close();
   }
 }

@@ -21,6 +21,7 @@ import {
   RESERVED_FILES,
 } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
+import { keepAlive, type KeepaliveTimes } from "./keepalive.ts";
 import {
   type Connection,
   type ConnectionLimits,
@@ -59,6 +60,8 @@ interface GrpcPortOptions extends PortAddress {
   readonly windowBytes: number;
   /** Whether a connection with an open call is kept when the port is full. */
   readonly callsKeep: boolean;
+  /** How connections of clients that vanished are found; absent: they are not. */
+  readonly keepalive?: KeepaliveTimes;
   /** With TLS, which every connection then must use. */
   readonly tls?: TlsCredentials | undefined;
   readonly guard?: PortGuard | undefined;
@@ -110,6 +113,8 @@ export class GrpcPort {
     http2Server.on("session", (session) => {
       if (accepted !== undefined) this.#connectionOf.set(session, accepted);
       this.#widenWindow(session);
+      const { keepalive } = this.#options;
+      if (accepted && keepalive) keepAlive(accepted.socket, () => session, keepalive);
     });
     this.#guardCalls(http2Server);
     const { listen, purpose } = this.#options;

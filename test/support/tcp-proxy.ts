@@ -1,7 +1,17 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+
+const PIECE_BYTES = 4096;
 
 /** A cable between a client and a port that can be cut, and later repaired. */
 export class TcpProxy implements AsyncDisposable {
+  /** What its slow connections have carried in both directions. */
+  bytes = 0;
+  connections = 0;
+  /** Of each direction of each connection that is made from now on. */
+  bytesPerSecond = Number.POSITIVE_INFINITY;
+  /** Slow connections stay open and carry nothing, as those of a paused process do. */
+  isFrozen = false;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   #target: string;
@@ -46,18 +56,31 @@ export class TcpProxy implements AsyncDisposable {
       return;
     }
     const [host = "", port = ""] = this.#target.split(":");
+    this.connections++;
     const upstream = connect(Number(port), host);
     for (const [from, to] of [
       [socket, upstream],
       [upstream, socket],
     ] as const) {
       this.#sockets.add(from);
-      from.pipe(to);
+      if (Number.isFinite(this.bytesPerSecond)) this.#trickle(from, to).catch(() => to.destroy());
+      else from.pipe(to);
       from.on("error", () => to.destroy());
       from.on("close", () => {
         this.#sockets.delete(from);
         to.destroy();
       });
     }
+  }
+
+  async #trickle(from: Socket, to: Socket): Promise<void> {
+    for await (const chunk of from as AsyncIterable<Buffer>)
+      for (let at = 0; at < chunk.length && !to.destroyed; at += PIECE_BYTES) {
+        const piece = chunk.subarray(at, at + PIECE_BYTES);
+        await sleep((1000 * piece.length) / this.bytesPerSecond);
+        if (this.isFrozen) continue;
+        this.bytes += piece.length;
+        to.write(piece);
+      }
   }
 }

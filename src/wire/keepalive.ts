@@ -1,0 +1,166 @@
+import type { Http2Session } from "node:http2";
+import type { Socket } from "node:net";
+import type { Client } from "@grpc/grpc-js";
+import { backgroundScheduler, systemClock } from "../common/system-ports.ts";
+
+/** When a connection is tested, and when it is given up. */
+export interface KeepaliveTimes {
+  /** Time between two pings of a quiet connection. */
+  readonly everyMs: number;
+  /** The connection ends when a ping is unanswered and no byte has moved for this long. */
+  readonly timeoutMs: number;
+  /** Whether a connection without calls is tested too. */
+  readonly withoutCalls: boolean;
+}
+
+/** Time is counted in ticks, so a pause of this process is not held against the peer. */
+const TICK_MS = 250;
+/** More bytes in one tick than pings and their answers take. */
+const DATA_BYTES = 512;
+/** A ping that takes this long among data has waited behind it. */
+const SLOW_PING_MS = 100;
+
+/** Remembers when the connections to one node last made calls wait behind moving data. */
+export class Congestion {
+  #lastMs = Number.NEGATIVE_INFINITY;
+
+  /** Milliseconds since then; infinite if they never did. */
+  readonly sinceMs = (): number => systemClock.nowMs() - this.#lastMs;
+
+  note(): void {
+    this.#lastMs = systemClock.nowMs();
+  }
+}
+
+/** Node's own counters of a TCP connection. Only these show a write that is partly done. */
+interface TcpHandle {
+  readonly bytesRead: number;
+  /** Includes `writeQueueSize`. */
+  readonly bytesWritten: number;
+  /** Bytes that the system has not taken yet. */
+  readonly writeQueueSize: number;
+  /** grpc-js lets a client's connection keep the process alive while it has calls. */
+  hasRef(): boolean;
+}
+
+interface Ping {
+  /** Ticks in which no byte moved, since the ping was sent or the last one did. */
+  silentTicks: number;
+  /** Bytes have moved while it waited. */
+  isBehindData: boolean;
+}
+
+/**
+ * Ends an HTTP/2 connection whose peer is dead or paused, and keeps one that is only slow. It
+ * replaces the keepalive of grpc-js, which gives a ping a fixed time although the ping, or its
+ * answer, waits behind all data that was sent before (docs/wire.md).
+ *
+ * @param tcp the TCP connection, also where TLS lies on top of it
+ */
+export function keepAlive(
+  tcp: Socket,
+  findSession: () => Http2Session | undefined,
+  times: KeepaliveTimes,
+  congestion?: Congestion,
+): void {
+  const keepalive = new Keepalive(tcp, times, congestion);
+  let session: Http2Session | undefined;
+  const tick = (): void => {
+    const { _handle: handle } = tcp as unknown as { _handle: TcpHandle | null };
+    if (tcp.destroyed || handle === null) return;
+    session ??= findSession();
+    if (session?.destroyed === false) keepalive.tick(handle, session);
+    backgroundScheduler.after(TICK_MS, tick);
+  };
+  backgroundScheduler.after(TICK_MS, tick);
+}
+
+/** Where grpc-js keeps the sessions of a client. There is no public way to get them. */
+interface ChannelInternals {
+  readonly internalChannel: {
+    readonly subchannelPool: {
+      readonly pool: Record<string, { subchannel: { transport: Transport | null } }[]>;
+    };
+  };
+}
+
+interface Transport {
+  readonly session: Http2Session;
+}
+
+/** The session of `client` on a connection; undefined until the node has answered on it. */
+export function sessionOf(client: Client, tcp: Socket): Http2Session | undefined {
+  const { internalChannel } = client.getChannel() as unknown as ChannelInternals;
+  return Object.values(internalChannel.subchannelPool.pool)
+    .flat()
+    .map(({ subchannel }) => subchannel.transport?.session)
+    .find((session) => session?.destroyed === false && session.socket.localPort === tcp.localPort);
+}
+
+class Keepalive {
+  readonly #tcp: Socket;
+  readonly #times: KeepaliveTimes;
+  readonly #congestion: Congestion | undefined;
+  /** The counters at the last tick. */
+  #read = 0;
+  #taken = 0;
+  #wasBlocked = false;
+  /** The ping that has no answer yet. */
+  #ping: Ping | undefined;
+  #ticksSincePing = 0;
+
+  constructor(tcp: Socket, times: KeepaliveTimes, congestion: Congestion | undefined) {
+    this.#tcp = tcp;
+    this.#times = times;
+    this.#congestion = congestion;
+  }
+
+  tick(handle: TcpHandle, session: Http2Session): void {
+    const { bytesRead, bytesWritten, writeQueueSize } = handle;
+    const read = bytesRead - this.#read;
+    const taken = bytesWritten - writeQueueSize - this.#taken;
+    // The system takes bytes for a dead peer too, until its buffer is full. Only then does it show
+    // that the peer receives. That sign is needed: Node reads nothing while a write is blocked.
+    const moved = read > 0 || (this.#wasBlocked && taken > 0);
+    this.#read += read;
+    this.#taken += taken;
+    this.#wasBlocked = writeQueueSize > 0;
+    this.#ticksSincePing++;
+    if (this.#ping !== undefined) {
+      if (read >= DATA_BYTES) confirmReceipt(session);
+      return this.#wait(this.#ping, moved);
+    }
+    const hasData = read + taken >= DATA_BYTES || this.#wasBlocked;
+    const isUsed = this.#times.withoutCalls || taken > 0 || handle.hasRef();
+    const isDue = isUsed && this.#ticksSincePing * TICK_MS >= this.#times.everyMs;
+    if (hasData || isDue) this.#sendPing(session, hasData);
+  }
+
+  #wait(ping: Ping, moved: boolean): void {
+    ping.silentTicks = moved ? 0 : ping.silentTicks + 1;
+    ping.isBehindData ||= moved;
+    if (ping.isBehindData) this.#congestion?.note();
+    if (ping.silentTicks * TICK_MS >= this.#times.timeoutMs) this.#tcp.destroy();
+  }
+
+  #sendPing(session: Http2Session, amongData: boolean): void {
+    this.#ping = { silentTicks: 0, isBehindData: false };
+    this.#ticksSincePing = 0;
+    // A session that is closing sends no ping, and still ends when its peer is silent.
+    session.ping((error, tookMs) => {
+      if (error !== null) return;
+      this.#ping = undefined;
+      if (amongData && tookMs >= SLOW_PING_MS) this.#congestion?.note();
+    });
+  }
+}
+
+/**
+ * Tells a sender that its bytes arrive, which its own system's buffer hides from it. One more byte
+ * of window is a frame that needs no answer; Node allows only ten pings without one.
+ */
+function confirmReceipt(session: Http2Session): void {
+  const { effectiveLocalWindowSize } = session.state;
+  if (effectiveLocalWindowSize !== undefined)
+    session.setLocalWindowSize(effectiveLocalWindowSize + 1);
+}

@@ -1,0 +1,124 @@
+import { describe, it } from "vitest";
+import { importRecords } from "../../src/client/import.ts";
+import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
+import { connect } from "../../src/index.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { startFakeCluster } from "../support/fake-cluster.ts";
+import { TcpProxy } from "../support/tcp-proxy.ts";
+import { eventually } from "../support/until.ts";
+import { alone, appendEntries, TestPeers } from "../transport/peers.ts";
+
+/** 1 Mbit/s. */
+const BYTES_PER_SECOND = 125_000;
+/** Takes longer than a ping of a client or a node may. */
+const BYTES = 900_000;
+const value = new Uint8Array(BYTES);
+/** Every call takes longer than this, too. */
+const retry = { maxElapsedMs: 4000 };
+
+async function slowLink(target: string | undefined): Promise<TcpProxy> {
+  const link = await TcpProxy.start(String(target));
+  link.bytesPerSecond = BYTES_PER_SECOND;
+  return link;
+}
+
+describe.concurrent("Over a link of 1 Mbit/s", () => {
+  it("a tail gets its records once, and a status behind them is answered", async ({ expect }) => {
+    await using cluster = await startFakeCluster(1);
+    await using near = await connect(cluster.addressOf("n1"));
+    await near.producer().append({ value });
+    await using link = await slowLink(cluster.addressOf("n1"));
+    await using far = await connect({ endpoints: link.address, retry: false });
+    const first = far.tail({ to: 1 })[Symbol.asyncIterator]().next();
+    await eventually("the record is on its way", () => link.bytes > 20_000);
+    const [record, status] = await Promise.all([first, far.admin.status()]);
+    expect(record.value?.value).toHaveLength(BYTES);
+    expect(status.leader).toBe("n1");
+    expect(link.bytes).toBeLessThan(1.2 * BYTES);
+  });
+
+  it("a producer sends its records once", async ({ expect }) => {
+    await using cluster = await startFakeCluster(1);
+    await using link = await slowLink(cluster.addressOf("n1"));
+    await using client = await connect({ endpoints: link.address, retry });
+    const producer = client.producer();
+    const [ack] = await Promise.all([producer.append({ value }), producer.flush()]);
+    expect(ack.offset).toBe(0);
+    expect(link.bytes).toBeLessThan(1.2 * BYTES);
+    expect(link.connections).toBe(1);
+  });
+
+  it("an import waits for a batch that takes longer than its silence", async ({ expect }) => {
+    await using cluster = await startFakeCluster(1);
+    await using link = await slowLink(cluster.addressOf("n1"));
+    await using client = await connect(link.address);
+    const options = { clock: systemClock, scheduler: systemScheduler, silenceMs: 4000 };
+    const result = await importRecords(client, [[{ value }]], options);
+    expect(result).toMatchObject({ end: "complete", acknowledged: 1 });
+    expect(link.bytes).toBeLessThan(1.2 * BYTES);
+  });
+
+  it("an append still ends with its own timeoutMs", async ({ expect }) => {
+    await using cluster = await startFakeCluster(1);
+    await using link = await slowLink(cluster.addressOf("n1"));
+    await using client = await connect(link.address);
+    const append = client.producer().append({ value }, { timeoutMs: 2000 });
+    await expect(append).rejects.toMatchObject({ code: "TIMEOUT" });
+  });
+
+  it("a member keeps its place in the group while it uploads", async ({ expect }) => {
+    await using cluster = await TestCluster.start("8MiB", {}, undefined, 1);
+    await using near = await connect({ endpoints: cluster.endpoints });
+    await near.producer().append({ value: "first" });
+    await using link = await slowLink(cluster.endpoints[0]);
+    await using far = await connect({ endpoints: link.address, retry });
+    const active = far.group("g", { autoCommit: false });
+    const { value: record } = await active[Symbol.asyncIterator]().next();
+    if (record === undefined) throw new Error("the group has ended");
+    const takeover = near.group("g")[Symbol.asyncIterator]().next();
+    takeover.catch(() => undefined);
+    const acks = await active.append([{ value }], { commit: record });
+    expect(acks).toMatchObject([{ offset: 1 }]);
+    // The member also reads what it has appended.
+    expect(link.bytes).toBeLessThan(1.2 * 2 * BYTES);
+  });
+
+  it("a node that stops in the middle of an upload is given up", async ({ expect }) => {
+    await using cluster = await startFakeCluster(1);
+    await using link = await slowLink(cluster.addressOf("n1"));
+    await using client = await connect({ endpoints: link.address, retry: false });
+    const append = client.producer().append({ value });
+    await eventually("the record is on its way", () => link.bytes > 100_000);
+    link.isFrozen = true;
+    await expect(append).rejects.toMatchObject({ code: "UNAVAILABLE", outcome: "unknown" });
+  });
+
+  it("a follower keeps its stream, however many heartbeats wait", async ({ expect }) => {
+    await using peers = new TestPeers("n1", "n2");
+    const [n1, n2] = [await peers.start("n1"), await peers.start("n2")];
+    await using link = await slowLink(n2.transport.address);
+    peers.addresses.set("n2", link.address);
+    const heartbeat = alone(appendEntries("n1", 0));
+    n1.transport.send("n2", heartbeat);
+    await n1.handler.until(() => n1.handler.streams.length === 1);
+    n1.transport.send("n2", { ...heartbeat, frames: [value] });
+    for (let i = 0; i < 2000; i++) n1.transport.send("n2", heartbeat);
+    const isOver = () => n2.handler.messages.length > 1 || n1.handler.streams.length > 1;
+    await eventually("the frames have arrived, or the stream has ended", isOver);
+    expect(n1.handler.streams).toEqual(["+n2"]);
+    expect(link.bytes).toBeLessThan(1.2 * BYTES);
+  });
+
+  it("a repair gets a piece of a file", async ({ expect }) => {
+    await using peers = new TestPeers("n1", "n2");
+    const [n1, n2] = [await peers.start("n1"), await peers.start("n2")];
+    await using link = await slowLink(n2.transport.address);
+    peers.addresses.set("n2", link.address);
+    n2.handler.pieceAnswer = async () => ({ totalBytes: BYTES, bytes: value });
+    // The peers' scheduler makes a limit of one second and more a thousand times longer.
+    const request = { file: { kind: "manifest" }, position: 0 } as const;
+    const piece = await n1.transport.fetchPiece("n2", request, 999);
+    expect(piece?.bytes).toHaveLength(BYTES);
+    expect(link.bytes).toBeLessThan(1.2 * BYTES);
+  });
+});

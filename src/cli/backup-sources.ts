@@ -1,12 +1,19 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Scope } from "../client/scope.ts";
+import { LogError } from "../common/errors.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { BackupSource } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
-import type { Channel } from "../wire/call-port.ts";
+import type { RequestOf, ResponseOf } from "../wire/call-port.ts";
 import type { NodeConnections } from "../wire/calls.ts";
 import type { WireNodeStatus } from "../wire/log-messages.ts";
-import { askStatus, type ClusterArguments, leaderOf, resolveEndpoints } from "./cluster-client.ts";
+import {
+  askStatus,
+  explainAdvertised,
+  type ClusterArguments,
+  leaderOf,
+  resolveEndpoints,
+} from "./cluster-client.ts";
 import { EXIT, Failure, invalidValue } from "./failure.ts";
 
 const POLL_MS = 100;
@@ -30,9 +37,7 @@ export async function findSources(
 ): Promise<Sources> {
   const deadlineMs = Date.now() + timeout;
   const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
-    new NodeFiles(nodeId, connections.channel(clientAddress), () =>
-      new Scope().limit(systemScheduler, timeout, () => connections.sinceCongested(clientAddress)),
-    );
+    new NodeFiles(nodeId, clientAddress, connections, timeout);
   do {
     const all = await askStatus(resolveEndpoints(endpoints), timeout);
     const names = all.map(({ nodeId }) => nodeId);
@@ -72,19 +77,19 @@ function hasSealed(segments: WireNodeStatus["segments"], firstIndex: number): bo
 /** Reads the files of a running node through its client port. */
 class NodeFiles implements BackupSource {
   readonly nodeId: string;
-  readonly #connection: Channel;
-  /** Begins the time of one call. */
-  readonly #limit: () => Scope;
+  readonly #address: string;
+  readonly #connections: NodeConnections;
+  readonly #timeoutMs: number;
 
-  constructor(nodeId: string, connection: Channel, limit: () => Scope) {
+  constructor(nodeId: string, address: string, connections: NodeConnections, timeoutMs: number) {
     this.nodeId = nodeId;
-    this.#connection = connection;
-    this.#limit = limit;
+    this.#address = address;
+    this.#connections = connections;
+    this.#timeoutMs = timeoutMs;
   }
 
   async segments(): ReturnType<BackupSource["segments"]> {
-    using scope = this.#limit();
-    const { segments } = await this.#connection.unary("Segments", {}, scope.signal);
+    const { segments } = await this.#call("Segments", {});
     return segments.filter(({ state }) => state !== "compacted") as unknown as SegmentStatus[];
   }
 
@@ -92,9 +97,20 @@ class NodeFiles implements BackupSource {
     ...[file, position]: Parameters<BackupSource["read"]>
   ): ReturnType<BackupSource["read"]> {
     const request = { index: 0, sha256: "", ...file, position };
-    using scope = this.#limit();
-    const answer = await this.#connection.unary("ReadFile", request, scope.signal);
-    const { totalBytes, content: bytes } = answer;
+    const { totalBytes, content: bytes } = await this.#call("ReadFile", request);
     return totalBytes === undefined ? undefined : { totalBytes, bytes };
+  }
+
+  async #call<Name extends "Segments" | "ReadFile">(
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResponseOf<Name>> {
+    const sinceCongested = () => this.#connections.sinceCongested(this.#address);
+    using scope = new Scope().limit(systemScheduler, this.#timeoutMs, sinceCongested);
+    try {
+      return await this.#connections.channel(this.#address).unary(name, request, scope.signal);
+    } catch (thrown) {
+      throw explainAdvertised(this.#address, LogError.from(thrown));
+    }
   }
 }

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { createConnection } from "node:net";
-import { hostOf, portOf } from "../common/address.ts";
+import { hostOf, notReachable, portOf } from "../common/address.ts";
 import type { Client, ClientOptions } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import { InvalidValue, parseAddress, parseDurationMs } from "../runtime/config/quantity.ts";
@@ -49,6 +49,9 @@ let access: Promise<Access> | undefined;
 /** The cluster that answered at the endpoints. The addresses that it names may lead elsewhere. */
 let metClusterId: string | undefined;
 
+/** Its nodes that are up, by those of their addresses that are no endpoints. */
+let advertisers = new Map<string, string>();
+
 /** Notes the flags of the command: all its calls have the same identity. */
 export function useIdentityOf(args: Partial<ClusterArguments>): void {
   given = args;
@@ -91,9 +94,18 @@ export function clusterAccess(): Promise<Access> {
       get clusterId(): string | undefined {
         return metClusterId;
       },
+      explain: explainAdvertised,
     };
   })();
   return access;
+}
+
+/** Names the advertised address as the cause when a node is up and cannot be reached there. */
+export function explainAdvertised(address: string, error: LogError): LogError {
+  const nodeId = advertisers.get(address);
+  if (nodeId === undefined || error.code !== "UNAVAILABLE") return error;
+  const { message, hint } = notReachable(nodeId, address, error.message);
+  return new LogError(error.code, message, { hint: error.hint ?? hint, cause: error });
 }
 
 /** How long a failed command looks for the reason. */
@@ -297,6 +309,11 @@ async function askAll(
       );
   });
   metClusterId = answer.nodes.find(({ clusterId }) => clusterId !== "")?.clusterId;
+  advertisers = new Map(
+    answer
+      .filter(({ clientAddress, role }) => role !== "down" && !endpoints.includes(clientAddress))
+      .map(({ clientAddress, nodeId }) => [clientAddress, nodeId]),
+  );
   return answer;
 }
 
@@ -314,6 +331,11 @@ async function inPlainWords(endpoint: string, error: LogError): Promise<LogError
   if (closed && clientIdentity().tls !== undefined)
     return new LogError("UNAVAILABLE", `${endpoint} closes the connection`, {
       hint: "is this the port for clients? The one for nodes refuses them",
+      cause,
+    });
+  if (closed)
+    return new LogError("UNAVAILABLE", `${endpoint} closes the connection`, {
+      hint: "a forwarded port or a balancer does that when the node behind it is down",
       cause,
     });
   if (!/Protocol error|does not implement|Received HTTP status|Parse Error/i.test(message))

@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import type { Clock, Scheduler } from "../common/ports.ts";
+import { afterCongestion, type Clock, type Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../runtime/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
@@ -207,7 +207,8 @@ export class MemberStatus {
     if (address === undefined) return downStatus(nodeId, "", "has not answered any member yet");
     const channel = this.#network.channel(address, clusterId);
     const limit = new AbortController();
-    const cancel = this.#scheduler.after(MEMBER_STATUS_TIMEOUT_MS, () =>
+    const sinceCongested = () => this.#network.sinceCongested?.(address) ?? Infinity;
+    const cancel = afterCongestion(this.#scheduler, MEMBER_STATUS_TIMEOUT_MS, sinceCongested, () =>
       limit.abort(new LogError("TIMEOUT", `no answer within ${MEMBER_STATUS_TIMEOUT_MS} ms`)),
     );
     try {

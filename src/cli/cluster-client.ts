@@ -310,7 +310,7 @@ async function askAll(
   });
   metClusterId = answer.nodes.find(({ clusterId }) => clusterId !== "")?.clusterId;
   advertisers = new Map(
-    answer
+    answer.nodes
       .filter(({ clientAddress, role }) => role !== "down" && !endpoints.includes(clientAddress))
       .map(({ clientAddress, nodeId }) => [clientAddress, nodeId]),
   );

@@ -12,6 +12,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/help.test.ts",
   "test/cli/import.test.ts",
   "test/cli/kv-watch.test.ts",
+  "test/cli/installing.test.ts",
   "test/cli/kv.test.ts",
   "test/cli/lesson.test.ts",
   "test/cli/lost-entry.test.ts",

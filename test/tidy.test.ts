@@ -49,6 +49,8 @@ const SHORT_FOR_A_REASON: ReadonlyMap<string, string> = new Map([
   ["src/sim/clients/operator.ts", "one of the simulated programs"],
   ["src/sim/clients/producer-states.ts", "an observer, which changes nothing"],
   ["src/wire/error-info.ts", "a format"],
+  ["src/wire/bundling.ts", "it must run before the other imports"],
+  ["src/wire/schemas.ts", "the build replaces it"],
 ]);
 
 const exists = (path: string): boolean => existsSync(`${ROOT}/${path}`);

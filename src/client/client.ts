@@ -7,6 +7,7 @@ import {
 } from "../common/system-ports.ts";
 import { accessOf, type Identity } from "../wire/calls.ts";
 import { ClientConnections } from "../wire/client-connections.ts";
+import { logService } from "../wire/protos.ts";
 import { startAppend } from "../wire/tracing.ts";
 import type { CallOptions, ClientPorts } from "./calls.ts";
 import { type Client, type ClientSettings, openClient } from "./log-client.ts";
@@ -30,6 +31,8 @@ export async function connect(
   const given: ClientOptions = typeof options === "string" ? { endpoints: options } : options;
   const endpoints = readEndpoints(given.endpoints);
   checkClusterId(given.clusterId);
+  // Within the first call, a failure to load it would count as a node that does not answer.
+  logService();
   const ports: ClientPorts = {
     clock: systemClock,
     scheduler: systemScheduler,

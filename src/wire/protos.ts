@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { MethodDefinition } from "@grpc/grpc-js";
-import { loadSync, type Options, type PackageDefinition } from "@grpc/proto-loader";
+import { fromJSON, loadSync, type Options, type PackageDefinition } from "@grpc/proto-loader";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import type * as admin from "./admin-messages.ts";
@@ -14,6 +14,7 @@ import type {
 } from "./log-messages.ts";
 import { ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
 import type * as raft from "./raft-messages.ts";
+import { schemaOf } from "./schemas.ts";
 
 /** A call of a service. A handler receives a checked message, or the error that it has. */
 export interface Method<Request, Response>
@@ -75,9 +76,6 @@ interface RaftService {
   readonly InstallSnapshot: Method<raft.InstallSnapshotRequest, raft.InstallSnapshotResponse>;
 }
 
-/** `proto/` of this package, seen from `src/wire/` and from `dist/wire/`. */
-const PROTO_ROOT = fileURLToPath(new URL("../../proto/", import.meta.url));
-
 export const LOG_PROTO = "balsa/log/v1/log.proto";
 export const ADMIN_PROTO = "balsa/admin/v1/admin.proto";
 export const RAFT_PROTO = "balsa/raft/v1/raft.proto";
@@ -85,9 +83,10 @@ export const INTERNAL_LOG_PROTO = `internal/${LOG_PROTO}`;
 
 const OPTIONS: Options = { longs: Number, enums: String, defaults: true };
 
-/** Loads a file, by its place below `proto/` or by its full path. */
+/** Loads a file, by its place below `proto/` or by its full path. Clients use `schemaOf`. */
 export function loadProto(file: string, options: Options = {}): PackageDefinition {
-  return loadSync(resolve(PROTO_ROOT, file), { ...OPTIONS, ...options });
+  const root = fileURLToPath(new URL("../../proto/", import.meta.url));
+  return loadSync(resolve(root, file), { ...OPTIONS, ...options });
 }
 
 /** The definition of a call, with checks of every received message. */
@@ -105,7 +104,8 @@ function checked(method: MethodDefinition<object, object>): Method<object, objec
 }
 
 function loadService(file: string, name: string): Record<string, Method<object, object>> {
-  const service = loadProto(file)[name] as Record<string, MethodDefinition<object, object>>;
+  const definitions = fromJSON(schemaOf(file), OPTIONS);
+  const service = definitions[name] as Record<string, MethodDefinition<object, object>>;
   return Object.fromEntries(
     Object.entries(service).map(([method, definition]) => [method, checked(definition)]),
   );

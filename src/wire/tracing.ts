@@ -10,6 +10,11 @@ function api(): typeof library {
   return (loaded ??= createRequire(import.meta.url)("@opentelemetry/api") as typeof library);
 }
 
+/** Gives the library to a process that has imported it, so that nothing is loaded later. */
+export function traceWith(imported: typeof library): void {
+  loaded = imported;
+}
+
 /** The part that a process has in one append: as client, leader or follower. */
 const KINDS = {
   append: "PRODUCER",
@@ -18,7 +23,7 @@ const KINDS = {
 } as const;
 
 /**
- * OpenTelemetry for appends; no other file imports its API. gRPC's metadata belongs to a whole
+ * OpenTelemetry for appends; no other file calls its API. gRPC's metadata belongs to a whole
  * stream, which carries many appends, so each append has a `traceparent` of its own.
  */
 export class AppendSpan {

@@ -1,10 +1,11 @@
 import { execFile } from "node:child_process";
-import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, rm, writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { codecs, connect } from "../../src/index.ts";
 import { TestCluster } from "../support/cluster.ts";
+import { readmeProgram } from "../support/readme-program.ts";
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -31,13 +32,10 @@ describe("The examples", () => {
   }
 
   it("begin with the README's program, which a new TypeScript project compiles", async () => {
-    const readme = await readFile(`${ROOT}README.md`, "utf8");
-    const [, program = ""] = /```ts\n([^]*?)```/.exec(readme) ?? [];
     const project = `${ROOT}dist/examples/readme`;
     await rm(project, { recursive: true, force: true });
     await mkdir(project, { recursive: true });
-    const source = program.replace("127.0.0.1:7101", cluster.endpoints[0] as string);
-    await writeFile(`${project}/program.mts`, source);
+    await writeFile(`${project}/program.mts`, readmeProgram(cluster.endpoints[0] as string));
     await run(`${ROOT}node_modules/.bin/tsc`, ["--init"], { cwd: project });
     await run(`${ROOT}node_modules/.bin/tsc`, [], { cwd: project });
     expect(await example("readme/program.mjs")).toBe("0 greeting hello, raft\n");

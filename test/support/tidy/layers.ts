@@ -20,7 +20,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   // Optional packages, loaded only where a node uses them.
   storage: { folders: ["common"], types: ["raft"], packages: ["@aws-sdk/"] },
   statemachine: { folders: ["common"], types: ["raft"] },
-  wire: { folders: ["common"], packages: [...GRPC, "@opentelemetry/api"] },
+  wire: { folders: ["common"], packages: [...GRPC, "@opentelemetry/api", "protobufjs"] },
   transport: { folders: ["common", "wire"], types: ["raft"], packages: GRPC },
   runtime: { folders: BELOW_RUNTIME, packages: ["pino", "yaml", "zod"] },
   service: { folders: ["common", "wire", "runtime"], types: ["statemachine"], packages: GRPC },
@@ -37,7 +37,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   embedding: {
     folders: [...BELOW_RUNTIME, "runtime", "client", "sim", "cli"],
   },
-  "index.ts": { folders: ["client"] },
+  "index.ts": { folders: ["client", "wire"] },
 };
 
 /** Files that touch the simulation; the simulator brings its own in their place. */

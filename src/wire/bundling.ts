@@ -1,0 +1,20 @@
+/**
+ * Lets the client run in a program's bundle, away from `node_modules`. The package's entry imports
+ * this module before any other.
+ */
+import { createRequire } from "node:module";
+import * as openTelemetry from "@opentelemetry/api";
+import { traceWith } from "./tracing.ts";
+
+// A bundler follows imports only.
+traceWith(openTelemetry);
+
+// grpc-js is CommonJS and requires Node's own modules. In an ESM bundle, esbuild gives it a
+// `require` that calls the global one, and throws if there is none. Nowhere else does this fail.
+if (typeof require === "function") {
+  try {
+    require("node:os");
+  } catch {
+    globalThis.require = createRequire(import.meta.url);
+  }
+}

@@ -1,0 +1,11 @@
+import { fileURLToPath } from "node:url";
+import protobuf, { type INamespace } from "protobufjs";
+
+/**
+ * The schema of a file below `proto/`. Only the tests of `src/` run this code. In `dist/`,
+ * `scripts/build-schemas.mjs` replaces it by its results, so that a bundled client needs no file.
+ */
+export function schemaOf(file: string): INamespace {
+  const path = fileURLToPath(new URL(`../../proto/${file}`, import.meta.url));
+  return protobuf.loadSync(path).toJSON();
+}

@@ -1,0 +1,141 @@
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { build } from "esbuild";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { freePorts } from "../../src/chaos/free-ports.ts";
+import { readmeProgram } from "../support/readme-program.ts";
+
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
+const folder = mkdtempSync(join(tmpdir(), "balsa-installing-"));
+const clone = join(folder, "clone");
+const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund"];
+
+/** As in a user's terminal: `npm test` puts this checkout's compiler on the path. */
+const PATH = process.env["PATH"]?.split(":").filter((entry) => !entry.endsWith("/.bin"));
+const env = { ...process.env, PATH: PATH?.join(":") };
+
+async function run(cwd: string, program: string, ...words: readonly string[]): Promise<string> {
+  return (await promisify(execFile)(program, words, { cwd, env })).stdout;
+}
+
+function newFolder(name: string): string {
+  mkdirSync(join(folder, name));
+  return join(folder, name);
+}
+
+/** A cluster of one, which the installed `program` runs. */
+async function startNode(program: string) {
+  const [endpoint = "", peer = "", http = ""] = (await freePorts(3)).map((n) => `127.0.0.1:${n}`);
+  const cwd = mkdtempSync(join(folder, "node-"));
+  const words = [
+    "start",
+    "--listen-client",
+    endpoint,
+    "--listen-peer",
+    peer,
+    "--listen-http",
+    http,
+  ];
+  const node = spawn(program, words, { cwd, stdio: "ignore" });
+  const ended = once(node, "exit");
+  return {
+    endpoint,
+    balsa: (...command: readonly string[]) =>
+      run(cwd, program, ...command, "--endpoints", endpoint),
+    async [Symbol.asyncDispose]() {
+      node.kill("SIGTERM");
+      await ended;
+    },
+  };
+}
+
+type Node = Awaited<ReturnType<typeof startNode>>;
+
+async function appendAndTail({ balsa }: Node): Promise<string> {
+  await balsa("wait", "--for", "leader", "--timeout", "5m");
+  await balsa("append", "hello");
+  return balsa("tail", "-o", "start", "-e");
+}
+
+/** A repository of the files as they are now, with nothing installed or built. */
+beforeAll(async () => {
+  const files = await run(ROOT, "git", "ls-files", "--cached", "--others", "--exclude-standard");
+  for (const file of files.trimEnd().split("\n"))
+    if (existsSync(join(ROOT, file))) cpSync(join(ROOT, file), join(clone, file));
+  await run(clone, "git", "init", "--quiet");
+  await run(clone, "git", "add", ".");
+  const author = ["-c", "user.name=Test", "-c", "user.email=test@example.org"];
+  await run(clone, "git", ...author, "commit", "--no-gpg-sign", "--no-verify", "-qm", "Balsa");
+});
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+describe("a checkout that is not built", () => {
+  it("has a program that says so", async () => {
+    await expect(run(clone, join(clone, "bin/balsa"), "status")).rejects.toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("Balsa was not built") as string,
+    });
+  });
+});
+
+describe("a global install from a git URL", () => {
+  it("runs a node, appends and tails", async () => {
+    const prefix = newFolder("global");
+    const global = ["--global", "--install-links", "--prefix", prefix];
+    await run(folder, "npm", ...INSTALL, ...global, `git+file://${clone}`);
+    await using node = await startNode(join(prefix, "bin/balsa"));
+    expect(await appendAndTail(node)).toBe("hello\n");
+  });
+});
+
+describe("a project with the package of a checkout that was not built", () => {
+  let project: string;
+  let node: Node;
+
+  beforeAll(async () => {
+    // The install from git shows that missing tools are fetched.
+    symlinkSync(join(ROOT, "node_modules"), join(clone, "node_modules"));
+    const tarball = (await run(clone, "npm", "pack", "--silent")).trim();
+    project = newFolder("project");
+    await writeFile(join(project, "package.json"), "{}");
+    await run(project, "npm", ...INSTALL, join(clone, tarball));
+    node = await startNode(join(project, "node_modules/.bin/balsa"));
+  });
+
+  afterAll(() => node?.[Symbol.asyncDispose]());
+
+  it("runs a node, appends and tails", async () => {
+    expect(await appendAndTail(node)).toBe("hello\n");
+  });
+
+  it("runs the README's program", async () => {
+    await writeFile(join(project, "hello.mjs"), readmeProgram(node.endpoint));
+    expect(await run(project, "node", "hello.mjs")).toMatch(/^\d greeting hello, raft\n$/);
+  });
+
+  it.each([
+    ["esm", "bundle.mjs"],
+    ["cjs", "bundle.cjs"],
+  ] as const)("runs it as a bundle of format %s, away from node_modules", async (format, name) => {
+    const program = readmeProgram(node.endpoint);
+    // CommonJS has `await` only in a function.
+    const inFunction = program.replace(/\n([^]*)/, "\n(async () => {$1})();");
+    const away = newFolder(format);
+    const { warnings } = await build({
+      stdin: { contents: format === "esm" ? program : inFunction, resolveDir: project },
+      bundle: true,
+      platform: "node",
+      format,
+      outfile: join(away, name),
+    });
+    expect(warnings).toEqual([]);
+    expect(await run(away, "node", name)).toMatch(/^\d greeting hello, raft\n$/);
+  });
+});

@@ -1,0 +1,23 @@
+import { fromJSON, type PackageDefinition } from "@grpc/proto-loader";
+import { describe, expect, it } from "vitest";
+import { ADMIN_PROTO, INTERNAL_LOG_PROTO, loadProto, RAFT_PROTO } from "../../src/wire/protos.ts";
+import { schemaOf } from "../../src/wire/schemas.ts";
+
+const BUILT = new URL("../../dist/wire/schemas.js", import.meta.url).href;
+const built = (await import(BUILT)) as { readonly schemaOf: typeof schemaOf };
+
+/** The descriptor of every message and enum. */
+function typesOf(definitions: PackageDefinition): object {
+  const types = Object.entries(definitions).map(([name, one]) => [name, one.type] as const);
+  return Object.fromEntries(types);
+}
+
+describe.each([INTERNAL_LOG_PROTO, ADMIN_PROTO, RAFT_PROTO])("the built schema of %s", (file) => {
+  it("is the one that the tests of the source use", () => {
+    expect(built.schemaOf(file)).toEqual(schemaOf(file));
+  });
+
+  it("has the types that the library finds in the file", () => {
+    expect(typesOf(fromJSON(built.schemaOf(file)))).toEqual(typesOf(loadProto(file)));
+  });
+});

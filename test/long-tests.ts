@@ -42,6 +42,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cluster/remote-storage.test.ts",
   "test/cluster/rolling-restart.test.ts",
   "test/cluster/rolling-upgrade.test.ts",
+  "test/cluster/slow-link.test.ts",
   "test/cluster/tls.test.ts",
   "test/containers/cluster.test.ts",
   "test/containers/deployed.test.ts",

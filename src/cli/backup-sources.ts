@@ -7,6 +7,7 @@ import type { SegmentStatus } from "../storage/types.ts";
 import type { RequestOf, ResponseOf } from "../wire/call-port.ts";
 import type { NodeConnections } from "../wire/calls.ts";
 import type { WireNodeStatus } from "../wire/log-messages.ts";
+import { allSegments } from "../wire/segment-pages.ts";
 import {
   askStatus,
   explainAdvertised,
@@ -89,7 +90,7 @@ class NodeFiles implements BackupSource {
   }
 
   async segments(): ReturnType<BackupSource["segments"]> {
-    const { segments } = await this.#call("Segments", {});
+    const { segments } = await allSegments((page) => this.#call("Segments", page));
     return segments.filter(({ state }) => state !== "compacted") as unknown as SegmentStatus[];
   }
 

@@ -60,6 +60,11 @@ export class ClientConnections extends NodeConnections {
     };
   }
 
+  override sinceCongested(address?: string): number {
+    const further = this.#further.map((connections) => connections.sinceCongested(address));
+    return Math.min(super.sinceCongested(address), ...further);
+  }
+
   override close(): void {
     super.close();
     for (const connections of this.#further) connections.close();

@@ -1,4 +1,7 @@
-import { describe, expect, it } from "vitest";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { FAULTS, findScenario, listScenarios, parseScenario } from "../../src/chaos/scenario.ts";
 
 const MINIMAL = `
@@ -51,6 +54,13 @@ describe("a scenario file", () => {
         },
       ],
     });
+  });
+
+  it("may end in .yml", () => {
+    const directory = mkdtempSync(join(tmpdir(), "balsa-scenario-"));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    writeFileSync(join(directory, "mine.yml"), MINIMAL);
+    expect(findScenario(join(directory, "mine.yml"))).toEqual(parseScenario("mine", MINIMAL, ""));
   });
 
   it.each([

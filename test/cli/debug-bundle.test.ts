@@ -41,10 +41,14 @@ beforeAll(async () => {
   const [, key = ""] = readFileSync(place("certs/n1.key"), "utf8").split("\n");
   secrets.set("the key of the node", key);
 
+  const diskKey = "5e".repeat(32);
+  secrets.set("the command for the keys", diskKey);
+
   process.env[VARIABLE] = SECRET;
   single = await SingleNode.start(
     ...["--tls-ca", place("certs/ca.crt"), "--tls-cert", place("certs/n1.crt")],
     ...["--tls-key", place("certs/n1.key"), "--access-file", place("access.yaml")],
+    ...["--encryption-key-command", `echo ${diskKey}`],
   );
   delete process.env[VARIABLE];
   writeFileSync(join(single.dataDirectory, "notes.txt"), SECRET);

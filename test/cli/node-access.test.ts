@@ -1,4 +1,6 @@
-import { writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -80,6 +82,22 @@ describe("an access file with a mistake", () => {
     writeFileSync(path, "clients: { bob: [append] }");
     await checkUntil("new rules", check, () => access.access.rules?.clients.has("bob"));
     expect(warnings.length).toBe(before + 1);
+  });
+});
+
+describe("an access file that is a pipe", () => {
+  it("is read once, and the certificates are still followed", async () => {
+    const path = join(authority.directory, "pipe");
+    execFileSync("mkfifo", [path]);
+    const [{ access }] = await Promise.all([open(90, path), writeFile(path, "revoked: [1A]")]);
+    const check = watch(access);
+    // The second renewal shows that the check after the first did not wait for the pipe.
+    for (const renewal of ["first", "second"]) {
+      const { cert } = await authority.files("balsa:node:n1");
+      const pem = readFileSync(cert, "utf8");
+      await checkUntil(`the ${renewal} renewal`, check, () => access.tls?.options.cert === pem);
+    }
+    expect(access.tls?.revoked).toEqual(new Set(["1A"]));
   });
 });
 

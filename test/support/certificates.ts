@@ -1,6 +1,9 @@
+import "reflect-metadata";
+import { KeyObject, webcrypto } from "node:crypto";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import * as x509 from "@peculiar/x509";
 import { Authority, type Subject, type Validity, validFor } from "../../src/cli/authority.ts";
 import { TlsCredentials, type TlsFiles } from "../../src/wire/tls.ts";
 
@@ -9,6 +12,35 @@ const HOUR_MS = 3_600_000;
 /** Until an hour ago. */
 export function expired(): Validity {
   return { from: new Date(Date.now() - 2 * HOUR_MS), to: new Date(Date.now() - HOUR_MS) };
+}
+
+const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+
+/** An authority that may sign others, as a company has. Without `issuer` it is a root. */
+export async function chainAuthority(
+  name: string,
+  { from, to }: Validity,
+  issuer?: { readonly name: string; readonly key: webcrypto.CryptoKey },
+) {
+  const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
+  const made = await x509.X509CertificateGenerator.create({
+    subject: `CN=${name}`,
+    issuer: `CN=${issuer?.name ?? name}`,
+    publicKey: keys.publicKey,
+    signingKey: issuer?.key ?? keys.privateKey,
+    signingAlgorithm: ALGORITHM,
+    notBefore: from,
+    notAfter: to,
+    extensions: [
+      new x509.BasicConstraintsExtension(true, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  });
+  const pem = `${made.toString("pem")}\n`;
+  const key = String(KeyObject.from(keys.privateKey).export({ type: "pkcs8", format: "pem" }));
+  const signer = await Authority.read({ certificate: pem, key });
+  return { name, key: keys.privateKey, pem, signer };
 }
 
 /** An authority, and the files of whoever it signed. */

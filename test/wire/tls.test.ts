@@ -1,8 +1,10 @@
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Server } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { validFor } from "../../src/cli/authority.ts";
 import { deferred } from "../../src/common/promises.ts";
 import { systemClock } from "../../src/common/system-ports.ts";
 import {
@@ -14,7 +16,7 @@ import {
   TlsCredentials,
   TlsServer,
 } from "../../src/wire/tls.ts";
-import { expired, TestAuthority } from "../support/certificates.ts";
+import { chainAuthority, expired, TestAuthority } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
 
 let authority: TestAuthority;
@@ -120,6 +122,70 @@ async function answer(socket: TLSSocket): Promise<string> {
   const [data] = (await once(socket, "data")) as [Buffer];
   return data.toString();
 }
+
+describe.each(["in each party's file", "in the file of authorities"])(
+  "a chain whose intermediates are %s",
+  (where) => {
+    /** A connection of alice to n1. The upper intermediate expires before their certificates. */
+    async function connected() {
+      const root = await chainAuthority("root", validFor(9));
+      const upper = await chainAuthority("upper", validFor(1), root);
+      const lower = await chainAuthority("lower", validFor(9), upper);
+      const between = lower.pem + upper.pem;
+      const isShown = where.includes("party");
+      writeFileSync(authority.ca, root.pem + (isShown ? "" : between));
+      const load = async (name: string) => {
+        const made = await lower.signer.issue({ name, hosts: ["127.0.0.1"] }, validFor(5));
+        const path = `${authority.directory}/${name}`;
+        writeFileSync(`${path}.crt`, made.certificate + (isShown ? between : ""));
+        writeFileSync(`${path}.key`, made.key);
+        return TlsCredentials.load({ ca: authority.ca, cert: `${path}.crt`, key: `${path}.key` });
+      };
+      const [n1, alice] = [await load("balsa:node:n1"), await load("balsa:client:alice")];
+      const { port, address, sockets } = await serve(n1);
+      const ask = async () => answer(await call(port, alice, { address, node: "n1" }));
+      expect(await ask()).toBe("alice");
+      const isEnded = () => {
+        n1.endInvalid();
+        return sockets[0]?.destroyed;
+      };
+      expect(isEnded()).toBe(false);
+      onTestFinished(() => sockets.forEach((socket) => socket.destroy()));
+      return { n1, alice, upper: new X509Certificate(upper.pem), ask, isEnded };
+    }
+
+    it("is accepted by both sides until the own certificate is revoked", async () => {
+      const { n1, alice, ask, isEnded } = await connected();
+      n1.revoked = new Set([alice.certificate?.serialNumber ?? ""]);
+      expect([isEnded(), await ask()]).toEqual([true, "its certificate was revoked"]);
+    });
+
+    it("is refused by both sides once an intermediate is revoked", async () => {
+      const { n1, alice, upper, ask, isEnded } = await connected();
+      n1.revoked = new Set([upper.serialNumber]);
+      expect(isEnded()).toBe(true);
+      expect(await ask()).toContain("an intermediate authority that was revoked");
+      alice.revoked = n1.revoked;
+      await expect(ask()).rejects.toThrow("an intermediate authority that was revoked");
+    });
+
+    it("loses its connections when an intermediate expires", async () => {
+      const { upper, isEnded } = await connected();
+      const clock = vi.spyOn(systemClock, "wallMs").mockReturnValue(expiryOf(upper) + 1);
+      onTestFinished(() => clock.mockRestore());
+      expect(isEnded()).toBe(true);
+    });
+
+    it("loses its connections when the root is replaced", async () => {
+      const { n1, isEnded } = await connected();
+      const other = await stranger.files("balsa:node:n1");
+      for (const part of ["ca", "cert", "key"] as const)
+        writeFileSync(n1.files[part] ?? "", readFileSync(other[part]));
+      await n1.refresh();
+      expect(isEnded()).toBe(true);
+    });
+  },
+);
 
 describe("a TLS port", () => {
   it("knows each client by its certificate, or why it does not", async () => {

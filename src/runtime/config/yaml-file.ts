@@ -15,11 +15,11 @@ import type { z } from "zod";
 import { LogError } from "../../common/errors.ts";
 import { nearest } from "./quantity.ts";
 
-const MAX_DEPTH = 32;
+const MAX_YAML_DEPTH = 32;
 /** Words, signs and spaces. The parser needs several hundred bytes for each. */
-const MAX_TOKENS = 250_000;
+const MAX_YAML_TOKENS = 250_000;
 /** Characters of all keys and values, after each alias is replaced by what it names. */
-const MAX_EXPANDED_LENGTH = 2 << 20;
+const MAX_YAML_LENGTH = 2 << 20;
 
 /** A value of a YAML file, with its line. Aliases are resolved. */
 export type YamlNode = { readonly line: number } & (
@@ -96,8 +96,10 @@ function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
   let count = 0;
   for (const lexeme of new Lexer().lex(text)) {
     yield* parser.next(lexeme);
-    if (parser.stack.length > MAX_DEPTH) throw mistake(`is nested more than ${MAX_DEPTH} deep`);
-    if (++count > MAX_TOKENS) throw mistake(`the file has more than ${MAX_TOKENS} words and signs`);
+    if (parser.stack.length > MAX_YAML_DEPTH)
+      throw mistake(`is nested more than ${MAX_YAML_DEPTH} deep`);
+    if (++count > MAX_YAML_TOKENS)
+      throw mistake(`the file has more than ${MAX_YAML_TOKENS} words and signs`);
   }
   yield* parser.end();
 }
@@ -153,8 +155,8 @@ class TreeBuilder {
 
   #count(length: number, line: number): void {
     this.#length += length;
-    if (this.#length > MAX_EXPANDED_LENGTH)
-      throw new YamlMistake(line, `aliases expand to more than ${MAX_EXPANDED_LENGTH >> 20} MiB`);
+    if (this.#length > MAX_YAML_LENGTH)
+      throw new YamlMistake(line, `aliases expand to more than ${MAX_YAML_LENGTH >> 20} MiB`);
   }
 }
 

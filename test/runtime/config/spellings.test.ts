@@ -1,0 +1,153 @@
+import { describe, expect, it } from "vitest";
+import { parseSetting, settingNamed } from "../../../src/cli/settings-text.ts";
+import { resolveConfig } from "../../../src/runtime/config/config.ts";
+import { CONFIG_KEYS } from "../../../src/runtime/config/keys.ts";
+import { variablesIn } from "../../../src/runtime/config/variables.ts";
+
+type Texts = Readonly<Record<string, string>>;
+
+function resolve(text: string, environment: Texts = {}, flags: Texts = {}) {
+  const file = { path: "f", text: `${text}\nnode.data-dir: d\n` };
+  return resolveConfig({ file, environment, flags });
+}
+
+const settingsOf = (...given: Parameters<typeof resolve>) => resolve(...given).config.node.settings;
+
+describe("a file with the names of other logs", () => {
+  it("loads with their meaning, and gets one notice for each key without effect", () => {
+    const { config, notices } = resolve(`log:
+  segment: { bytes: 4096, ms: 1000 }
+  retention: { bytes: -1, ms: 5000, check_interval_ms: 10 }
+  compaction: { enabled: true, min_cleanable_ratio: .25, threads: 3 }
+  index:
+    interval_bytes: 512
+    size_max_bytes: 1024`);
+    expect(config.node.cleanerThreads).toBe(3);
+    expect(config.node.settings).toMatchObject({
+      segmentBytes: 4096,
+      segmentMs: 1000,
+      retentionBytes: undefined,
+      retentionMs: 5000,
+      cleanupPolicy: "compact,delete",
+      minCleanableDirtyRatio: 0.25,
+    });
+    expect(notices).toEqual([
+      'f:3: "log.retention.check_interval_ms" has no effect: retention is checked every second',
+      'f:6: "log.index.interval_bytes" has no effect: the index has one entry for every batch',
+      expect.stringMatching(/^f:7: "log.index.size_max_bytes" has no effect: an index grows/),
+    ]);
+  });
+
+  it("gets Balsa's spelling of every key in one error when its section is another", () => {
+    const text = `segmented_log:
+  segments: { size_bytes: 1, time_ms: 1, index_interval: 1 }
+  retention: { size_bytes: 1, time_ms: 1, check_interval: 1 }
+  compaction: { enabled: true, strategy: compact, min_ratio: 1, threads: 1 }
+  performance: { mmap_indices: true, zero_copy: true, compression: lz4 }`;
+    const advice = [
+      ...["log.segment.bytes", "log.segment.ms", "leave it out"],
+      ...["log.retention.bytes", "log.retention.ms", "leave it out"],
+      ...["log.cleanup.policy", "log.cleanup.policy", "log.min.cleanable.dirty.ratio"],
+      ...["log.cleaner.threads", "leave it out", "leave it out", "log.compression.type"],
+    ];
+    const lines = advice.map((one) => `f:\\d: unknown key "[^"]+", (Balsa's key is ")?${one}.*`);
+    expect(() => resolve(text)).toThrow(new RegExp(`^${lines.join("\n")}$`));
+  });
+
+  it.each([
+    [
+      "log.compaction.enabled: false\nlog.cleanup.policy: compact",
+      "f:1: log.compaction.enabled: contradicts log.cleanup.policy of f:2",
+    ],
+    ["log.roll.ms: 5\nlog.segment.ms: 6", 'f:2: "log.segment.ms" is set twice, first at f:1'],
+    ["log.retention.hours: 168", 'Balsa\'s key is "log.retention.ms", with a unit'],
+    ["log.retention.ms: -2", 'f:1: log.retention.ms: "-2" is not a duration'],
+    ["log.segment.bytes: -1", 'f:1: log.segment.bytes: "-1" is not a size'],
+    ["log.segment.bytes: 64M", "write MiB (powers of 1024) or MB (of 1000)"],
+    ["tls.ca: 007", 'f:1: "tls.ca" is a number for YAML: write "007" or "7", in quotes'],
+    ["tls.ca: M\uFFFDller", "f:1: is not UTF-8"],
+    ["log: 5", 'f:1: "log" is a section'],
+    ["log:\n\tsegment.ms: 5", "f:2: is indented with a tab"],
+    ["log.segment.ms: 5\n---", "f:3: a second document begins"],
+  ])("is refused when it says %j", (text, message) => expect(() => resolve(text)).toThrow(message));
+});
+
+describe("a value", () => {
+  it.each([
+    ["retention.ms", "-1", undefined],
+    ["retention.bytes", "unlimited", undefined],
+    ["segment.ms", "-1", undefined],
+    ["local.retention.ms", "-2", undefined],
+    ["local.retention.bytes", "-2", undefined],
+    ["retention.bytes", "1TiB", 2 ** 40],
+    ["retention_ms", "2 days", 172_800_000],
+    ["cleanup.policy", "delete,compact", "compact,delete"],
+    ["cleanup.policy", "Compact, Delete", "compact,delete"],
+    ["remote.storage.enable", "Off", false],
+  ])("%s=%s is the same in a file, flag, variable and `config set`", (key, text, expected) => {
+    const name = settingNamed(key);
+    const flag = key.replaceAll(/[._]/g, "-");
+    const variable = flag.replaceAll("-", "_").toUpperCase();
+    const found = [
+      settingsOf(`log.${key}: ${text}`)[name],
+      settingsOf("", {}, { [flag]: text })[name],
+      settingsOf("", { [`BALSA_${variable}`]: text })[name],
+      settingsOf("", { [`BALSA_LOG_${variable}`]: text })[name],
+      parseSetting(name, text) ?? undefined,
+    ];
+    expect(found).toEqual(Array.from({ length: 5 }, () => expected));
+  });
+
+  it("of -1 in a flag removes the limit of the file", () => {
+    const flags = { "retention-ms": "-1" };
+    expect(settingsOf("log.retention.ms: 1h", {}, flags).retentionMs).toBeUndefined();
+  });
+
+  it("may be a list, an alias, or any number of YAML, beside empty sections", () => {
+    const text = `tls:\nraft:\n# none\nlog:
+  cleanup.policy: [delete, compact]\n  segment.bytes: &size 1e6\n  retention.bytes: *size`;
+    expect(settingsOf(text)).toMatchObject({
+      cleanupPolicy: "compact,delete",
+      retentionBytes: 1e6,
+    });
+  });
+
+  it("has ~/ expanded in a path, and a notice for what a shell would expand besides", () => {
+    const flags = { "data-dir": "~/balsa" };
+    const { config, notices } = resolve("access.file: $HOME/a", { HOME: "/h" }, flags);
+    expect([config.node.dataDirectory, config.accessFile]).toEqual(["/h/balsa", "$HOME/a"]);
+    expect(notices).toEqual(["f:1: access.file is used as it is written: only ~/ is expanded"]);
+  });
+});
+
+describe("a variable", () => {
+  it("may have the name of any key", () => {
+    for (const { key } of CONFIG_KEYS) {
+      const name = `BALSA_${key.replaceAll(/[.-]/g, "_").toUpperCase()}`;
+      expect(variablesIn({ [name]: "1" })[0]?.meaning).toEqual({ type: "setting", key });
+    }
+  });
+
+  it("is refused when the other one of its setting differs, or when it is mistyped", () => {
+    expect(() => resolve("", { BALSA_SEGMENT_MS: "1h", BALSA_LOG_SEGMENT_MS: "2h" })).toThrow(
+      "BALSA_LOG_SEGMENT_MS: BALSA_SEGMENT_MS sets log.segment.ms too; keep one",
+    );
+    expect(() => resolve("", { BALSA_LOG_CLEANUP_POLCY: "compact" })).toThrow(
+      "did you mean BALSA_LOG_CLEANUP_POLICY?",
+    );
+  });
+
+  it("gets a notice when it is unknown, unless Kubernetes set it", () => {
+    const { notices } = resolve("", {
+      BALSA_LOG_RETENTION_HOURS: "1",
+      BALSA_PORT: "7101",
+      BALSA_PEERS_PORT: "tcp://10.0.0.1:7201",
+      BALSA_PEERS_PORT_7201_TCP_ADDR: "10.0.0.1",
+      BALSA_SERVICE_PORT_CLIENT: "7101",
+    });
+    expect(notices).toEqual([
+      expect.stringMatching(/^BALSA_LOG_RETENTION_HOURS: is ignored: .*"log.retention.ms"/),
+      "BALSA_PORT: is ignored: unknown variable",
+    ]);
+  });
+});

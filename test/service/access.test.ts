@@ -192,6 +192,10 @@ describe("the access file", () => {
     ["clients:\n", 0],
     ["clients:\n  alice: [read]\n  bob:\nanonymous:\nrevoked:\n#  - 8C36\n", 2],
     ["clients:\n  alice: &all [read]\n  bob: *all", 2],
+    [
+      `tokens:\n  ci:\n    sha256: ${"a".repeat(64)}\n    rights: []\n    expires:`,
+      "access.yaml:5: tokens.expires: is no date such as 2027-01-31",
+    ],
     ["revoked: [1A]\nrevoked: [1B]", "access.yaml:2: the key of line 1 is there twice"],
     [`tokens:\n  ci: { sha256: ${"a".repeat(64)} }`, "access.yaml:2: tokens.rights: is missing"],
     ["clients:\n  alice: [reed]", "access.yaml:2: clients: a right is one of read, append, admin"],

@@ -72,11 +72,7 @@ export function parseYaml(text: string): YamlNode {
   let found: YamlNode = { type: "empty", line: 1 };
   for (const { contents, errors, warnings } of composer.compose(tokensOf(text, lines), true)) {
     const [error] = errors;
-    if (error !== undefined)
-      throw new YamlMistake(
-        lineAt(error.pos[0]),
-        SYNTAX_MISTAKES[error.code] ?? "is no valid YAML",
-      );
+    if (error !== undefined) throw syntaxMistake(text, lineAt(error.pos[0]), error.code);
     const tag = warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");
     if (tag !== undefined)
       throw new YamlMistake(lineAt(tag.pos[0]), "tags (!name) have no meaning here; use quotes");
@@ -87,6 +83,15 @@ export function parseYaml(text: string): YamlNode {
     found = node;
   }
   return found;
+}
+
+/** Names first what an editor does not show, and what comes with a copy from a web page. */
+function syntaxMistake(text: string, line: number, code: ErrorCode): YamlMistake {
+  const written = text.split("\n")[line - 1] ?? "";
+  if (written.includes("\u00A0"))
+    return new YamlMistake(line, "has a no-break space; YAML needs a plain one");
+  if (written.startsWith("```")) return new YamlMistake(line, "remove the ``` of Markdown");
+  return new YamlMistake(line, SYNTAX_MISTAKES[code] ?? "is no valid YAML");
 }
 
 function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
@@ -162,7 +167,7 @@ class TreeBuilder {
 
 /** A kind of YAML file. */
 export interface YamlFormat<Content> {
-  /** Gets every scalar as a text, and an empty value as undefined. */
+  /** Gets every scalar as a text, and an empty value as an empty text. */
   readonly schema: z.ZodType<Content>;
   /** The keys of the format. Messages show no others, which may be secrets. */
   readonly keys: readonly string[];
@@ -177,7 +182,7 @@ export function parseYamlAs<Content>(
 ): Content {
   try {
     const tree = parseYaml(text);
-    const found = schema.safeParse(plainOf(tree) ?? {});
+    const found = schema.safeParse(plainOf(tree) || {});
     if (found.success) return found.data;
     throw mistakeOf(tree, found.error.issues, keys);
   } catch (thrown) {
@@ -191,7 +196,7 @@ function plainOf(node: YamlNode): unknown {
   if (node.type === "list") return node.items.map(plainOf);
   if (node.type === "map")
     return Object.fromEntries([...node.entries].map(([key, { value }]) => [key, plainOf(value)]));
-  return node.type === "text" ? node.text : undefined;
+  return node.type === "text" ? node.text : "";
 }
 
 function mistakeOf(

@@ -66,6 +66,7 @@ describe("a file with the names of other logs", () => {
     ["log.segment.bytes: 64M", "write MiB (powers of 1024) or MB (of 1000)"],
     ["tls.ca: 007", 'f:1: "tls.ca" is a number for YAML: write "007" or "7", in quotes'],
     ["tls.ca: M\uFFFDller", "f:1: is not UTF-8"],
+    ["log.segment.ms:\u00A05", "f:1: has a no-break space"],
     ["log: 5", 'f:1: "log" is a section'],
     ["log:\n\tsegment.ms: 5", "f:2: is indented with a tab"],
     ["log.segment.ms: 5\n---", "f:3: a second document begins"],

@@ -53,7 +53,7 @@ describe.each(Object.entries(PARSERS))("the parser of a %s", (_, parse) => {
 
   it("accepts a mutated file, or refuses it as invalid and names the file", () => {
     const samples = [
-      "node: { id: n1, data-dir: d }\ncluster:\n  voters: { n1: 127.0.0.1:1 }\nlog:\n  roll.ms: 1h\n",
+      "node: { id: n1, data-dir: d }\ncluster.voters: { n1: a:1 }\nlog:\n  roll.ms: 1h\n",
       `clients:\n  a: &r [read]\ntokens:\n  ci: { sha256: ${KEY}, rights: *r }\nrevoked:\n- 1A\n`,
       "summary: one\ncalm: 1s-2s\nat-once: 2\nfaults:\n  - { do: kill, for: 1s }\n",
       `# a comment\n${KEY}\n`,

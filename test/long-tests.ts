@@ -18,6 +18,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/lost-entry.test.ts",
   "test/cli/members.test.ts",
   "test/cli/producer.test.ts",
+  "test/cli/named-files.test.ts",
   "test/cli/offline-tools.test.ts",
   "test/cli/operating.test.ts",
   "test/cli/other-cluster.test.ts",

@@ -7,9 +7,8 @@ name: balsa
 
 x-node: &node
   image: balsa
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
+  # n1 builds the image for all three. A registry may have a stranger's of that name.
+  pull_policy: never
   # A node that was removed from the cluster ends with 0, and stays down.
   restart: on-failure
   # A leader hands over before it stops.
@@ -27,6 +26,9 @@ x-settings: &settings
 services:
   n1:
     <<: *node
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
     environment: { <<: *settings, BALSA_NODE_ID: n1 }
     volumes: ["n1:/data"]
   n2:

@@ -39,6 +39,29 @@ describe("the Compose file", () => {
     expect(volumes).toEqual(names.map((name) => [`${name}:/data`]));
     expectCluster([...composeEnvironments().values()].map(configOf), names);
   });
+
+  it("builds the image of all nodes once, and never pulls one of that name", () => {
+    const { services } = parse(readFileSync("deploy/compose.yaml", "utf8"), { merge: true }) as {
+      readonly services: Readonly<Record<string, object>>;
+    };
+    const all = Object.values(services);
+    expect(all.filter((service) => "build" in service)).toHaveLength(1);
+    for (const one of all) expect(one).toMatchObject({ image: "balsa", pull_policy: "never" });
+  });
+});
+
+describe("the ignore files", () => {
+  const lines = (path: string) => readFileSync(path, "utf8").split("\n");
+
+  it.each(["certs/", "*.key", "*.pem", "*.token", ".env", "data/", "/backup/", "/backups/"])(
+    "keep %s out of the repository and out of the image",
+    (pattern) => {
+      expect(lines(".gitignore")).toContain(pattern);
+      // Git's patterns hold in every folder unless they begin with a slash, Docker's at the root.
+      const forDocker = pattern.startsWith("/") ? pattern.slice(1) : `**/${pattern}`;
+      expect(lines(".dockerignore")).toContain(forDocker);
+    },
+  );
 });
 
 const KINDS = { PodDisruptionBudget, Service, StatefulSet };

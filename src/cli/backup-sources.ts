@@ -9,7 +9,7 @@ import type { NodeConnections } from "../wire/calls.ts";
 import type { WireNodeStatus } from "../wire/log-messages.ts";
 import { allSegments } from "../wire/segment-pages.ts";
 import {
-  askStatus,
+  askFullStatus,
   explainAdvertised,
   type ClusterArguments,
   leaderOf,
@@ -40,7 +40,7 @@ export async function findSources(
   const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
     new NodeFiles(nodeId, clientAddress, connections, timeout);
   do {
-    const all = await askStatus(resolveEndpoints(endpoints), timeout);
+    const all = await askFullStatus(resolveEndpoints(endpoints), timeout);
     const names = all.map(({ nodeId }) => nodeId);
     if (wanted !== undefined && !names.includes(wanted))
       throw invalidValue("--from-node", `there is no node ${wanted}`, `nodes: ${names.join(", ")}`);

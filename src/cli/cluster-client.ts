@@ -139,7 +139,7 @@ async function explained(thrown: unknown, endpoints: readonly string[]): Promise
   if (!(thrown instanceof LogError) || thrown.outcome === "unknown") return thrown;
   if (thrown.code !== "UNAVAILABLE" && thrown.code !== "TIMEOUT") return thrown;
   try {
-    const nodes = await askBriefStatus(endpoints, DIAGNOSIS_TIMEOUT_MS);
+    const nodes = await askStatus(endpoints, DIAGNOSIS_TIMEOUT_MS);
     if (nodes.some(({ role }) => role === "leader")) return thrown;
     const up = nodes.filter(({ role }) => role !== "down").map(({ nodeId }) => nodeId);
     const message = `no node leads: ${up.join(", ")} of ${nodes.length} up`;
@@ -252,15 +252,12 @@ type Nodes = readonly WireNodeStatus[];
  * The status of all nodes, without their segments.
  * @throws LogError of the last endpoint when none answers
  */
-export async function askBriefStatus(
-  endpoints: readonly string[],
-  timeoutMs: number,
-): Promise<Nodes> {
+export async function askStatus(endpoints: readonly string[], timeoutMs: number): Promise<Nodes> {
   return (await askAll(endpoints, timeoutMs, { cluster: true, brief: true })).nodes;
 }
 
-/** As {@link askBriefStatus}, with all segments: its cost grows with the log. */
-export function askStatus(endpoints: readonly string[], timeoutMs: number): Promise<Nodes> {
+/** As {@link askStatus}, with all segments: its cost grows with the log. */
+export function askFullStatus(endpoints: readonly string[], timeoutMs: number): Promise<Nodes> {
   let asked = endpoints;
   return statusWithSegments(async (request) => {
     const answer = await askAll(asked, timeoutMs, request);
@@ -379,7 +376,7 @@ export async function addressOfNode(
   if (node.includes(":")) return parseAddress(node);
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  const nodes = await askBriefStatus(endpoints, args.timeout);
+  const nodes = await askStatus(endpoints, args.timeout);
   const found = nodes.find(({ nodeId }) => nodeId === node);
   if (found !== undefined && found.clientAddress !== "") return found.clientAddress;
   const names = nodes.map(({ nodeId }) => nodeId).join(", ");

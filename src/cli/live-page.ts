@@ -4,7 +4,7 @@ import type { Readable } from "node:stream";
 import type { Client, Producer } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import type { AppendRecord, StructurePicture, Subject } from "../common/scene.ts";
-import { askBriefStatus, clientIdentity, clusterAccess } from "./cluster-client.ts";
+import { askStatus, clientIdentity, clusterAccess } from "./cluster-client.ts";
 import { packagePath } from "./package-files.ts";
 import { LOG_DIRECTORY } from "../storage/disk/layout.ts";
 import type { LiveCluster, LiveNode } from "../view/live-cluster.ts";
@@ -211,7 +211,7 @@ export async function findNodes(
       if (nodes[0] !== undefined) given.set(nodes[0].nodeId, address);
     }),
   );
-  const members = await askBriefStatus(endpoints, timeoutMs);
+  const members = await askStatus(endpoints, timeoutMs);
   return members.map(({ nodeId, clientAddress }) => {
     return { nodeId, address: given.get(nodeId) ?? clientAddress };
   });

@@ -5,7 +5,7 @@ import { ageText, bytesText } from "../../runtime/config/quantity.ts";
 import type { WireMember } from "../../wire/admin-messages.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
 import {
-  askBriefStatus,
+  askStatus,
   clusterAccess,
   type ClusterArguments,
   clusterFlags,
@@ -321,7 +321,7 @@ async function findings(stop: string | undefined, args: ClusterArguments): Promi
 async function observe(args: ClusterArguments): Promise<Observed> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  const nodes = await askBriefStatus(endpoints, args.timeout);
+  const nodes = await askStatus(endpoints, args.timeout);
   const { callNode } = await import("../../wire/calls.ts");
   const { adminService, logService } = await import("../../wire/protos.ts");
   const access = await clusterAccess();

@@ -6,7 +6,7 @@ import { bytesText } from "../../runtime/config/quantity.ts";
 import type { Method } from "../../wire/protos.ts";
 import { allSegments } from "../../wire/segment-pages.ts";
 import {
-  askStatus,
+  askFullStatus,
   clusterAccess,
   type ClusterArguments,
   clusterFlags,
@@ -127,7 +127,7 @@ async function addCluster(files: BundleFiles, args: ClusterArguments): Promise<E
   return files.collect("the cluster", async () => {
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const nodes = await askStatus(endpoints, timeout);
+    const nodes = await askFullStatus(endpoints, timeout);
     files.add("status.json", nodes);
     const access = await clusterAccess();
     const up = nodes.filter(({ role }) => role !== "down");

@@ -2,7 +2,7 @@ import type { Client, LogRecord } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LocateResponse } from "../../wire/log-messages.ts";
 import {
-  askBriefStatus,
+  askStatus,
   clusterAccess,
   clusterFlags,
   leaderOf,
@@ -35,7 +35,7 @@ export const get = defineCommand({
     const { callNode } = await import("../../wire/calls.ts");
     const { logService } = await import("../../wire/protos.ts");
     const endpoints = resolveEndpoints(args.endpoints);
-    const leader = leaderOf(await askBriefStatus(endpoints, timeout));
+    const leader = leaderOf(await askStatus(endpoints, timeout));
     const access = await clusterAccess();
     const address = leader?.clientAddress ?? endpoints[0] ?? "";
     const location = await callNode(address, logService().Locate, { offset }, timeout, access);

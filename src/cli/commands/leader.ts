@@ -1,6 +1,6 @@
 import type { TraceEvent } from "../../common/trace.ts";
 import {
-  askBriefStatus,
+  askStatus,
   type ClusterArguments,
   clusterFlags,
   leaderOf,
@@ -23,7 +23,7 @@ export const show = defineCommand({
   async run(args) {
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const leader = leaderOf(await askBriefStatus(endpoints, args.timeout));
+    const leader = leaderOf(await askStatus(endpoints, args.timeout));
     if (leader === undefined)
       throw new Failure(EXIT.noQuorum, "NO_QUORUM", "no node leads", "see `balsa leader history`");
     const { nodeId, term, lastIndex, peers } = leader;

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
 import {
-  askStatus,
+  askFullStatus,
   clusterFlags,
   leaderOf,
   requireReachable,
@@ -38,7 +38,7 @@ export const status = defineCommand({
     if (watch !== undefined) return watchStatus(args.endpoints, watch, timeout, asJson);
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const nodes = await askStatus(endpoints, timeout);
+    const nodes = await askFullStatus(endpoints, timeout);
     if (writeOut === "table") await write(statusText(nodes));
     else if (writeOut === "json") await printObject("json", statusSummary(nodes), "");
     else await printRows(writeOut, nodes, columnsFor(leaderOf(nodes)));
@@ -82,7 +82,7 @@ async function watchStatus(
     let json: object;
     const endpoints = resolveEndpoints(endpointsFlag);
     try {
-      const nodes = await askStatus(endpoints, answerMs);
+      const nodes = await askFullStatus(endpoints, answerMs);
       text = statusText(nodes);
       json = statusSummary(nodes);
     } catch (thrown) {

@@ -4,7 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
 import {
-  askBriefStatus,
+  askStatus,
   clientIdentity,
   clusterFlags,
   leaderOf,
@@ -104,7 +104,7 @@ async function look(
   timeoutMs: number,
 ): Promise<Leading | string> {
   try {
-    const nodes = await askBriefStatus(endpoints, timeoutMs);
+    const nodes = await askStatus(endpoints, timeoutMs);
     const leader = leaderOf(nodes);
     const stopped = whyStopped(condition === "healthy" || leader === undefined ? nodes : [leader]);
     if (leader === undefined || stopped !== undefined) return stopped ?? "no node leads";

@@ -61,6 +61,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/runtime/maintenance/storm.test.ts",
   "test/runtime/rescue.test.ts",
   "test/scripts/soak.test.ts",
+  "test/parsers.test.ts",
   "test/service/tail.test.ts",
   "test/sim/campaign/shrink.test.ts",
   "test/sim/checkers/exact.test.ts",

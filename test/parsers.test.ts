@@ -20,6 +20,7 @@ import {
   countRecords,
   decodeRecordBatch,
   encodeRecordBatch,
+  joinBatch,
   splitBatch,
 } from "../src/wire/record-batch.ts";
 import { LineSplitter, readFromIn } from "../src/wire/record-lines.ts";
@@ -160,6 +161,12 @@ describe("Input that was costly", () => {
     ["nor a range", () => parseSkip("7-3")],
   ])("is refused quickly: %s", (message, parse) => {
     expectCheap(message, () => expect(parse).toThrow(message));
+  });
+
+  it("is decoded cheaply when it is a batch of nothing but empty headers", () => {
+    const record = { bytes: Buffer.alloc((1 << 20) - 8, Buffer.of(0x1a, 0)) };
+    const batch = joinBatch([record, record, record, record]);
+    expectCheap("headers", () => expect(decodeRecordBatch(batch).length).toBe(4));
   });
 
   it("is joined to a line when it arrives byte by byte", () => {

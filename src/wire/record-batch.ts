@@ -36,6 +36,8 @@ const SECOND_FIELD = 0x12;
 const THIRD_FIELD = 0x1a;
 
 const NO_HEADERS: readonly RecordHeader[] = [];
+/** Shared: a batch may have two million headers without a value. */
+const NO_BYTES: Uint8Array = new Uint8Array(0);
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 
 function fieldSize(length: number): number {
@@ -153,11 +155,11 @@ function readRecord(reader: ProtoReader, end: number): BatchRecord {
 
 function readHeader(reader: ProtoReader, end: number): RecordHeader {
   let name = "";
-  let value = new Uint8Array(0);
+  let value = NO_BYTES;
   while (reader.at < end) {
     const tag = reader.tag();
     if (tag === FIRST_FIELD) name = utf8.decode(reader.view());
-    else if (tag === SECOND_FIELD) value = reader.view() as Uint8Array<ArrayBuffer>;
+    else if (tag === SECOND_FIELD) value = reader.view();
     else reader.skip(tag);
   }
   if (reader.at !== end) reader.fail("a field runs over its header's end");

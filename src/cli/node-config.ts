@@ -40,14 +40,14 @@ export function configFlagsIn(args: object): Readonly<Record<string, string>> {
 }
 
 /**
- * The configuration of a node that is started in `directory` with these flags.
+ * The configuration of a node that is started in `directory` with these flags and variables.
  * @throws Failure or ConfigError
  */
 export async function loadConfig(
   flags: Readonly<Record<string, string>>,
   directory = process.cwd(),
+  environment: Readonly<NodeJS.ProcessEnv> = process.env,
 ): Promise<ResolvedConfig> {
-  const environment = process.env;
   const path = flags["config"] ?? (environment["BALSA_CONFIG"] || undefined);
   const variable = environment["BALSA_DATA_DIR"] || environment["BALSA_NODE_DATA_DIR"];
   if (path === undefined && flags["data-dir"] === undefined && !variable)
@@ -58,14 +58,19 @@ export async function loadConfig(
       "give --data-dir DIR for a single node, or --config FILE (cluster/n1.yaml)",
     );
   const { resolveConfig } = await import("../runtime/config/config.ts");
-  const file = path === undefined ? undefined : { path, text: await readText(path, directory) };
+  const home = environment["HOME"];
+  const file =
+    path === undefined ? undefined : { path, text: await readText(path, directory, home) };
   const resolved = resolveConfig({ flags, environment, file });
   refuseLiteralHome(resolved.config.node.dataDirectory, directory);
   return resolved;
 }
 
-function readText(path: string, directory: string): Promise<string> {
-  return readTextFile(resolve(directory, withHome(path)), { source: "--config", shown: path });
+function readText(path: string, directory: string, home?: string): Promise<string> {
+  return readTextFile(resolve(directory, withHome(path, home)), {
+    source: "--config",
+    shown: path,
+  });
 }
 
 /** Earlier versions made a directory named `~`. A node must not start empty beside its log. */

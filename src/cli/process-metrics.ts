@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import type { NodeMetrics } from "../runtime/metrics.ts";
 
@@ -28,11 +29,21 @@ export function addProcessMetrics(metrics: NodeMetrics): void {
  * Node has raised the limit as far as it may at its start.
  */
 export function openFileLimit(): number | undefined {
-  return ofLinux(() => {
+  const fromProc = ofLinux(() => {
     const limits = readFileSync("/proc/self/limits", "utf8");
     const [, soft] = /^Max open files\s+(\d+)/m.exec(limits) ?? [];
     return soft === undefined ? undefined : Number(soft);
   });
+  return fromProc ?? (inherited ??= askShell()).limit;
+}
+
+/** Asked once, at the start: a running node must not wait for a shell. */
+let inherited: ReturnType<typeof askShell> | undefined;
+
+/** A child inherits the limit of this process. */
+function askShell(): { readonly limit: number | undefined } {
+  const { stdout } = spawnSync("/bin/sh", ["-c", "ulimit -n"], { encoding: "utf8" });
+  return { limit: Number(stdout) || undefined };
 }
 
 /** Undefined where there is no /proc. */

@@ -11,7 +11,5 @@ it("the metrics of the process have their standard names and units", () => {
   expect(values["process_resident_memory_bytes"]).toBeGreaterThan(10e6);
   const age = Date.now() / 1000 - (values["process_start_time_seconds"] ?? 0);
   expect(Math.abs(age - process.uptime())).toBeLessThan(60);
-  if (process.platform === "linux")
-    expect(values["process_max_fds"]).toBeGreaterThan(values["process_open_fds"] ?? 0);
-  else expect(values).not.toHaveProperty("process_open_fds");
+  expect(values["process_max_fds"]).toBeGreaterThan(values["process_open_fds"] ?? 0);
 });

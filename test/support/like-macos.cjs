@@ -48,5 +48,8 @@ function limitSockets() {
 if (!isTool) {
   hideFiles();
   limitSockets();
+  // Some tests call esbuild, which would look for its program for macOS.
+  const esbuild = `@esbuild/${process.platform}-${process.arch}/bin/esbuild`;
+  process.env.ESBUILD_BINARY_PATH ??= require.resolve(esbuild);
   Object.defineProperty(process, "platform", { value: "darwin" });
 }

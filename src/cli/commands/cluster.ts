@@ -21,11 +21,16 @@ import {
   type LocalCluster,
   procfileFlag,
   readLocalCluster,
-  removeData,
   requireFreePorts,
 } from "../supervisor/local-cluster.ts";
 import { setupCommands } from "../supervisor/messages.ts";
 import { stopOrphans, untilGone } from "../supervisor/processes.ts";
+import {
+  lastRunPath,
+  removeData,
+  requireAsLastRun,
+  requireNamedOrKnown,
+} from "../supervisor/remove-data.ts";
 import { Supervisor } from "../supervisor/supervisor.ts";
 import { confirm, say } from "../terminal.ts";
 
@@ -57,7 +62,13 @@ export const up = defineCommand({
       say(`commands go to ${remote} and not to this cluster: \`balsa context use ${LOCAL}\``);
     if (cluster.isProcfileForeign)
       say("the Procfile here starts no node; these are the three that come with Balsa");
-    if (fresh) await removeData(cluster);
+    for (const { place, name, doubt, dataDirectory } of cluster.processes)
+      if (doubt !== undefined)
+        say(`${place}: ${doubt}; assuming that ${name} uses ${dataDirectory}`);
+    if (fresh) {
+      requireNamedOrKnown(cluster);
+      await removeData(cluster);
+    }
     if (detach) return startDetached(cluster, procfile, writeOut);
     const [first] = cluster.processes;
     if (first?.tls !== undefined) useIdentityOf(first.tls);
@@ -214,6 +225,7 @@ export const wipe = defineCommand({
         "the cluster is running: stop it first",
         "`balsa cluster down`",
       );
+    requireAsLastRun(cluster);
     const directories = cluster.processes.map(({ dataDirectory }) => dataDirectory);
     if (!yes)
       await confirm(
@@ -224,6 +236,7 @@ export const wipe = defineCommand({
     if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
     const removed = await removeData(cluster);
     rmSync(join(cluster.directory, "data", "supervisor.log"), { force: true });
+    rmSync(lastRunPath(cluster.directory), { force: true });
     const text =
       removed.length === 0 ? "there was nothing to delete" : `deleted ${removed.join(", ")}`;
     await printObject(writeOut, { removed }, text);

@@ -1,16 +1,17 @@
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { createServer } from "node:net";
-import { dirname, join, resolve } from "node:path";
+import { dirname, resolve } from "node:path";
 import { hostOf, portOf } from "../../common/address.ts";
-import { CONFIG_KEYS } from "../../runtime/config/keys.ts";
+import { readTextFileSync } from "../../common/system-text-file.ts";
 import { V8_FLAGS } from "../../runtime/v8-flags.ts";
 import type { TlsFiles } from "../../wire/tls.ts";
-import { isOurs } from "../../storage/disk/layout.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import { EXIT, Failure } from "../failure.ts";
-import { loadConfig } from "../node-config.ts";
+import { readArguments } from "../command.ts";
+import { start } from "../commands/start.ts";
+import { EXIT, Failure, reportOf } from "../failure.ts";
+import { configFlagsIn, loadConfig } from "../node-config.ts";
 import { packagePath, PROGRAM } from "../package-files.ts";
 import { shellWord } from "../shell-path.ts";
+import type { NodeStart } from "./shell-line.ts";
 
 const DEFAULT_PROCFILE = "Procfile";
 
@@ -25,6 +26,8 @@ export const procfileFlag = {
 interface ProcfileLine {
   readonly name: string;
   readonly command: string;
+  /** `Procfile:3` */
+  readonly place: string;
 }
 
 /** A line and the configuration of its node. Read before the start, which reports errors early. */
@@ -32,6 +35,10 @@ export interface NodeProcess extends ProcfileLine {
   readonly nodeId: string;
   /** Absolute. */
   readonly dataDirectory: string;
+  /** Why the node may use another directory. Absent: it is certain. */
+  readonly doubt: string | undefined;
+  /** Whether another terminal, with other variables, may find another directory. */
+  readonly usesEnvironment: boolean;
   readonly listenClient: string;
   readonly listenPeer: string;
   /** Absent: it serves no metrics. */
@@ -57,24 +64,36 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
   const path = resolve(procfile);
   const directory = dirname(path);
   const isDefault = procfile === DEFAULT_PROCFILE;
-  const text = isDefault && !existsSync(path) ? undefined : readProcfile(path, procfile);
-  const isForeign = text !== undefined && !text.split("\n").some(startsNode);
+  const hint = "run this where the Procfile is, or name it with --procfile";
+  const text =
+    isDefault && !existsSync(path) ? undefined : readTextFileSync(path, { shown: procfile, hint });
+  // Loaded here: many commands import this module for its flag.
+  const { readNodeStart, startsNode } = await import("./shell-line.ts");
+  const commands = text?.split("\n").map((line) => LINE.exec(line)?.[2] ?? line);
+  const isForeign = commands !== undefined && !commands.some(startsNode);
   if (isForeign && !isDefault)
     throw misread(`${procfile}: no line starts a node`, "a line is such as `n1: balsa start …`");
   const lines =
     text === undefined || isForeign
       ? BUILT_IN
-      : parseProcfile(text, procfile)
-          .filter(({ command }) => startsNode(command))
-          .map(withFlags);
+      : parseProcfile(text, procfile).filter(({ command }) => startsNode(command));
   const processes: NodeProcess[] = [];
-  for (const line of lines) processes.push(await nodeProcess(line, directory));
+  for (const line of lines) {
+    const node = await readNodeStart(line.command, directory)
+      .then((nodeStart) => nodeProcess(line, nodeStart))
+      .catch((thrown: unknown) => {
+        const { message, hint: next } = reportOf(thrown);
+        throw misread(`${line.place}: ${message}`, next);
+      });
+    const other = processes.find(({ dataDirectory }) => dataDirectory === node.dataDirectory);
+    if (other !== undefined)
+      throw misread(
+        `${line.place}: ${other.name} and ${node.name} both use ${node.dataDirectory}`,
+        "give each its own; a BALSA_DATA_DIR of this terminal counts for all nodes",
+      );
+    processes.push(node);
+  }
   return { directory, processes, isProcfileForeign: isForeign };
-}
-
-/** Whether a command, or a line of a Procfile, runs `balsa start`. */
-function startsNode(command: string): boolean {
-  return /^[^#]*\b(?:balsa(?:\.js)?|cli\/main\.js)["']?\s+start\b/.test(command);
 }
 
 /** The nodes of `cluster/` in this package. Their data directories are relative. */
@@ -82,52 +101,45 @@ const BUILT_IN = ["n1", "n2", "n3"].map((name) => {
   const config = packagePath(`cluster/${name}.yaml`);
   const words = [process.execPath, ...V8_FLAGS, PROGRAM];
   const command = [...words, "start", "--config", config].map(shellWord).join(" ");
-  return { name, command: `exec ${command}`, flags: { config } };
+  return { name, command: `exec ${command}`, place: name };
 });
+
+const LINE = /^\s*([A-Za-z0-9_-]+):\s*(\S.*)$/;
 
 /** `name: command` lines; blank lines and `#` comments are skipped. */
 export function parseProcfile(text: string, path: string): readonly ProcfileLine[] {
   const lines: ProcfileLine[] = [];
   for (const [at, line] of text.split("\n").entries()) {
     if (line.trim() === "" || line.trimStart().startsWith("#")) continue;
-    const [, name, command] = /^\s*([A-Za-z0-9_-]+):\s*(\S.*)$/.exec(line) ?? [];
+    const place = `${path}:${at + 1}`;
+    const [, name, command] = LINE.exec(line) ?? [];
     if (name === undefined || command === undefined)
-      throw misread(`${path}:${at + 1}: a line must be "name: command"`);
+      throw misread(`${place}: a line must be "name: command"`);
     if (lines.some((other) => other.name === name))
-      throw misread(`${path}:${at + 1}: "${name}" is there twice`);
-    lines.push({ name, command: command.trim() });
+      throw misread(`${place}: "${name}" is there twice`);
+    lines.push({ name, command: command.trim(), place });
   }
   if (lines.length === 0) throw misread(`${path}: it names no process`);
   return lines;
 }
 
-/** A node, and the flags of its `start`. */
-interface NodeLine extends ProcfileLine {
-  readonly flags: Readonly<Record<string, string>>;
-}
-
-function withFlags(line: ProcfileLine): NodeLine {
-  const words = line.command.split(/\s+/);
-  const at = words.indexOf("start");
-  const flags = new Map<string, string>();
-  for (let next = at + 1; next < words.length; next++) {
-    const [flag = "", inline] = (words[next] ?? "").replace(/^--/, "").split("=", 2);
-    const isSwitch = CONFIG_KEYS.some((key) => key.flag === flag && key.kind === "switch");
-    flags.set(flag, inline ?? (isSwitch ? "true" : (words[++next] ?? "")));
-  }
-  return { ...line, flags: Object.fromEntries(flags) };
-}
-
 async function nodeProcess(
-  { name, command, flags }: NodeLine,
-  directory: string,
+  line: ProcfileLine,
+  { command, directory, environment, words, doubt }: NodeStart,
 ): Promise<NodeProcess> {
-  const { config } = await loadConfig(flags, directory);
+  if (command.includes("\uFFFD")) throw misread("it is no text in UTF-8", "save the file as UTF-8");
+  const flags = configFlagsIn(readArguments("start", start, words) ?? {});
+  const { config } = await loadConfig(flags, directory, environment);
+  const inherits = Object.keys(process.env).some((name) =>
+    /^BALSA_(CONFIG|.*DATA_DIR)$/.test(name),
+  );
   return {
-    name,
+    ...line,
     command,
     nodeId: config.node.nodeId,
     dataDirectory: resolve(directory, config.node.dataDirectory),
+    doubt,
+    usesEnvironment: inherits || command.includes("$"),
     listenClient: config.listenClient,
     listenPeer: config.listenPeer,
     listenHttp: config.listenHttp,
@@ -141,19 +153,6 @@ function filesIn(directory: string, { ca, cert = "", key = "" }: TlsFiles) {
     tlsCert: resolve(directory, cert),
     tlsKey: resolve(directory, key),
   };
-}
-
-function readProcfile(path: string, shown: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code !== "ENOENT") throw misread(`${shown}: cannot be read (${code})`);
-    throw misread(
-      `${shown}: there is no such file`,
-      "run this where the Procfile is, or name it with --procfile",
-    );
-  }
 }
 
 function misread(message: string, hint?: string): Failure {
@@ -189,30 +188,4 @@ function bindError(address: string): Promise<string | undefined> {
     server.once("error", (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
     server.listen(portOf(address), hostOf(address), () => server.close(() => resolve(undefined)));
   });
-}
-
-/**
- * Deletes the nodes' data directories; returns those that existed. Deletes nothing when it throws.
- * @throws Failure when one holds foreign files, or FatalError("io") when a process uses one
- */
-export async function removeData({ processes }: LocalCluster): Promise<readonly string[]> {
-  const present: string[] = [];
-  for (const { dataDirectory } of processes) {
-    const names = await nodeFileSystem.list(dataDirectory);
-    if (names === undefined) continue;
-    const foreign = names.find((name) => !isOurs(name));
-    if (foreign !== undefined)
-      throw new Failure(
-        EXIT.io,
-        "IO",
-        `${join(dataDirectory, foreign)} is not Balsa's`,
-        "nothing was deleted",
-      );
-    present.push(dataDirectory);
-  }
-  const locks = [];
-  for (const directory of present) locks.push(await nodeFileSystem.lock(directory));
-  for (const directory of present) rmSync(directory, { recursive: true });
-  for (const lock of locks) await lock.release();
-  return present;
 }

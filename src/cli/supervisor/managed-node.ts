@@ -1,16 +1,15 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { delimiter, dirname } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { identify, type ProcessIdentity } from "../../storage/node-process-identity.ts";
 import { isLeaderReady, type LogLine, parseLogLine } from "../log-line.ts";
 import type { ProcessReport, ProcessState } from "./control.ts";
-import { BIN } from "../shell-path.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 import { WriteWatch } from "./messages.ts";
 import { NodeLog, nodeLogPath } from "./node-log.ts";
 import { signalGroup } from "./processes.ts";
+import { shellEnvironment } from "./shell-line.ts";
 
 /** How long a node may take to stop in good order before it is killed. */
 const STOP_GRACE_MS = 10_000;
@@ -74,16 +73,13 @@ export class ManagedNode {
   identified: Promise<void> = Promise.resolve();
 
   start(): void {
-    // A Procfile may say `balsa start`, also where the terminal does not find that.
-    const path = [dirname(process.execPath), process.env["PATH"] ?? "", BIN].join(delimiter);
-    // The shell must not end before the node: the next start would find the directory in use.
-    const child = spawn("/bin/sh", ["-c", inPlaceOfShell(this.spec.command)], {
+    const child = spawn("/bin/sh", ["-c", this.spec.command], {
       cwd: this.#directory,
       // In a group of its own, so that Ctrl-C reaches it only through its supervisor.
       detached: true,
       // It stops when its stdin closes, so it does not outlive a killed supervisor.
       stdio: ["pipe", "pipe", "pipe"],
-      env: { ...process.env, PATH: path, BALSA_SUPERVISED: "1" },
+      env: shellEnvironment(),
     });
     this.#child = child;
     this.identified = this.#identify(child);
@@ -213,9 +209,4 @@ export class ManagedNode {
     this.#state = state;
     this.#sinceMs = Date.now();
   }
-}
-
-/** Adds `exec` to a line that is one program and its arguments. */
-export function inPlaceOfShell(command: string): string {
-  return /^(?!exec )[\w./-]+( [^;&|]*)?$/.test(command) ? `exec ${command}` : command;
 }

@@ -21,6 +21,7 @@ import {
 import { type LocalCluster, type NodeProcess, requireFreePorts } from "./local-cluster.ts";
 import { ManagedNode } from "./managed-node.ts";
 import { clientOf, Narrator, WriteWatch } from "./messages.ts";
+import { writeLastRun } from "./remove-data.ts";
 
 const LEADER_PATIENCE_MS = 10_000;
 const PUBLISH_RETRY_MS = 1_000;
@@ -307,7 +308,8 @@ export class Supervisor {
     for (const spec of processes.filter(({ name }) => names.includes(name))) {
       const at = this.#nodes.findIndex(({ name }) => name === spec.name);
       const old = this.#nodes[at];
-      if (old?.spec.command === spec.command) continue;
+      if (old?.spec.command === spec.command && old.spec.dataDirectory === spec.dataDirectory)
+        continue;
       await old?.stop();
       await requireFreePorts([spec]);
       this.#nodes.splice(old === undefined ? this.#nodes.length : at, 1, this.#manage(spec));
@@ -394,6 +396,10 @@ export class Supervisor {
         endpoints: this.#endpoints(),
         nodes: this.#reports(),
       });
+      await writeLastRun(
+        this.#cluster.directory,
+        this.#nodes.map(({ spec }) => spec),
+      );
       this.#fileWatch.succeeded();
     } catch (error) {
       this.#fileWatch.failed(error);

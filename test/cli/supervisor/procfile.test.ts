@@ -46,7 +46,7 @@ describe("a Procfile", () => {
     });
 
     it("is left alone: the cluster has the three nodes that come with Balsa", async () => {
-      write("web: npm start", "release.1: bin/migrate", "# balsa start");
+      write("web: npm start", "release.1: bin/migrate", "# n1: balsa start");
       const { processes, isProcfileForeign } = await readLocalCluster("Procfile");
       expect(isProcfileForeign).toBe(true);
       expect(processes.map(({ dataDirectory }) => dataDirectory)).toEqual(

@@ -2,7 +2,9 @@ import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { Sequencer } from "../common/promises.ts";
 import type { GroupOpened } from "../wire/log-messages.ts";
+import { invalid, kindOf } from "./append-arguments.ts";
 import type { AppendAck } from "./append-buffer.ts";
+import { changed } from "./binding.ts";
 import { Backoff, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
 import { FINAL, GroupMember } from "./group-member.ts";
 import {
@@ -61,6 +63,7 @@ export interface GroupConsumer<V = Uint8Array>
   /**
    * Appends all inputs and commits a record, or does neither: what comes of a record is written
    * exactly once. Errors as {@link commit}; then the records come again, here or at another member.
+   * So they do after an append that ran out of time, unless the loop's body repeats it.
    */
   append<W = V | string | Uint8Array>(
     inputs: readonly AppendInput<NoInfer<W>>[],
@@ -76,7 +79,8 @@ export interface GroupConsumer<V = Uint8Array>
   readonly skipped: number;
   /**
    * Changes when the loop begins again at the committed position, because another member was
-   * active: drop what is not committed, its records come again. 0 until this member is active.
+   * active, or an append or a seek ran out of time: drop what is not committed, its records come
+   * again. 0 until this member is active.
    */
   readonly generation: number;
   /** Commits as `autoCommit` says, and lets another member take over. */
@@ -97,6 +101,8 @@ interface Turn<V> {
   finished: number;
   /** The position that the last append committed. */
   appended: number;
+  /** The position of an append that was given up. Nothing may be committed past it. */
+  givenUp?: number | undefined;
 }
 
 export class LogGroup<V> implements GroupConsumer<V> {
@@ -170,9 +176,10 @@ export class LogGroup<V> implements GroupConsumer<V> {
       while (!signal.aborted) {
         const turn = this.#unfinishedTurn() ?? (await this.#nextTurn(signal));
         for await (const record of turn.tail) {
-          if (turn !== this.#turn || signal.aborted) break;
+          if (turn !== this.#turn || signal.aborted || turn.givenUp !== undefined) break;
           deliver(turn, record);
           yield record;
+          if (turn.givenUp !== undefined) break;
           turn.finished = record.offset + 1;
         }
       }
@@ -186,6 +193,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
   /** A loop that ended in the middle of a record, with an exception perhaps, gets it again. */
   #unfinishedTurn(): Turn<V> | undefined {
+    if (this.#turn?.givenUp !== undefined) this.#askLogAgain();
     if (this.#turn === undefined) return undefined;
     const { finished, generation, tail } = this.#turn;
     const done = Math.max(finished, this.#committed ?? 0);
@@ -193,11 +201,25 @@ export class LogGroup<V> implements GroupConsumer<V> {
     return this.#turn;
   }
 
+  /**
+   * Only the log knows where the group is. Joining again tells it, and fences what is still on its
+   * way.
+   */
+  #askLogAgain(): void {
+    this.#endTurn();
+    this.#member.leave(replaced());
+  }
+
   async commit(upTo?: LogRecord<V>, options: CallOptions = {}): Promise<void> {
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
     const next = upTo === undefined ? reached(turn) : positionAfter(upTo, turn);
-    await this.#commitUpTo(turn, next, options);
+    using scope = openScope(this.#context, options).follow(turn.scope.signal);
+    await this.#inOrder(async () => {
+      checkNoneIsMissing(turn, next);
+      await this.#commitUpTo(next, scope.signal);
+      if (next === turn.givenUp) turn.givenUp = undefined;
+    });
   }
 
   async append<W = V | string | Uint8Array>(
@@ -222,7 +244,12 @@ export class LogGroup<V> implements GroupConsumer<V> {
     await this.#inOrder(async () => {
       if (this.#isClosed) throw closed();
       const turn = this.#turn ?? (await this.#nextTurn(signal));
-      await this.#moveTo(next, scope.follow(turn.scope.signal).signal, true);
+      try {
+        await this.#moveTo(next, scope.follow(turn.scope.signal).signal, true);
+      } catch (thrown) {
+        if (LogError.from(thrown).outcome === "unknown" && turn === this.#turn) this.#askLogAgain();
+        throw thrown;
+      }
       this.#beginTurn(turn.generation, next);
     });
   }
@@ -332,27 +359,39 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { autoCommit, keyPrefix } = this.#options;
     // A program cannot commit records of other keys, since it never gets them.
     const onlyLeftOut = keyPrefix !== undefined && turn.delivered <= (this.#committed ?? 0);
-    if (autoCommit !== false || onlyLeftOut)
-      await this.#commitUpTo(turn, turn.finished, {}).catch(() => undefined);
+    if (autoCommit === false && !onlyLeftOut) return;
+    const { finished } = turn;
+    using scope = openScope(this.#context, {}).follow(turn.scope.signal);
+    await this.#inOrder(async () => {
+      if (finished < (turn.givenUp ?? Infinity)) await this.#commitUpTo(finished, scope.signal);
+    }).catch(() => undefined);
   }
 
-  async #commitUpTo(turn: Turn<V>, next: number, options: CallOptions): Promise<void> {
-    using scope = openScope(this.#context, options).follow(turn.scope.signal);
-    await this.#inOrder(async () => {
-      if (next > (this.#committed ?? 0)) await this.#moveTo(next, scope.signal);
-    });
+  async #commitUpTo(next: number, signal: AbortSignal): Promise<void> {
+    if (next > (this.#committed ?? 0)) await this.#moveTo(next, signal);
   }
 
   /** Commits until the log says so: a leader that is lost may take the answer with it. */
   async #moveTo(next: number, signal: AbortSignal, mayGoBack = false): Promise<void> {
-    while (this.#committed !== next) {
-      const stream = await this.#member.active(signal);
-      try {
-        await within(signal, stream.commit(next, mayGoBack));
-        this.#committed = next;
-      } catch (thrown) {
-        throwIfFinal(thrown, signal);
+    let maybeMoved = false;
+    try {
+      for (;;) {
+        const stream = await this.#member.active(signal);
+        signal.throwIfAborted();
+        try {
+          await within(signal, stream.commit(next, mayGoBack));
+          this.#committed = mayGoBack ? next : Math.max(next, this.#committed ?? 0);
+          return;
+        } catch (thrown) {
+          const { code } = LogError.from(thrown);
+          maybeMoved ||= !FINAL.has(code) && code !== "PRODUCER_FENCED";
+          throwIfFinal(thrown, signal);
+        }
       }
+    } catch (thrown) {
+      const error = LogError.from(thrown);
+      const hint = error.hint ?? "the group may have moved: `balsa group list` shows where it is";
+      throw maybeMoved ? changed(error, error.message, { outcome: "unknown", hint }) : error;
     }
   }
 
@@ -365,6 +404,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     signal: AbortSignal,
   ): Promise<AppendAck> {
     if (next <= turn.appended) throw committedTwice(next - 1);
+    checkNoneIsMissing(turn, next);
     const backoff = new Backoff(this.#context.policy, this.#context.random);
     let maybeWritten = false;
     try {
@@ -373,7 +413,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
         try {
           const ack = await stream.append(batch, recordCount, next, signal);
           turn.appended = next;
-          this.#committed = next;
+          if (next === turn.givenUp) turn.givenUp = undefined;
+          this.#committed = Math.max(next, this.#committed ?? 0);
           sawEnd(this.#context, ack.offset + recordCount);
           return ack;
         } catch (thrown) {
@@ -384,6 +425,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       }
     } catch (thrown) {
       const { code, hint, message, outcome } = LogError.from(thrown);
+      if (!FINAL.has(code)) turn.givenUp ??= next;
       const details = { hint, outcome: maybeWritten ? "unknown" : outcome, cause: thrown } as const;
       throw new LogError(code, message, details);
     }
@@ -409,9 +451,22 @@ function reached({ delivered, finished }: Turn<unknown>): number {
 
 /** The position of the group when `record` is processed. */
 function positionAfter(record: LogRecord<unknown>, turn: Turn<unknown>): number {
-  const next = record.offset + 1;
+  const next = record?.offset + 1;
+  if (!Number.isSafeInteger(next))
+    throw invalid(
+      `what is to be committed is ${kindOf(record)}, which is no record`,
+      "give a record that the loop has got: commit(record), append(inputs, { commit: record })",
+    );
   if (next > reached(turn)) throw replaced();
   return next;
+}
+
+/** A later position would hide that what comes of earlier records may be missing. */
+function checkNoneIsMissing({ givenUp = Infinity }: Turn<unknown>, next: number): void {
+  if (next <= givenUp) return;
+  throw new LogError("ABORTED", `the append that commits offset ${givenUp - 1} has failed`, {
+    hint: "repeat it, or let the loop go on: the records that are not committed come again",
+  });
 }
 
 /** Stores strings and bytes as they are, and other values by `codec`. */

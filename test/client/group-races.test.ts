@@ -1,0 +1,122 @@
+import { describe, expect, it } from "vitest";
+import { createTestCluster } from "../../src/embedding/test-cluster.ts";
+import { codecs, type GroupOptions, type LogRecord } from "../../src/index.ts";
+
+/** The request is sent, and the caller gives up before any answer can be back. */
+const TOO_SHORT = { timeoutMs: 0.01 };
+
+/** A member of the group `g`, in a log with the records 0 to 5. */
+async function start(options: GroupOptions<string> = {}) {
+  const cluster = await createTestCluster(3, { seed: 1 });
+  const client = await cluster.connect();
+  const inputs = ["0", "1", "2", "3", "4", "5"].map((value) => ({ key: "in", value }));
+  await client.producer().appendBatch(inputs);
+  const group = client.group("g", { codec: codecs.text, autoCommit: false, ...options });
+  const loop = group[Symbol.asyncIterator]();
+  const next = async () => (await loop.next()).value as LogRecord<string>;
+  const position = async () => {
+    await cluster.sleep(200);
+    return (await client.admin.names()).groups.find(({ name }) => name === "g")?.nextOffset;
+  };
+  const results = async () =>
+    (await cluster.read()).filter(({ key }) => key === "out").map(({ value }) => value);
+  return { cluster, group, next, position, results };
+}
+
+describe("A commit", () => {
+  it("whose answer did not come has an unknown outcome, and a seek undoes it", async () => {
+    const { group, next, position } = await start();
+    const outcome = await group.commit(await next(), TOO_SHORT).catch((error) => error.outcome);
+    expect(await position()).toBe(1);
+    await group.seek("start");
+    expect(await position()).toBe(0);
+    expect(outcome).toBe("unknown");
+  });
+
+  it.each([0, null, { timeoutMs: 100 }])("of %j is refused", async (given) => {
+    const { group, next } = await start();
+    await next();
+    const commit = given as unknown as LogRecord<string>;
+    const refusal = { code: "INVALID_ARGUMENT", message: expect.stringContaining("no record") };
+    await expect(group.commit(commit)).rejects.toMatchObject(refusal);
+    await expect(group.append([{ value: "a" }], { commit })).rejects.toMatchObject(refusal);
+  });
+});
+
+describe("A seek whose answer did not come", () => {
+  it("lets the loop continue where the log has the group", async () => {
+    const { cluster, group, next } = await start();
+    await next();
+    const outcome = await group.seek({ offset: 4 }, TOO_SHORT).catch((error) => error.outcome);
+    await cluster.sleep(200);
+    expect((await next()).offset).toBe(4);
+    expect(outcome).toBe("unknown");
+  });
+});
+
+describe("An append of a group that ran out of time", () => {
+  const pairsOnce = async (isWritten: boolean, endsLoop: boolean) => {
+    const { cluster, group, results } = await start({ keyPrefix: "in" });
+    let hasFailed = false;
+    const append = async (records: LogRecord<string>[], commit: LogRecord<string>) => {
+      const limit = hasFailed ? {} : TOO_SHORT;
+      if (!hasFailed && !isWritten) cluster.kill(await cluster.leader());
+      hasFailed = true;
+      const inputs = records.map(({ value }) => ({ key: "out", value }));
+      await group.append(inputs, { commit, ...limit });
+    };
+    const run = async () => {
+      let pair: LogRecord<string>[] = [];
+      for await (const record of group) {
+        if (pair.push(record) < 2 && record.offset < 5) continue;
+        const appended = append(pair, record);
+        await (endsLoop ? appended : appended.catch(() => undefined));
+        pair = [];
+        if (record.offset === 5) return;
+      }
+    };
+    await run().catch(run);
+    return results();
+  };
+
+  it.each([
+    { isWritten: false, endsLoop: true },
+    { isWritten: false, endsLoop: false },
+    { isWritten: true, endsLoop: true },
+    { isWritten: true, endsLoop: false },
+  ])("loses and repeats no result: %j", async ({ endsLoop, isWritten }) => {
+    expect(await pairsOnce(isWritten, endsLoop)).toEqual(["0", "1", "2", "3", "4", "5"]);
+  });
+
+  it("is not passed by the automatic commit", async () => {
+    const { cluster, group, next } = await start({ autoCommit: true });
+    const commit = await next();
+    cluster.kill(await cluster.leader());
+    await expect(group.append([{ value: "a" }], { commit, ...TOO_SHORT })).rejects.toThrow();
+    expect((await next()).offset).toBe(0);
+  });
+
+  it("is not passed by an append that was made before its end", async () => {
+    const { cluster, group, next, results } = await start();
+    const [first, second] = [await next(), await next()];
+    cluster.kill(await cluster.leader());
+    const outcomes = await Promise.allSettled([
+      group.append([{ key: "out", value: "0" }], { commit: first, ...TOO_SHORT }),
+      group.append([{ key: "out", value: "1" }], { commit: second }),
+    ]);
+    expect(outcomes[1]).toMatchObject({ reason: { code: "ABORTED", outcome: "failed" } });
+    expect(await results()).toEqual([]);
+    expect((await next()).offset).toBe(0);
+  });
+
+  it("may be repeated at once", async () => {
+    const { group, next, results } = await start();
+    const commit = await next();
+    const { generation } = group;
+    const inputs = [{ key: "out", value: "0" }];
+    await expect(group.append(inputs, { commit, ...TOO_SHORT })).rejects.toThrow();
+    await group.append(inputs, { commit });
+    expect([(await next()).offset, group.generation]).toEqual([1, generation]);
+    expect(await results()).toEqual(["0"]);
+  });
+});

@@ -94,11 +94,16 @@ export class ClusterBinding {
     if (code === "CLUSTER_MISMATCH") this.#foreign.set(address, error);
     if (code === "CLUSTER_MISMATCH" || code === "UNAVAILABLE") {
       this.#own.delete(address);
-      if (this.#own.size === 0 && this.#foreign.size > 0) return this.#replaced(error);
+      if (!this.#isAnswering && this.#foreign.size > 0) return this.#replaced(error);
     }
     if (code === "CLUSTER_MISMATCH") return this.#unreachable(address, error);
     if (leader !== undefined && this.#foreign.has(leader)) return this.#unreachable(leader, error);
-    return this.#advertised(address, error) ?? withAddress(error, address, this.#own.size === 0);
+    return this.#advertised(address, error) ?? withAddress(error, address, !this.#isAnswering);
+  }
+
+  /** A former member does not count: no call goes there, so none would show that it is gone. */
+  get #isAnswering(): boolean {
+    return this.#options.view.addresses.some((address) => this.#own.has(address));
   }
 
   /** The error if the leader's advertised address is the cause, as behind one forwarded port. */

@@ -37,11 +37,11 @@ export class ClusterView {
     return this.#addresses;
   }
 
-  /** Replaces what was learned before by the present members, as one of them names them. */
+  /** Replaces what was learned before. Known addresses keep their order. */
   learned(members: readonly string[]): void {
     const present = this.anyMember();
     const known = new Set([...this.endpoints, ...members]);
-    this.#addresses = [...known];
+    this.#addresses = [...new Set([...this.#addresses.filter((one) => known.has(one)), ...known])];
     this.#next = Math.max(0, this.#addresses.indexOf(present));
   }
 

@@ -17,8 +17,9 @@ import {
 } from "./calls.ts";
 import { ClusterView, type LeaderInfo } from "./cluster-view.ts";
 import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
+import { followMembers } from "./member-list.ts";
 import { LogProducer, type Producer } from "./producer.ts";
-import { Scope, sleep } from "./scope.ts";
+import { Scope } from "./scope.ts";
 import { LogTail, type Tail, type TailOptions } from "./tail.ts";
 import { LogView, type View, type ViewOptions } from "./view.ts";
 
@@ -189,51 +190,6 @@ async function firstContact(context: ClientContext, options: CallOptions): Promi
     if (ended?.code === "ABORTED") throw ended;
     throw noAnswer(view.addresses, errors);
   }
-}
-
-/** How often a client asks who the members are, and how long each may take to answer. */
-const MEMBERS_EVERY_MS = 10_000;
-const MEMBERS_TIMEOUT_MS = 1000;
-/** A node that only says that it listens everywhere. */
-const ANY_ADDRESS = /^(0\.0\.0\.0|\[::\]):/;
-/** Many clients make one call, and close. */
-const FIRST_MEMBERS_MS = 500;
-
-/**
- * Keeps the members' addresses up to date until the client closes: one day all those that it was
- * given may have been replaced.
- */
-async function followMembers(context: ClientContext): Promise<void> {
-  const { binding, closing, scheduler, view } = context;
-  let delayMs = FIRST_MEMBERS_MS;
-  while (await isOpenAfter(delayMs, context)) {
-    delayMs = MEMBERS_EVERY_MS;
-    const next = view.anyMember();
-    for (const address of [next, ...view.addresses.filter((other) => other !== next)]) {
-      using scope = new Scope()
-        .follow(closing)
-        .limit(scheduler, MEMBERS_TIMEOUT_MS, binding.congestion(address));
-      const asked = binding
-        .channel(address, scope.signal)
-        .then((channel) => channel.unary("Members", {}, scope.signal));
-      // An older node does not know the call; one that is down may be replaced by now.
-      const answer = await asked.catch(() => undefined);
-      if (closing.aborted) return;
-      if (answer === undefined) continue;
-      const addresses = answer.members.map(({ clientAddress }) => clientAddress);
-      view.learned(addresses.filter((one) => one !== "" && !ANY_ADDRESS.test(one)));
-      break;
-    }
-  }
-}
-
-/** Does not keep the process alive. */
-async function isOpenAfter(
-  delayMs: number,
-  { background, closing }: ClientContext,
-): Promise<boolean> {
-  await sleep(background, delayMs, closing).catch(() => undefined);
-  return !closing.aborted;
 }
 
 function noAnswer(addresses: readonly string[], errors: readonly LogError[]): LogError {

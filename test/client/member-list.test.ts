@@ -1,0 +1,90 @@
+import { describe, expect, it } from "vitest";
+import { openClient } from "../../src/client/log-client.ts";
+import { LogError } from "../../src/common/errors.ts";
+import { seededRandom } from "../../src/common/ports.ts";
+import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
+import { type Channel, clusterMismatch } from "../../src/wire/call-port.ts";
+
+interface Node {
+  readonly role: "leader" | "follower";
+  readonly members: readonly string[];
+  readonly clusterId?: string;
+}
+
+/** A client with the endpoint `a`. An address without a node refuses the connection. */
+async function start(nodes: Map<string, Node>) {
+  const called = new Set<string>();
+  const answer = async (address: string, bound: string | undefined) => {
+    called.add(address);
+    const node = nodes.get(address);
+    if (node === undefined) throw new LogError("UNAVAILABLE", "refused");
+    const { clusterId = "c0ffee", role } = node;
+    const mismatch = clusterMismatch(clusterId, bound ?? clusterId);
+    if (mismatch !== undefined) throw mismatch;
+    const members = node.members.map((clientAddress) => ({ clientAddress }));
+    return { nodes: [{ clusterId, role }], members, logStartOffset: 0, highWatermark: 0 };
+  };
+  const channel = (address: string, bound: string | undefined) =>
+    ({ unary: () => answer(address, bound) }) as unknown as Channel;
+  let timer = (): void => undefined;
+  const after = (_ms: number, run: () => void) => {
+    timer = run;
+    return () => undefined;
+  };
+  const ports = {
+    clock: systemClock,
+    scheduler: systemScheduler,
+    background: { after },
+    endOfTick: queueMicrotask,
+    random: seededRandom(1),
+    network: { channel, close: () => undefined },
+  };
+  const client = await openClient(ports, ["a"], { retry: { maxElapsedMs: 2000, maxMs: 1 } });
+  /** Lets the client ask for the members so often. */
+  const rounds = async (count: number) => {
+    for (let round = 0; round < count; round++) {
+      timer();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  };
+  return { called, client, rounds };
+}
+
+describe("A client that follows the members", () => {
+  it("keeps them although a removed node answers with an old list", async () => {
+    const nodes = new Map<string, Node>([["a", { role: "follower", members: ["a", "b"] }]]);
+    const { client, rounds } = await start(nodes);
+    await rounds(1);
+    nodes.set("a", { role: "follower", members: ["a"] });
+    await rounds(4);
+    nodes.delete("a");
+    nodes.set("b", { role: "leader", members: ["b"] });
+    expect(await client.offsets()).toMatchObject({ highWatermark: 0 });
+  });
+
+  it("learns of those that a removed node does not know", async () => {
+    const nodes = new Map<string, Node>([
+      ["a", { role: "follower", members: ["a", "b"] }],
+      ["b", { role: "follower", members: ["b", "c"] }],
+    ]);
+    const { client, rounds } = await start(nodes);
+    await rounds(2);
+    nodes.clear();
+    nodes.set("c", { role: "leader", members: ["c"] });
+    expect(await client.offsets()).toMatchObject({ highWatermark: 0 });
+  });
+
+  it("forgets one that the leader has removed, and ends when the others are replaced", async () => {
+    const nodes = new Map<string, Node>([
+      ["a", { role: "leader", members: ["a", "b"] }],
+      ["b", { role: "follower", members: ["a", "b"] }],
+    ]);
+    const { called, client, rounds } = await start(nodes);
+    await rounds(2);
+    expect(called).toContain("b");
+    nodes.set("a", { role: "leader", members: ["a"] });
+    await rounds(2);
+    nodes.set("a", { role: "leader", members: ["a"], clusterId: "07be4" });
+    await expect(client.offsets()).rejects.toThrow("cluster c0ffee is gone");
+  });
+});

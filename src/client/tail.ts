@@ -87,6 +87,8 @@ export interface InnerTailOptions<V> extends TailOptions<V> {
    * key has a newer record after it.
    */
   readonly newestOnly?: boolean | undefined;
+  /** Records whose key is no text are not decoded: the loop does not get them. Needs a codec. */
+  readonly textKeysOnly?: boolean | undefined;
 }
 
 /**
@@ -220,11 +222,12 @@ export class LogTail<V> implements Tail<V> {
     codec: Codec<V>,
     signal: AbortSignal,
   ): AsyncGenerator<LogRecord<V>[], void, void> {
-    const { onUndecodable = refuseUndecodable } = this.#options;
+    const { onUndecodable = refuseUndecodable, textKeysOnly } = this.#options;
     let decoded: LogRecord<V>[] = [];
     for (const record of records) {
       if (this.#slice.isOver) await this.#slice.next();
       signal.throwIfAborted();
+      if (textKeysOnly === true && typeof record.key !== "string") continue;
       try {
         decoded.push(decodeInPlace(record, codec));
       } catch (thrown) {

@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import type { GetResponse, TailResponse } from "../wire/log-messages.ts";
+import { invalid, kindOf } from "./append-arguments.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
 import type { Producer } from "./producer.ts";
@@ -142,6 +143,7 @@ export class LogView<V> implements View<V> {
     const ends = await callCluster(context, "read", "Offsets", request, options);
     const { highWatermark, logStartOffset } = ends;
     sawEnd(context, highWatermark);
+    const before = this.#position;
     this.#position = highWatermark;
     using stop = new Scope().follow(this.#closing.signal).follow(options.signal);
     const tail = this.#tail(prefix, {
@@ -153,10 +155,16 @@ export class LogView<V> implements View<V> {
       // Keys that retention deletes meanwhile are not among the entries.
       onTrimmed: "skip-to-start",
     });
-    for await (const { key, value, offset } of tail)
-      if (typeof key === "string" && value !== null) yield [key, value, offset];
-    // A tail that is stopped ends without an error, but these would not be all entries.
-    if (stop.error !== undefined) throw stop.error;
+    try {
+      for await (const { key, value, offset } of tail)
+        if (typeof key === "string" && value !== null) yield [key, value, offset];
+      // A tail that is stopped ends without an error, but these would not be all entries.
+      if (stop.error !== undefined) throw stop.error;
+    } catch (thrown) {
+      // A watch must not begin after changes that no list has shown.
+      if (this.#position === highWatermark) this.#position = before ?? logStartOffset;
+      throw thrown;
+    }
   }
 
   async *watch({
@@ -222,11 +230,14 @@ export class LogView<V> implements View<V> {
 
   #tail(prefix: string, options: InnerTailOptions<V>): LogTail<V> {
     const keyPrefix = this.#own(prefix);
-    return new LogTail<V>(this.#context, { ...options, codec: this.#codec, keyPrefix });
+    const codec = this.#codec;
+    return new LogTail<V>(this.#context, { ...options, codec, keyPrefix, textKeysOnly: true });
   }
 
   /** @throws LogError INVALID_ARGUMENT for a key that the view is not about */
   #own(key: string): string {
+    if (typeof key !== "string")
+      throw invalid(`the key is ${kindOf(key)}, not a string`, "convert it with String()");
     if (key.startsWith(this.#prefix)) return key;
     throw new LogError(
       "INVALID_ARGUMENT",

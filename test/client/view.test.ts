@@ -145,6 +145,29 @@ describe("a view", () => {
     expect(await entries(view)).toEqual(["2 a=1"]);
   });
 
+  it("does not decode the value of a key that is no text", async () => {
+    const binary = { key: Buffer.from([0xff]), value: Buffer.from("{"), headers: [] };
+    const payload = encodeRecordBatch([binary, record("1", "a")]);
+    const batch = { payload, recordCount: 2, producer: undefined };
+    await new Promise((resolve) => node.append(batch, resolve));
+    expect(await entries(client.view({ codec: codecs.json<string>() }))).toEqual(["1 a=1"]);
+  });
+
+  it("keeps its position when a list fails, so a watch misses nothing", async () => {
+    const numbers = client.view({ codec: codecs.json<string>() });
+    await append("a=1");
+    await entries(numbers);
+    await append("b={", "c=2");
+    await expect(entries(numbers)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    expect(numbers.position).toBe(1);
+  });
+
+  it("refuses a key that is no string", async () => {
+    const key = 42 as unknown as string;
+    await expect(view.put(key, "1")).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    await expect(view.get(key)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  });
+
   it("ends a list that is stopped with an error: it is not whole", async () => {
     await append("a=1", "b=1");
     const stop = new AbortController();

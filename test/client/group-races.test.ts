@@ -92,7 +92,9 @@ describe("An append of a group that ran out of time", () => {
     const { cluster, group, next } = await start({ autoCommit: true });
     const commit = await next();
     cluster.kill(await cluster.leader());
-    await expect(group.append([{ value: "a" }], { commit, ...TOO_SHORT })).rejects.toThrow();
+    await expect(group.append([{ value: "a" }], { commit, ...TOO_SHORT })).rejects.toThrow(
+      "no answer",
+    );
     expect((await next()).offset).toBe(0);
   });
 
@@ -114,7 +116,7 @@ describe("An append of a group that ran out of time", () => {
     const commit = await next();
     const { generation } = group;
     const inputs = [{ key: "out", value: "0" }];
-    await expect(group.append(inputs, { commit, ...TOO_SHORT })).rejects.toThrow();
+    await expect(group.append(inputs, { commit, ...TOO_SHORT })).rejects.toThrow("no answer");
     await group.append(inputs, { commit });
     expect([(await next()).offset, group.generation]).toEqual([1, generation]);
     expect(await results()).toEqual(["0"]);

@@ -1,6 +1,10 @@
 // Builds dist/ for npm. After an install, also from a git URL, it builds only if there is no
 // program yet: `npm start` and `npm test` bring it up to date, and npx runs this for every command.
 // With --always, before `npm pack`, it builds in any case.
+//
+// Why package.json bundles one small dependency: for a global install from git, npm runs a second
+// npm, which writes to the same folder. Only for a package with a bundle does the first one wait
+// before it unpacks the dependencies there; otherwise the two can collide with ENOTEMPTY.
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";

@@ -1,6 +1,14 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -33,16 +41,8 @@ function newFolder(name: string): string {
 async function startNode(program: string) {
   const [endpoint = "", peer = "", http = ""] = (await freePorts(3)).map((n) => `127.0.0.1:${n}`);
   const cwd = mkdtempSync(join(folder, "node-"));
-  const words = [
-    "start",
-    "--listen-client",
-    endpoint,
-    "--listen-peer",
-    peer,
-    "--listen-http",
-    http,
-  ];
-  const node = spawn(program, words, { cwd, stdio: "ignore" });
+  const listen = ["--listen-client", endpoint, "--listen-peer", peer, "--listen-http", http];
+  const node = spawn(program, ["start", "--data-dir", "log", ...listen], { cwd, stdio: "ignore" });
   const ended = once(node, "exit");
   return {
     endpoint,
@@ -61,6 +61,17 @@ async function appendAndTail({ balsa }: Node): Promise<string> {
   await balsa("wait", "--for", "leader", "--timeout", "5m");
   await balsa("append", "hello");
   return balsa("tail", "-o", "start", "-e");
+}
+
+/** Saves an install; the one from git shows that missing tools are fetched. */
+function lendDependencies(): void {
+  mkdirSync(join(clone, "node_modules"));
+  for (const name of readdirSync(join(ROOT, "node_modules"))) {
+    const [from, to] = [join(ROOT, "node_modules", name), join(clone, "node_modules", name)];
+    // It is bundled, and npm packs no links.
+    if (name === "reflect-metadata") cpSync(from, to, { recursive: true });
+    else symlinkSync(from, to);
+  }
 }
 
 /** A repository of the files as they are now, with nothing installed or built. */
@@ -100,8 +111,7 @@ describe("a project with the package of a checkout that was not built", () => {
   let node: Node;
 
   beforeAll(async () => {
-    // The install from git shows that missing tools are fetched.
-    symlinkSync(join(ROOT, "node_modules"), join(clone, "node_modules"));
+    lendDependencies();
     const tarball = (await run(clone, "npm", "pack", "--silent")).trim();
     project = newFolder("project");
     await writeFile(join(project, "package.json"), "{}");

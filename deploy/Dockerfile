@@ -1,13 +1,16 @@
 # Balsa's image. In the root of the repository:
 #   docker build -f deploy/Dockerfile -t balsa .
+# NODE is the base image. It needs Node, npm, a shell and the user `node`.
 ARG NODE=node:24-slim
 
 FROM ${NODE} AS build
 WORKDIR /balsa
 COPY package.json package-lock.json ./
-RUN npm ci
+RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
-RUN npm run build && npm prune --omit=dev
+# The packages for S3 are optional peers. Without that mark, they stay when the tools go.
+RUN npm run build && npm pkg delete devDependencies peerDependenciesMeta && \
+    npm prune --ignore-scripts --no-audit --no-fund
 
 FROM ${NODE}
 WORKDIR /balsa

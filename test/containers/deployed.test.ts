@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { GenericContainer, Network, Wait } from "testcontainers";
@@ -30,7 +31,10 @@ async function expectOf(
         .withNetwork(network)
         .withNetworkAliases(hostOf(name))
         .withEnvironment(environment)
-        .withCopyDirectoriesToContainer([{ source: authority.directory, target: "/certs" }])
+        // The files belong to root there, and the image's user is `node`.
+        .withCopyDirectoriesToContainer([
+          { source: authority.directory, target: "/certs", mode: 0o755 },
+        ])
         .withCommand(["start"])
         .withWaitStrategy(Wait.forLogMessage(/serves clients at/))
         .start(),
@@ -38,7 +42,7 @@ async function expectOf(
   );
   try {
     for (const [words, refusal] of commands) {
-      const done = await containers[0]?.exec(["node", "dist/bin/balsa.js", ...words.split(" ")]);
+      const done = await containers[0]?.exec(["balsa", ...words.split(" ")]);
       const { exitCode, output = "" } = done ?? {};
       expect({ words, succeeds: exitCode === 0, output }).toMatchObject({
         succeeds: refusal === undefined,
@@ -54,6 +58,17 @@ async function expectOf(
 // test/containers/cluster.test.ts says so when there is no engine, and fails in CI.
 describe.runIf(await engineAnswers())("nodes with the settings of deploy/", () => {
   beforeAll(buildImage);
+
+  it("have the packages for S3, and not the tools of the build", () => {
+    const script = `
+      const fs = await import("node:fs");
+      const { S3Client } = await import("@aws-sdk/client-s3");
+      const { Upload } = await import("@aws-sdk/lib-storage");
+      console.log(S3Client.name, Upload.name, fs.existsSync("node_modules/typescript"));`;
+    const run = ["run", "--rm", "--network=none", "--entrypoint=node", IMAGE];
+    const words = [...run, "--input-type=module", "--eval", script];
+    expect(execFileSync("docker", words, { encoding: "utf8" })).toBe("S3Client Upload false\n");
+  });
 
   it("form a cluster that takes appends, by the Compose file", async () => {
     const commands = [["wait --for healthy --timeout 5m"], ["append hello"], ["check"]] as const;

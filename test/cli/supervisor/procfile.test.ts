@@ -25,13 +25,11 @@ describe("a Procfile", () => {
     );
   });
 
-  it.each(["deploy/Dockerfile", "test/containers/image/Dockerfile"])(
-    "of the project gives V8 the same flags as %s",
-    (path) => {
-      const [, entry = ""] = /^ENTRYPOINT (.*)$/m.exec(readFileSync(path, "utf8")) ?? [];
-      expect(JSON.parse(entry)).toEqual(["node", ...V8_FLAGS, "/balsa/dist/bin/balsa.js"]);
-    },
-  );
+  it("of the project gives V8 the same flags as the image", () => {
+    const dockerfile = readFileSync("deploy/Dockerfile", "utf8");
+    const [, entry = ""] = /^ENTRYPOINT (.*)$/m.exec(dockerfile) ?? [];
+    expect(JSON.parse(entry)).toEqual(["node", ...V8_FLAGS, "/balsa/dist/bin/balsa.js"]);
+  });
 
   describe("of another program", () => {
     const home = process.cwd();

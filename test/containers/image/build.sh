@@ -1,23 +1,36 @@
 #!/usr/bin/env bash
 # test/containers/image/build.sh [TAG]
-# Builds an image out of what `npm run build` made. Nothing is fetched from anywhere: the image is
-# this machine's Node, the libraries it loads, and the package.
+# Builds deploy/Dockerfile on a base image of this machine's Node, npm and shell. Only npm fetches
+# anything, from the registry that it uses on this machine.
 set -eu
 cd "$(dirname "$0")/../../.."
-[ -f dist/bin/balsa.js ] || { printf 'nothing is built: npm run build\n' >&2; exit 1; }
+export DOCKER_BUILDKIT=0
 
-context=$(mktemp -d)
-trap 'rm -rf "$context"' EXIT
-mkdir -p "$context/balsa" "$context/data" "$context/tmp"
+# Test files build at the same time; the second one finds every layer in the engine's cache.
+exec 9<deploy/Dockerfile
+flock 9
 
-node=$(node -p process.execPath)
-install -D -m 755 "$node" "$context/usr/bin/node"
-ldd "$node" | grep -o '/[^ ]*' | xargs -r cp -L --parents -t "$context"
+base=$(mktemp -d)
+trap 'rm -rf "$base"' EXIT
+mkdir -p "$base"/{etc,home/node,root,usr/local/bin,usr/local/lib/node_modules}
+mkdir -m 1777 "$base/tmp"
 
-cp -r dist proto cluster package.json LICENSE "$context/balsa"
-# Run-time dependencies only, each folder where npm put it.
-npm ls --omit=dev --all --parseable 2>/dev/null | sed -n "s|^$(pwd -P)/||p" |
-  xargs -r cp -r --parents -t "$context/balsa"
+# add PROGRAM PLACE: copies a program with the libraries that it loads.
+add() {
+  install -D -m 755 "$1" "$base$2"
+  ldd "$1" | grep -o '/[^ ]*' | xargs -r cp -L --parents -t "$base"
+}
+add "$(node -p process.execPath)" /usr/local/bin/node
+add /bin/sh /bin/sh
+for name in env install ln; do add "$(type -P "$name")" "/usr/bin/$name"; done
+cp -rL "$(dirname "$(realpath "$(type -P npm)")")/.." "$base/usr/local/lib/node_modules/npm"
+ln -s ../lib/node_modules/npm/bin/npm-cli.js "$base/usr/local/bin/npm"
 
-DOCKER_BUILDKIT=0 docker build --quiet --tag "${1:-balsa:test}" \
-  --file test/containers/image/Dockerfile "$context"
+printf 'root:x:0:0::/root:/bin/sh\nnode:x:1000:1000::/home/node:/bin/sh\n' >"$base/etc/passwd"
+printf 'root:x:0:\nnode:x:1000:\n' >"$base/etc/group"
+printf 'registry=%s\nupdate-notifier=false\n' "$(npm config get registry)" >"$base/root/.npmrc"
+cat "${NODE_EXTRA_CA_CERTS:-/dev/null}" >"$base/etc/authorities.crt"
+
+docker build --quiet --tag balsa-base:test --file test/containers/image/Dockerfile "$base"
+docker build --quiet --tag "${1:-balsa:test}" --file deploy/Dockerfile \
+  --build-arg NODE=balsa-base:test --network host .

@@ -193,5 +193,7 @@ function containerOf(
       ...["--segment-bytes", "256KiB", "--log-format", "json"],
     ])
     .withWaitStrategy(Wait.forLogMessage(/serves clients at/));
-  return tmpfs === undefined ? container : container.withTmpFs({ "/data": `rw,size=${tmpfs}` });
+  if (tmpfs === undefined) return container;
+  // The image's user is `node`.
+  return container.withTmpFs({ "/data": `rw,size=${tmpfs},uid=1000,gid=1000` });
 }

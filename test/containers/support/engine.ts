@@ -20,7 +20,7 @@ export async function engineAnswers(): Promise<boolean> {
   }
 }
 
-/** An image of the project, from `dist/` as it is now. */
+/** The image of deploy/Dockerfile, from the source as it is now. */
 export async function buildImage(): Promise<void> {
   await run(repositoryPath("test/containers/image/build.sh"), [IMAGE]);
 }

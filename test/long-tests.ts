@@ -16,6 +16,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/kv.test.ts",
   "test/cli/lesson.test.ts",
   "test/cli/lost-entry.test.ts",
+  "test/cli/many-segments.test.ts",
   "test/cli/members.test.ts",
   "test/cli/producer.test.ts",
   "test/cli/named-files.test.ts",

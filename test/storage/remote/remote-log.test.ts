@@ -229,8 +229,8 @@ describe("an upload", () => {
     const lying: RemoteStore = {
       place: "lying",
       put: (name, content) => store.put(name, content),
-      async get(...given) {
-        const bytes = await store.get(...given);
+      async get(name, position, length) {
+        const bytes = await store.get(name, position, length);
         return bytes && Uint8Array.from(bytes, (byte, at) => (at === 99 ? byte ^ 1 : byte));
       },
       delete: (name) => store.delete(name),

@@ -67,9 +67,7 @@ export class FileServer {
 
   async #segmentPiece(firstIndex: LogIndex, position: number): Promise<FilePiece | undefined> {
     const { fileSystem, log, options } = this.#context;
-    const found = log
-      .segments()
-      .find((segment) => segment.firstIndex === firstIndex && segment.state === "sealed");
+    const found = log.sealedSegment(firstIndex);
     if (this.#stopped) return undefined;
     try {
       if (found === undefined) return await this.#remotePiece(firstIndex, position);

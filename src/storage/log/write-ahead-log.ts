@@ -125,6 +125,13 @@ export class WriteAheadLog {
     return this.#contents.segments.all.map((segment) => segment.status());
   }
 
+  /** The sealed segment that begins with this entry, found without listing all. */
+  sealedSegment(firstIndex: LogIndex): SegmentStatus | undefined {
+    const { segments } = this.#contents;
+    const found = segments.all[segments.endingUpTo((firstIndex - 1) as LogIndex)];
+    return found?.sealed === true && found.firstIndex === firstIndex ? found.status() : undefined;
+  }
+
   /** Frames must follow the tail (I1, I2, chain): anything else is an AssertionError. */
   append(appended: FrameBlock | readonly Frame[]): void {
     const frames = appended instanceof FrameBlock ? appended : FrameBlock.of(appended);

@@ -13,8 +13,9 @@ export interface KeepaliveTimes {
   readonly withoutCalls: boolean;
 }
 
-/** Time is counted in ticks, so a pause of this process is not held against the peer. */
 const TICK_MS = 250;
+/** A late tick counts for no more, so a pause of this process is not held against the peer. */
+const LONGEST_TICK_MS = 2 * TICK_MS;
 /** More bytes in one tick than pings and their answers take. */
 const DATA_BYTES = 512;
 /** A ping that takes this long among data has waited behind it. */
@@ -44,8 +45,8 @@ interface TcpHandle {
 }
 
 interface Ping {
-  /** Ticks in which no byte moved, since the ping was sent or the last one did. */
-  silentTicks: number;
+  /** Time since the ping was sent, or a byte moved. */
+  silentMs: number;
   /** Bytes have moved while it waited. */
   isBehindData: boolean;
 }
@@ -107,7 +108,8 @@ class Keepalive {
   #wasBlocked = false;
   /** The ping that has no answer yet. */
   #ping: Ping | undefined;
-  #ticksSincePing = 0;
+  #sincePingMs = 0;
+  #tickMs = systemClock.nowMs();
 
   constructor(tcp: Socket, times: KeepaliveTimes, congestion: Congestion | undefined) {
     this.#tcp = tcp;
@@ -125,27 +127,30 @@ class Keepalive {
     this.#read += read;
     this.#taken += taken;
     this.#wasBlocked = writeQueueSize > 0;
-    this.#ticksSincePing++;
+    const nowMs = systemClock.nowMs();
+    const passedMs = Math.min(Math.max(nowMs - this.#tickMs, TICK_MS), LONGEST_TICK_MS);
+    this.#tickMs = nowMs;
+    this.#sincePingMs += passedMs;
     if (this.#ping !== undefined) {
       if (read >= DATA_BYTES) confirmReceipt(session);
-      return this.#wait(this.#ping, moved);
+      return this.#wait(this.#ping, moved, passedMs);
     }
     const hasData = read + taken >= DATA_BYTES || this.#wasBlocked;
     const isUsed = this.#times.withoutCalls || taken > 0 || handle.hasRef();
-    const isDue = isUsed && this.#ticksSincePing * TICK_MS >= this.#times.everyMs;
+    const isDue = isUsed && this.#sincePingMs >= this.#times.everyMs;
     if (hasData || isDue) this.#sendPing(session, hasData);
   }
 
-  #wait(ping: Ping, moved: boolean): void {
-    ping.silentTicks = moved ? 0 : ping.silentTicks + 1;
+  #wait(ping: Ping, moved: boolean, passedMs: number): void {
+    ping.silentMs = moved ? 0 : ping.silentMs + passedMs;
     ping.isBehindData ||= moved;
     if (ping.isBehindData) this.#congestion?.note();
-    if (ping.silentTicks * TICK_MS >= this.#times.timeoutMs) this.#tcp.destroy();
+    if (ping.silentMs >= this.#times.timeoutMs) this.#tcp.destroy();
   }
 
   #sendPing(session: Http2Session, amongData: boolean): void {
-    this.#ping = { silentTicks: 0, isBehindData: false };
-    this.#ticksSincePing = 0;
+    this.#ping = { silentMs: 0, isBehindData: false };
+    this.#sincePingMs = 0;
     // A session that is closing sends no ping, and still ends when its peer is silent.
     session.ping((error, tookMs) => {
       if (error !== null) return;

@@ -1,4 +1,4 @@
-import { describe, it } from "vitest";
+import { afterAll, beforeAll, describe, it } from "vitest";
 import { importRecords } from "../../src/client/import.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { connect } from "../../src/index.ts";
@@ -22,13 +22,25 @@ async function slowLink(target: string | undefined): Promise<TcpProxy> {
   return link;
 }
 
+const PATIENT_CONNECT = { timeoutMs: 120_000 };
+let real: TestCluster;
+
+// Not beside the tests: on a busy machine the start of a node stops this process for seconds.
+beforeAll(async () => {
+  real = await TestCluster.start("8MiB", {}, undefined, 1);
+  await using client = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
+  await client.producer().append({ value: "first" });
+});
+
+afterAll(() => real?.[Symbol.asyncDispose]());
+
 describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("a tail gets its records once, and a status behind them is answered", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
-    await using near = await connect(cluster.addressOf("n1"));
+    await using near = await connect(cluster.addressOf("n1"), PATIENT_CONNECT);
     await near.producer().append({ value });
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using far = await connect({ endpoints: link.address, retry: false });
+    await using far = await connect({ endpoints: link.address, retry: false }, PATIENT_CONNECT);
     const first = far.tail({ to: 1 })[Symbol.asyncIterator]().next();
     await eventually("the record is on its way", () => link.bytes > 20_000);
     const [record, status] = await Promise.all([first, far.admin.status()]);
@@ -40,7 +52,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("a producer sends its records once", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using client = await connect({ endpoints: link.address, retry });
+    await using client = await connect({ endpoints: link.address, retry }, PATIENT_CONNECT);
     const producer = client.producer();
     const [ack] = await Promise.all([producer.append({ value }), producer.flush()]);
     expect(ack.offset).toBe(0);
@@ -51,7 +63,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("an import waits for a batch that takes longer than its silence", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using client = await connect(link.address);
+    await using client = await connect(link.address, PATIENT_CONNECT);
     const options = { clock: systemClock, scheduler: systemScheduler, silenceMs: 4000 };
     const result = await importRecords(client, [[{ value }]], options);
     expect(result).toMatchObject({ end: "complete", acknowledged: 1 });
@@ -61,17 +73,15 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("an append still ends with its own timeoutMs", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using client = await connect(link.address);
+    await using client = await connect(link.address, PATIENT_CONNECT);
     const append = client.producer().append({ value }, { timeoutMs: 2000 });
     await expect(append).rejects.toMatchObject({ code: "TIMEOUT" });
   });
 
   it("a member keeps its place in the group while it uploads", async ({ expect }) => {
-    await using cluster = await TestCluster.start("8MiB", {}, undefined, 1);
-    await using near = await connect({ endpoints: cluster.endpoints });
-    await near.producer().append({ value: "first" });
-    await using link = await slowLink(cluster.endpoints[0]);
-    await using far = await connect({ endpoints: link.address, retry });
+    await using near = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
+    await using link = await slowLink(real.endpoints[0]);
+    await using far = await connect({ endpoints: link.address, retry }, PATIENT_CONNECT);
     const active = far.group("g", { autoCommit: false });
     const { value: record } = await active[Symbol.asyncIterator]().next();
     if (record === undefined) throw new Error("the group has ended");
@@ -86,7 +96,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("a node that stops in the middle of an upload is given up", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using client = await connect({ endpoints: link.address, retry: false });
+    await using client = await connect({ endpoints: link.address, retry: false }, PATIENT_CONNECT);
     const append = client.producer().append({ value });
     await eventually("the record is on its way", () => link.bytes > 100_000);
     link.isFrozen = true;
@@ -111,13 +121,13 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
 
   it("a repair gets a piece of a file", async ({ expect }) => {
     await using peers = new TestPeers("n1", "n2");
-    const [n1, n2] = [await peers.start("n1"), await peers.start("n2")];
+    const n1 = await peers.start("n1", { scheduler: systemScheduler });
+    const n2 = await peers.start("n2");
     await using link = await slowLink(n2.transport.address);
     peers.addresses.set("n2", link.address);
     n2.handler.pieceAnswer = async () => ({ totalBytes: BYTES, bytes: value });
-    // The peers' scheduler makes a limit of one second and more a thousand times longer.
     const request = { file: { kind: "manifest" }, position: 0 } as const;
-    const piece = await n1.transport.fetchPiece("n2", request, 999);
+    const piece = await n1.transport.fetchPiece("n2", request, 4000);
     expect(piece?.bytes).toHaveLength(BYTES);
     expect(link.bytes).toBeLessThan(1.2 * BYTES);
   });

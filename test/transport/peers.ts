@@ -49,6 +49,7 @@ export class TestPeers {
       clusterId?: string;
       listen?: string;
       limits?: GrpcPortLimits;
+      scheduler?: Scheduler;
       tls?: TlsCredentials;
       warn?: (message: string) => void;
     } = {},
@@ -58,7 +59,7 @@ export class TestPeers {
       nodeId,
       listen: options.listen ?? "127.0.0.1:0",
       clock: systemClock,
-      scheduler: patientScheduler,
+      scheduler: options.scheduler ?? patientScheduler,
       random: seededRandom(1),
       tls: options.tls,
       ...(options.limits && { limits: options.limits }),

@@ -1,9 +1,4 @@
-import {
-  type Batch,
-  type BatchSize,
-  importRecords,
-  type ImportResult,
-} from "../../client/import.ts";
+import type { Batch, BatchSize, ImportResult } from "../../client/import.ts";
 import type { AppendAck, Client } from "../../client/index.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
 import { JsonRecords } from "../../wire/json-records.ts";
@@ -139,6 +134,7 @@ class AppendRun {
   async all(client: Client): Promise<void> {
     const args = this.#args;
     const signal = interruption();
+    const { importRecords } = await import("../../client/import.ts");
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
     const result = await importRecords(client, this.#batches(), {

@@ -1,6 +1,4 @@
 import type { Client, LogRecord } from "../../client/index.ts";
-import { printGroup } from "../../client/print-group.ts";
-import { hasPrefix } from "../../client/tail.ts";
 import { addressOfNode, clusterFlags, localNodeNames, withClient } from "../cluster-client.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
@@ -148,6 +146,7 @@ async function printAsMember(
     await output.flushThrough();
     isWriting = false;
   };
+  const { printGroup } = await import("../../client/print-group.ts");
   const reading = { from, count, key, keyPrefix, onTrimmed, onSkipped: reportSkipped };
   const signals = { signal: stop.signal, abandon: abandon.signal };
   try {
@@ -169,6 +168,7 @@ async function* recordsFrom(
   until: ReadUntil | undefined,
   { key, keyPrefix, count = Number.POSITIVE_INFINITY, exitAtEnd, fromNode, onTrimmed }: Arguments,
 ): AsyncGenerator<readonly LogRecord[]> {
+  const { hasPrefix } = await import("../../client/tail.ts");
   let left = count;
   const { offset: endOffset, timestamp: endMs = Number.POSITIVE_INFINITY } = until ?? {};
   // After a time that has passed, no record of an earlier one can be appended.

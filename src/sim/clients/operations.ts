@@ -1,3 +1,4 @@
+import { setMaxListeners } from "node:events";
 import type { LogError } from "../../common/errors.ts";
 import type { AppendOperation, KeyRead, ReadOperation, RunRecord, TrimOrder } from "../history.ts";
 import type { ProgramsRecord } from "../programs-record.ts";
@@ -22,6 +23,8 @@ export class Operations {
 
   constructor(simulation: Simulation) {
     this.simulation = simulation;
+    // A program that crashes leaves its listener behind.
+    setMaxListeners(0, this.#stop.signal);
   }
 
   get history(): Pick<RunRecord, "appends" | "reads" | "keyReads" | "programs"> {

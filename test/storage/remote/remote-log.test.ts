@@ -228,7 +228,7 @@ describe("an upload", () => {
     const { disk, source, store } = await stored();
     const lying: RemoteStore = {
       place: "lying",
-      put: (name, content, bytes) => store.put(name, content, bytes),
+      put: (name, content) => store.put(name, content),
       async get(name, position, length) {
         const bytes = await store.get(name, position, length);
         return bytes && Uint8Array.from(bytes, (byte, at) => (at === 99 ? byte ^ 1 : byte));

@@ -348,6 +348,11 @@ export function measuredFileSystem(
     "Time until the disk had each write into a segment's log file.",
     SYNC_SECONDS,
   );
+  const writing = metrics.histogram(
+    "balsa_wal_write_duration_seconds",
+    "Time of each write into a segment's log file, with its sync where one call does both.",
+    SYNC_SECONDS,
+  );
   const batches = metrics.histogram(
     "balsa_wal_batch_bytes",
     "Bytes of each write into a segment's log file.",
@@ -357,12 +362,13 @@ export function measuredFileSystem(
     .counter("balsa_wal_written_bytes_total", "Bytes written into segments' log files.")
     .series();
   // Failed calls are not measured: they end the node.
-  const timed = async (synced: Promise<void>): Promise<void> => {
+  const timed = async (call: Promise<void>): Promise<number> => {
     const beganMs = clock.nowMs();
-    await synced;
-    syncing.observe((clock.nowMs() - beganMs) / 1000);
+    await call;
+    return (clock.nowMs() - beganMs) / 1000;
   };
-  const written = (chunks: readonly Uint8Array[]): void => {
+  const written = (chunks: readonly Uint8Array[], seconds: number): void => {
+    writing.observe(seconds);
     const bytes = byteLengthOf(chunks);
     batches.observe(bytes);
     all.value += bytes;
@@ -372,14 +378,14 @@ export function measuredFileSystem(
     size: () => file.size(),
     read: (into, position) => file.read(into, position),
     async write(chunks, position) {
-      await file.write(chunks, position);
-      written(chunks);
+      written(chunks, await timed(file.write(chunks, position)));
     },
     async writeAndSync(chunks, position) {
-      await timed(file.writeAndSync(chunks, position));
-      written(chunks);
+      const seconds = await timed(file.writeAndSync(chunks, position));
+      syncing.observe(seconds);
+      written(chunks, seconds);
     },
-    sync: () => timed(file.sync()),
+    sync: async () => syncing.observe(await timed(file.sync())),
     truncate: (length) => file.truncate(length),
     close: () => file.close(),
   });

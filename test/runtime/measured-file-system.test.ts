@@ -37,6 +37,17 @@ describe("the measured file system", () => {
     expect(values()["balsa_wal_fsync_duration_seconds_sum"]).toBeCloseTo(0.00006);
   });
 
+  it("counts a sync of its own for no write", async () => {
+    const { disk, values } = await measured();
+    const file = await disk.open(SEGMENT, "create");
+    await file.writeAndSync([new Uint8Array(8)], 0);
+    await file.write([new Uint8Array(8)], 8);
+    await file.write([new Uint8Array(8)], 16);
+    await file.sync();
+    expect(values()["balsa_wal_write_duration_seconds_count"]).toBe(3);
+    expect(values()["balsa_wal_write_duration_seconds_sum"]).toBeCloseTo(0.00009, 6);
+  });
+
   it("has buckets from 50 µs on, each twice the one before", async () => {
     const { values } = await measured();
     const bounds = Object.keys(values())

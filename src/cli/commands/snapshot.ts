@@ -167,9 +167,14 @@ function ofCheckpoint({ start, state }: Checkpoint): Contents {
     ["snapshot", image.snapshot.index === 0 ? "none yet" : `entry ${image.snapshot.index}`],
     ["voters", image.voters.map(({ nodeId }) => nodeId).join(", ")],
   ];
-  for (const [key, name] of SETTING_NAMES)
-    rows.push([key, settings === undefined ? "-" : valueText(name, settings[name] ?? null)]);
-  return { object: { ...start, ...image, settings: settings ?? null }, rows };
+  const shown: Record<string, unknown> = { ...settings };
+  for (const [key, name] of SETTING_NAMES) {
+    // An unlimited setting is null, as in `config get`: JSON would leave out `undefined`.
+    const value = settings?.[name] ?? null;
+    shown[name] = value;
+    rows.push([key, settings === undefined ? "-" : valueText(name, value)]);
+  }
+  return { object: { ...start, ...image, settings: settings === undefined ? null : shown }, rows };
 }
 
 function ofManifest(manifest: Manifest): Contents {

@@ -4,51 +4,76 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { filesOf, LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
-import { connect } from "../../src/index.ts";
+import * as present from "../../src/index.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
-import { PreviousRelease } from "../support/previous-release.ts";
+import {
+  FIRST_WITH_TLS,
+  type Library,
+  PreviousRelease,
+  RELEASES,
+} from "../support/previous-release.ts";
 
 /** New acknowledgements to see before the next node is restarted: the cluster works again. */
 const PROGRESS = 200;
 
-async function progress(clients: AppendingClients): Promise<void> {
-  const before = clients.acknowledged;
-  await eventually(
-    `${PROGRESS} more acknowledgements`,
-    () => clients.acknowledged >= before + PROGRESS,
+async function progress(...all: readonly AppendingClients[]): Promise<void> {
+  const goals = all.map((clients) => ({ clients, goal: clients.acknowledged + PROGRESS }));
+  await eventually(`${PROGRESS} more acknowledgements`, () =>
+    goals.every(({ clients, goal }) => clients.acknowledged >= goal),
   );
 }
 
-describe("a cluster of the previous release", () => {
+/** What a client of `library` sees: the first records, the members and the settings. */
+async function seenBy({ connect, codecs }: Library, cluster: TestCluster) {
+  await using client = await connect({ endpoints: [...cluster.endpoints] });
+  const records = [];
+  for await (const record of client.tail({ from: "start", to: PROGRESS, codec: codecs.text }))
+    records.push({ offset: record.offset, value: record.value });
+  expect(records).toHaveLength(PROGRESS);
+  const { members } = await client.admin.status();
+  const { segmentBytes, retentionMs, cleanupPolicy } = await client.admin.settings();
+  const ids = members.map(({ id }) => id).toSorted();
+  return { records, ids, segmentBytes, retentionMs, cleanupPolicy };
+}
+
+describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersion }) => {
   it("is upgraded node by node under load, can go back, and reaches the next version", async () => {
     // `.ci/run` says so where this clone lacks that commit, and leaves this file out.
-    using previous = new PreviousRelease();
+    const previous = new PreviousRelease(commit);
+    const library = await previous.library();
     await using cluster = await TestCluster.start("64KiB", {}, previous.program);
-    const clients = await AppendingClients.start(2, cluster.endpoints);
-    await progress(clients);
+    // A client of each release appends all the time, to old nodes and to new ones.
+    const clients = [
+      await AppendingClients.start(1, cluster.endpoints, { pauseMs: 2 }),
+      await AppendingClients.start(1, cluster.endpoints, { pauseMs: 2, library }),
+    ];
+    await progress(...clients);
+    const seen = await seenBy(library, cluster);
+    expect(await seenBy(present, cluster)).toEqual(seen);
 
     const restart = async (nodeId: string, program?: string): Promise<void> => {
       await cluster.stopNode(nodeId);
       cluster.start(nodeId, program);
       await cluster.balsa("wait", "--for", "healthy");
-      await progress(clients);
+      await progress(...clients);
     };
     for (const nodeId of cluster.nodeIds) await restart(nodeId);
     // Nothing that it cannot read has been written: one node goes back, and comes again.
     await restart("n2", previous.program);
     await restart("n2");
 
-    await using client = await connect({ endpoints: [...cluster.endpoints] });
+    await using client = await present.connect({ endpoints: [...cluster.endpoints] });
     const versions = async () => (await cluster.statuses()).map((status) => status.clusterVersion);
-    expect(await versions()).toEqual([1, 1, 1]);
+    expect(await versions()).toEqual([clusterVersion, clusterVersion, clusterVersion]);
     expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
     await eventually("every node has reached the newest version", async () =>
       (await versions()).every((version) => version === CLUSTER_VERSION),
     );
-    await progress(clients);
+    await progress(...clients);
+    expect(await seenBy(library, cluster)).toEqual(seen);
 
     // Now the older program must not take part: it would not understand the log.
     await cluster.stopNode("n3");
@@ -58,23 +83,26 @@ describe("a cluster of the previous release", () => {
     );
     await restart("n3");
 
-    expect(await lost(cluster, clients)).toEqual([]);
+    expect(await lost(cluster, ...clients)).toEqual([]);
   });
 });
 
 /** Stops the clients. Returns what is wrong with what they appended, in the copy of any node. */
-async function lost(cluster: TestCluster, clients: AppendingClients): Promise<readonly string[]> {
-  await clients.stop();
+async function lost(
+  cluster: TestCluster,
+  ...all: readonly AppendingClients[]
+): Promise<readonly string[]> {
+  await Promise.all(all.map((clients) => clients.stop()));
   await cluster.settled();
   const copies: Copy[] = [];
   for (const id of cluster.nodeIds) copies.push(await cluster.copyOf(id));
-  return contradictions({ appends: clients.appends, copies });
+  return contradictions({ appends: all.flatMap(({ appends }) => appends), copies });
 }
 
 describe("a cluster of the first release with TLS", () => {
   // Certificates are made in one place and copied to each machine, as docs/security.md says.
   it("gets a new authority and a new program, node by node under load", async () => {
-    using release = new PreviousRelease("firstWithTls");
+    const release = new PreviousRelease(FIRST_WITH_TLS);
     const directory = mkdtempSync(join(tmpdir(), "balsa-upgrade-"));
     const made = join(directory, "certs");
     const names = ["n1", "n2", "n3", "--client", "admin"];

@@ -1,13 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import {
-  type Client,
-  type ClientOptions,
-  codecs,
-  connect,
-  LogError,
-  type Producer,
-} from "../../src/index.ts";
+import * as present from "../../src/index.ts";
+import type { Client, ClientOptions, Producer } from "../../src/index.ts";
 import type { AppendSeen } from "./cluster-history.ts";
+import type { Library } from "./previous-release.ts";
 
 interface Load extends Pick<ClientOptions, "tls" | "token"> {
   /** Appends of one client on their way at once. Default: enough that a dying leader holds some. */
@@ -19,6 +14,8 @@ interface Load extends Pick<ClientOptions, "tls" | "token"> {
   readonly pauseMs?: number | undefined;
   /** Every second client has a named producer. */
   readonly named?: boolean | undefined;
+  /** The clients are those of another release. */
+  readonly library?: Library | undefined;
 }
 
 const PADDING = "x".repeat(200);
@@ -29,18 +26,20 @@ export class AppendingClients {
   readonly #clients: readonly Client[];
   readonly #work: Promise<unknown>;
   readonly #pauseMs: number;
+  readonly #library: Library;
   #stopped = false;
   #next = 0;
   acknowledged = 0;
 
   private constructor(clients: readonly Client[], load: Load) {
-    const { inFlight = 8, named = false, pauseMs = 0 } = load;
+    const { inFlight = 8, named = false, pauseMs = 0, library = present } = load;
     this.#clients = clients;
     this.#pauseMs = pauseMs;
+    this.#library = library;
     const runs = clients.map((client, at) => {
-      const name = `client${at}`;
+      const name = `${library === present ? "client" : "other"}${at}`;
       const isNamed = named && at % 2 === 1;
-      const options = { codec: codecs.text, ...(isNamed && { name }) };
+      const options = { codec: library.codecs.text, ...(isNamed && { name }) };
       return this.#run(client.producer<string>(options), name, inFlight);
     });
     this.#work = Promise.all(runs);
@@ -49,10 +48,13 @@ export class AppendingClients {
   static async start(
     count: number,
     endpoints: readonly string[],
-    { inFlight, named, pauseMs, ...identity }: Load = {},
+    { inFlight, named, pauseMs, library = present, ...identity }: Load = {},
   ): Promise<AppendingClients> {
-    const connecting = Array.from({ length: count }, () => connect({ endpoints, ...identity }));
-    return new AppendingClients(await Promise.all(connecting), { inFlight, named, pauseMs });
+    const connecting = Array.from({ length: count }, () =>
+      library.connect({ endpoints, ...identity }),
+    );
+    const load = { inFlight, named, pauseMs, library };
+    return new AppendingClients(await Promise.all(connecting), load);
   }
 
   /** Resolves when everything that was begun is answered. */
@@ -69,7 +71,11 @@ export class AppendingClients {
 
   async #keepAppending(producer: Producer<string>, name: string): Promise<void> {
     while (!this.#stopped) {
-      const append = await appendOnce(producer, `${name}-${this.#next++}-${PADDING}`);
+      const append = await appendOnce(
+        this.#library,
+        producer,
+        `${name}-${this.#next++}-${PADDING}`,
+      );
       this.appends.push(append);
       if (append.outcome === "acknowledged") this.acknowledged++;
       if (this.#pauseMs > 0) await sleep(this.#pauseMs);
@@ -77,7 +83,11 @@ export class AppendingClients {
   }
 }
 
-async function appendOnce(producer: Producer<string>, value: string): Promise<AppendSeen> {
+async function appendOnce(
+  { LogError }: Library,
+  producer: Producer<string>,
+  value: string,
+): Promise<AppendSeen> {
   const startedMs = performance.now();
   const seen = (outcome: AppendSeen["outcome"], offset?: number): AppendSeen => {
     return { value, startedMs, endedMs: performance.now(), outcome, offset };

@@ -1,47 +1,61 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import type * as library from "../../src/index.ts";
 
-/** Commits of earlier programs. */
-const COMMITS = {
-  /** The last one that knows only cluster version 1; `.ci/run` names it, too. */
-  previous: "da35ebd",
-  /** The first one with TLS. */
-  firstWithTls: "0061e84",
-} as const;
+/** The releases, oldest first, and the cluster version of each; `.ci/run` names them, too. */
+export const RELEASES = [
+  { commit: "da35ebd", clusterVersion: 1 },
+  { commit: "58ebfe4e", clusterVersion: 5 },
+] as const;
+
+/** The first commit with TLS. */
+export const FIRST_WITH_TLS = "0061e84";
+
+/** What `import "balsa"` gives. An old release has only a part of it. */
+export type Library = typeof library;
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+/** Below `node_modules`, so that the old programs find their packages. */
+const BUILDS = join(ROOT, "node_modules/.cache/balsa-releases");
 
-/** An earlier program, built from this repository's history into a temporary directory. */
+/** An earlier program. It is built from this repository's history when it is first needed. */
 export class PreviousRelease {
-  readonly #directory: string;
+  readonly directory: string;
 
-  constructor(release: keyof typeof COMMITS = "previous") {
-    this.#directory = mkdtempSync(join(tmpdir(), "balsa-previous-"));
-    const archive = execFileSync(
-      "git",
-      ["archive", COMMITS[release], "src", "proto", "package.json", "tsconfig.json"],
-      {
-        cwd: ROOT,
-        maxBuffer: 64 << 20,
-      },
-    );
-    execFileSync("tar", ["-x", "-C", this.#directory], { input: archive });
-    symlinkSync(join(ROOT, "node_modules"), join(this.#directory, "node_modules"));
-    const compiler = join(ROOT, "node_modules/.bin/tsc");
-    execFileSync(compiler, ["-p", "."], { cwd: this.#directory, stdio: "inherit" });
+  constructor(commit: string) {
+    this.directory = join(BUILDS, commit);
+    if (!existsSync(this.directory)) build(commit, this.directory);
   }
 
   /** What `node` is given to run it. */
   get program(): string {
-    const program = join(this.#directory, "dist/cli/main.js");
-    if (!existsSync(program)) throw new Error(`this release has no ${program}`);
-    return program;
+    return join(this.directory, "dist/cli/main.js");
   }
 
-  [Symbol.dispose](): void {
-    rmSync(this.#directory, { recursive: true, force: true });
+  library(): Promise<Library> {
+    return import(pathToFileURL(join(this.directory, "dist/index.js")).href) as Promise<Library>;
+  }
+}
+
+/** `directory` appears complete or not at all, also when two test files build at once. */
+function build(commit: string, directory: string): void {
+  mkdirSync(BUILDS, { recursive: true });
+  const draft = mkdtempSync(`${directory}-`);
+  try {
+    const paths = ["src", "proto", "cluster", "package.json", "tsconfig.json"];
+    const input = execFileSync("git", ["archive", commit, ...paths], {
+      cwd: ROOT,
+      maxBuffer: 64 << 20,
+    });
+    execFileSync("tar", ["-x", "-C", draft], { input });
+    const compiler = join(ROOT, "node_modules/.bin/tsc");
+    execFileSync(compiler, ["-p", ".", "--noCheck"], { cwd: draft, stdio: "inherit" });
+    renameSync(draft, directory);
+  } catch (error) {
+    if (!existsSync(directory)) throw error;
+  } finally {
+    rmSync(draft, { recursive: true, force: true });
   }
 }

@@ -1,0 +1,215 @@
+import { execFile } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
+import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
+import * as present from "../../src/index.ts";
+import type { Client, MemberSegments } from "../../src/index.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { type Library, PreviousRelease } from "../support/previous-release.ts";
+import { eventually, PATIENT } from "../support/until.ts";
+
+// The release writes its files in each run, so they are never old enough to expire.
+const RELEASE = { commit: "58ebfe4e", clusterVersion: 5 };
+const KEYS = 40;
+const ROUNDS = 5;
+const RECORDS = KEYS * ROUNDS;
+const GROUP_POSITION = 120;
+
+let folder: string;
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "balsa-released-"));
+  mkdirSync(join(folder, "store"));
+  writeFileSync(join(folder, "keys"), "5a".repeat(32));
+});
+
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+/** A log that is compacted cannot use the remote storage. */
+const KINDS = {
+  compacted: {
+    changes: { cleanupPolicy: "compact", minCleanableDirtyRatio: 0.01 },
+    /** The last round has the newest record of each key, tombstones among them. */
+    firstOffset: RECORDS - KEYS,
+  },
+  remote: {
+    changes: { remoteStorageEnable: true, localRetentionBytes: 16_384, retentionBytes: 1 << 30 },
+    firstOffset: 50,
+  },
+} as const;
+
+/** Encrypted records get no smaller, so a log is stored in one of the two ways. */
+const LOGS = [
+  { kind: "compacted", stored: "compressed" },
+  { kind: "remote", stored: "encrypted" },
+] as const;
+
+type Log = (typeof LOGS)[number];
+
+describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (log) => {
+  it("opens whole after a kill and from a backup, and is upgraded", async () => {
+    const release = new PreviousRelease(RELEASE.commit);
+    const old = await release.library();
+    const nodes = await nodesIn("nodes", log);
+    await using cluster = await TestCluster.run(nodes, release.program);
+    await using client = await old.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await fill(client, old, log);
+    await changeMembers(client, nodes, release);
+    await maintained(client, old, cluster, log);
+
+    const backups = join(folder, "backups");
+    const words = ["backup", "create", backups, "--endpoints", nodes.endpoints, "--timeout", "4m"];
+    await promisify(execFile)(process.execPath, [release.program, ...words]);
+    const backedUp = await contentsOf(old, cluster);
+    expect(backedUp.records).toHaveLength(RECORDS - KINDS[log.kind].firstOffset);
+    expect(backedUp.records.filter(({ value }) => value === null)).toHaveLength(KEYS / 4);
+    const members = await membersOf(client);
+    expect(members.map(({ role }) => role)).toEqual(["voter", "voter"]);
+
+    // A small append is in the journal only, for half a second.
+    await client.producer().append({ key: "last", value: "before the kill" });
+    await Promise.all(cluster.nodeIds.map((id) => cluster.killHard(id)));
+    for (const directory of cluster.dataDirectories.values())
+      expect(existsSync(join(directory, "journal"))).toBe(true);
+    const last = { offset: RECORDS, key: "last", value: "before the kill" };
+
+    const remote = ["--remote-storage-location", join(folder, "store")];
+    await cluster.verify(...remote);
+    nodes.startAll();
+    await opensWhole(cluster, { ...backedUp, records: [...backedUp.records, last] });
+    await using reader = await present.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    expect(await membersOf(reader)).toEqual(members);
+    await cluster.stop();
+    await cluster.verify(...remote);
+
+    await runBalsa("backup", "verify", backups);
+    await runBalsa("restore", backups, "--data-dir", join(folder, "restored"), "--nodes", "n1");
+    await using restored = await TestCluster.run(await nodesIn("restored", log));
+    await opensWhole(restored, backedUp);
+    await restored.stop();
+    await restored.verify(...remote);
+    expect(readdirSync(join(folder, "store")).length > 0).toBe(log.kind === "remote");
+  });
+});
+
+function nodesIn(name: string, { stored }: Log): Promise<LocalCluster> {
+  const settings = {
+    "remote.storage.location": JSON.stringify(join(folder, "store")),
+    ...(stored === "encrypted"
+      ? { "encryption.key.file": JSON.stringify(join(folder, "keys")) }
+      : { "log.compression.type": "deflate" }),
+  };
+  return LocalCluster.create({ directory: join(folder, name), size: 1, settings });
+}
+
+/** Records of a named producer, with keys, headers and tombstones; a group; changed settings. */
+async function fill(client: Client, { codecs }: Library, log: Log): Promise<void> {
+  await client.admin.changeSettings({ segmentBytes: 4096 });
+  await using producer = client.producer({ name: "import", codec: codecs.text });
+  for (let first = 0; first < RECORDS; first += 5) {
+    const batch = Array.from({ length: 5 }, (_, at) => first + at).map((offset) => ({
+      key: `key-${offset % KEYS}`,
+      value: offset >= RECORDS - KEYS && offset % 4 === 0 ? null : `${offset} `.repeat(50),
+      headers: { source: "shop" },
+    }));
+    await producer.appendBatch(batch);
+  }
+  await using group = client.group("billing", { from: "start", autoCommit: false });
+  for await (const record of group) {
+    if (record.offset < GROUP_POSITION - 1) continue;
+    await group.commit(record);
+    break;
+  }
+  await client.admin.changeSettings(KINDS[log.kind].changes);
+}
+
+/** n2 joins and votes, n3 is added and removed, and n1 is the preferred leader. */
+async function changeMembers({ admin }: Client, nodes: LocalCluster, release: PreviousRelease) {
+  await admin.preferLeaders(["n1"]);
+  const [n2, n3] = [await nodes.add("n2"), await nodes.add("n3")];
+  await admin.addMember({ nodeId: "n3", peerAddress: n3.peerAddress });
+  await admin.removeMember("n3");
+  await nodes.forget("n3");
+  await admin.addMember({ nodeId: "n2", peerAddress: n2.peerAddress }, { autoPromote: true });
+  nodes.start("n2", release.program);
+  await nodes.balsa("wait", "--for", "voter=n2");
+}
+
+function hasFeatures({ segments }: MemberSegments, { kind, stored }: Log): boolean {
+  const isStoredSo = ({ storedBytes, keyIds }: (typeof segments)[number]) =>
+    stored === "compressed" ? storedBytes !== undefined : keyIds.some((id) => id !== "plain");
+  return segments.some(({ state }) => state === kind) && segments.some(isStoredSo);
+}
+
+/** Resolves when each node has compacted, moved and compressed what the test needs. */
+async function maintained(client: Client, old: Library, cluster: TestCluster, log: Log) {
+  const { firstOffset } = KINDS[log.kind];
+  if (log.kind === "remote") await client.admin.trim(firstOffset);
+  await client.admin.triggerSnapshot();
+  for (const member of cluster.nodeIds)
+    await eventually(`${member} has a ${log.kind} log`, async () => {
+      const listed = await client.admin.segments({ member });
+      if (!hasFeatures(listed, log)) return false;
+      const [first] = await recordsOf(old, cluster.addressOf(member));
+      return first?.offset === firstOffset;
+    });
+}
+
+/** The copy of one node. */
+async function recordsOf({ connect, codecs }: Library, address: string) {
+  await using client = await connect({ endpoints: [address], retry: PATIENT });
+  const records = [];
+  const all = { from: "start", to: "end", consistency: "local", codec: codecs.text } as const;
+  for await (const record of client.tail(all)) {
+    const { offset, index, term, timestamp, key, value, headers, producer } = record;
+    records.push({ offset, index, term, timestamp, key, value, headers: [...headers], producer });
+  }
+  return records;
+}
+
+async function contentsOf(library: Library, cluster: TestCluster, address = cluster.endpoints[0]) {
+  await using client = await library.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+  const { producers, groups } = await client.admin.names();
+  return {
+    records: await recordsOf(library, address ?? ""),
+    settings: await client.admin.settings(),
+    producers: producers.map(({ id, name, lastSequence }) => ({ id, name, lastSequence })),
+    groups: groups.map(({ id, name, nextOffset }) => ({ id, name, nextOffset })),
+  };
+}
+
+async function membersOf(client: Client) {
+  return (await client.admin.members()).map(({ nodeId, role, peerAddress, preference }) => {
+    return { nodeId, role, peerAddress, preference };
+  });
+}
+
+/** The present program has `expected`, before and after `balsa upgrade`, and the names work. */
+async function opensWhole(cluster: TestCluster, expected: object): Promise<void> {
+  const versions = async () => [...new Set((await cluster.members()).map((n) => n.clusterVersion))];
+  await cluster.balsa("wait", "--for", "healthy");
+  await cluster.settled();
+  expect(await versions()).toEqual([RELEASE.clusterVersion]);
+  for (const address of cluster.endpoints)
+    expect(await contentsOf(present, cluster, address)).toMatchObject(expected);
+  await cluster.balsa("upgrade");
+  await eventually(
+    "the newest version",
+    async () => (await versions()).join() === `${CLUSTER_VERSION}`,
+  );
+  expect(await contentsOf(present, cluster)).toMatchObject(expected);
+
+  await using client = await present.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+  await using producer = client.producer({ name: "import" });
+  expect(await producer.lastSequence).toBe(RECORDS - 1);
+  const { highWatermark } = await client.offsets();
+  expect(await producer.append({ key: "next", value: "1" })).toMatchObject({
+    offset: highWatermark,
+  });
+  const { groups } = await client.admin.names();
+  expect(groups).toMatchObject([{ name: "billing", nextOffset: GROUP_POSITION }]);
+}

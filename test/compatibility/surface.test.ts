@@ -1,0 +1,43 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { describe, expect, it } from "vitest";
+import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
+import { addAnswers } from "../support/surface/answers.ts";
+import { addCommands, addProtobuf, addTables } from "../support/surface/definitions.ts";
+import { addExports } from "../support/surface/exports.ts";
+import { Surface } from "../support/surface/surface.ts";
+
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+/** What the releases offer; `UPDATE=1` writes it again from their programs. */
+const LIST = new URL("surface.txt", import.meta.url);
+
+/** The same questions go to the releases and to the present program. */
+async function surfaceOf(...roots: readonly string[]): Promise<Surface> {
+  const surface = new Surface();
+  for (const root of roots) {
+    await addExports(surface, root);
+    await addCommands(surface, root);
+    await addTables(surface, root);
+    addProtobuf(surface, root);
+    await addAnswers(surface, root);
+  }
+  return surface;
+}
+
+describe("the public surface", () => {
+  it("has everything that a release had", async () => {
+    if (process.env["UPDATE"] === "1") {
+      const roots = RELEASES.map(({ commit }) => new PreviousRelease(commit).directory);
+      writeFileSync(LIST, (await surfaceOf(...roots)).text());
+    }
+    const released = Surface.parse(readFileSync(LIST, "utf8"));
+    expect(released.missingIn(await surfaceOf(ROOT))).toEqual([]);
+  });
+
+  it("is found to lack a key that has left, and may grow", () => {
+    const [before, after] = [new Surface(), new Surface()];
+    before.addKeys("info", { settings: [{ retentionMs: null, segmentBytes: 1 }] });
+    after.addKeys("info", { settings: [{ segmentBytes: 1, added: 2 }], more: 3 });
+    expect(Surface.parse(before.text()).missingIn(after)).toEqual(["info.settings[]: retentionMs"]);
+  });
+});

@@ -1,0 +1,160 @@
+import { appendFileSync, mkdtempSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { freePorts } from "#dist/chaos/free-ports.js";
+import { LocalCluster } from "../../../scripts/local-cluster/local-cluster.ts";
+import { TestCluster } from "../cluster.ts";
+import { runLines } from "./command-lines.ts";
+import type { Surface } from "./surface.ts";
+
+/** Commands that print JSON, in an order in which each has something to show. */
+const WRITING = [
+  "wait --for healthy",
+  "append -k a -H source=shop one",
+  "append --producer import --sequence 0 two",
+  "append -K : b:three",
+  "segments roll",
+  "append four",
+  "snapshot trigger",
+  "append five",
+];
+const READING = [
+  "tail -o start -e",
+  "tail --group billing -o start -n 1",
+  "get 0",
+  "group list",
+  "group describe billing",
+  "group seek billing --to start",
+  "status",
+  "check",
+  "leader show",
+  "members list",
+  "segments list",
+  "segments list ./n1",
+  "segments info 0",
+  "segments retention",
+  "segments plan --write-rate 5MB/s --retention 7d",
+  "snapshot list",
+  "snapshot info ./n1",
+  "snapshot verify ./n1",
+  "why entry 3",
+  "config get",
+  "config print --config n1.yaml",
+  "config print --config n1.yaml --origins",
+  "dump ./n1 --records",
+  "verify ./n1",
+  "backup create ./backups",
+  "backup list ./backups",
+  "backup verify ./backups",
+  "backup prune ./backups --keep 1",
+  "restore ./backups --data-dir ./restored",
+  "repair ./restored/n1",
+  "certs create n1 --dir ./certs",
+  "certs list --dir ./certs",
+  "context list",
+  "chaos list",
+  "version",
+  "upgrade",
+  "group delete billing",
+  "leader prefer --none",
+  "segments trim --before-offset 1 --yes",
+  "config set cleanup.policy=compact",
+  "kv put a one",
+  "kv get a",
+  "kv ls",
+  "kv del a",
+  "leader transfer",
+  "leader history",
+];
+/** Their exit codes count, too. */
+const FAILING = ["tail -n abc", "tail --no-such-flag", "get 999999", "verify ./nothing"];
+const BAD_FLAGS = 128;
+
+const REQUESTS = [
+  "GET /",
+  "GET /livez",
+  "GET /readyz",
+  "GET /metrics",
+  "POST /records",
+  "GET /records?from=0&limit=1&consistency=local",
+  "GET /records?from=abc",
+];
+
+/** What three nodes of the program in `root` and its commands answer: JSON, pages and metrics. */
+export async function addAnswers(surface: Surface, root: string): Promise<void> {
+  const directory = mkdtempSync(join(tmpdir(), "balsa-surface-"));
+  // An election would add series and keys that the next run does not have.
+  const settings = { "raft.election-timeout": "3s-6s" };
+  const nodes = await LocalCluster.create({ directory, settings });
+  const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+  for (const [at, { configPath }] of nodes.nodes.entries())
+    appendFileSync(configPath, `listen.http: ${addresses[at]}\n`);
+  await using cluster = await TestCluster.run(nodes, join(root, "dist/cli/main.js"));
+  const env = { ...process.env, BALSA_ENDPOINTS: nodes.endpoints };
+  const run = (lines: readonly string[]) => addJson(surface, root, lines, { cwd: directory, env });
+  await cluster.balsa("wait", "--for", "healthy");
+  await run(WRITING);
+  await cluster.settled();
+  for (const address of addresses) await addPages(surface, address);
+  await run([...FAILING, ...READING]);
+}
+
+async function addJson(
+  surface: Surface,
+  root: string,
+  lines: readonly string[],
+  where: Parameters<typeof runLines>[2],
+): Promise<void> {
+  const printed = await runLines(
+    root,
+    lines.map((line) => `${line} --json`),
+    where,
+  );
+  for (const [at, { code, stdout, stderr }] of printed.entries()) {
+    const line = lines[at] ?? "";
+    const fails = FAILING.includes(line);
+    // An earlier release lacks the command.
+    if (code === BAD_FLAGS && !fails) continue;
+    if (fails) surface.add(`exit code of \`${line}\``, String(code));
+    for (const value of valuesIn(fails ? stderr : stdout))
+      surface.addKeys(`json \`${line}\``, value);
+  }
+}
+
+/** One JSON value, or the objects that have a line each. */
+function valuesIn(text: string): unknown[] {
+  try {
+    return [JSON.parse(text)];
+  } catch {
+    return text
+      .split("\n")
+      .flatMap((line) => (line.startsWith("{") ? [JSON.parse(line) as unknown] : []));
+  }
+}
+
+async function addPages(surface: Surface, address: string): Promise<void> {
+  for (const request of REQUESTS) {
+    const [method = "", path] = request.split(" ");
+    const body = method === "POST" ? "six\n" : null;
+    const response = await fetch(`http://${address}${path}`, { method, body });
+    const text = await response.text();
+    // An earlier release lacks the route.
+    if (response.status === 404 || response.status === 405) continue;
+    const [type = ""] = (response.headers.get("content-type") ?? "").split(";");
+    surface.add(`route ${request}`, String(response.status), type);
+    if (type.includes("json"))
+      for (const value of valuesIn(text)) surface.addKeys(`json \`${request}\``, value);
+    if (path === "/metrics") addMetrics(surface, text);
+  }
+}
+
+/** Each metric with its type and the names of its labels. */
+function addMetrics(surface: Surface, page: string): void {
+  let owner = "";
+  for (const line of page.split("\n")) {
+    const [, name, type] = /^# TYPE (\S+) (\S+)/.exec(line) ?? [];
+    if (type !== undefined) surface.add((owner = `metric ${name}`), type);
+    else if (!line.startsWith("#"))
+      surface.add(owner, ...(line.match(/(?<=[{,])\w+=(?=")/g) ?? []));
+  }
+}

@@ -1,0 +1,96 @@
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
+import { runLines } from "./command-lines.ts";
+import type { Surface } from "./surface.ts";
+
+/** Commands, their other names, flags and the choices of flags, as `--help` shows them. */
+export async function addCommands(surface: Surface, root: string): Promise<void> {
+  for (let paths = [""]; paths.length > 0; ) {
+    const pages = await runLines(
+      root,
+      paths.map((path) => `${path}--help`),
+    );
+    paths = paths.flatMap((path, at) => {
+      const page = pages[at]?.stdout ?? "";
+      const owner = `command balsa ${path}`.trimEnd();
+      const list = /^Commands:\n(.*?)\n\n/ms.exec(page)?.[1];
+      if (list === undefined) {
+        surface.add(owner, ...flagsOf(page));
+        return [];
+      }
+      const names = [...list.matchAll(new RegExp(`^  balsa ${path}([\\w-]+)`, "gm"))];
+      const aliases = [...list.matchAll(/(?:\(or |\[aliases: )(\w+)[)\]]$/gm)];
+      surface.add(owner, ...[...names, ...aliases].map(([, name = ""]) => name));
+      return names.map(([, name]) => `${path}${name} `);
+    });
+  }
+}
+
+function flagsOf(page: string): string[] {
+  return page.split(/\n(?= {2}(?:-\w,| {3}) --)/).flatMap((text) => {
+    const [, short, long] = /^ {2}(?:(-\w),| {3}) (--[\w-]+)/.exec(text) ?? [];
+    if (long === undefined) return [];
+    const choices = /\[choices:([^\]]+)\]/.exec(text)?.[1]?.match(/[^",\s]+/g) ?? [];
+    const others = short === undefined ? [] : [`${long}/${short}`];
+    return [long, ...others, ...choices.map((choice) => `${long}=${choice}`)];
+  });
+}
+
+/** Keys of the configuration with their flags, variables, error codes and exit codes. */
+export async function addTables(surface: Surface, root: string): Promise<void> {
+  const load = <T>(...paths: readonly string[]) => {
+    const path = paths.find((one) => existsSync(join(root, `src/${one}.ts`)));
+    return import(pathToFileURL(join(root, `dist/${path}.js`)).href) as Promise<T>;
+  };
+  type Keys = typeof import("../../../src/runtime/config/keys.ts");
+  for (const { key, flag, choices = [] } of (await load<Keys>("runtime/config/keys")).CONFIG_KEYS)
+    surface.add(`config ${key}`, `--${flag}`, ...choices);
+  const { ERROR_CODES } = await load<{ ERROR_CODES: string[] }>("common/errors");
+  surface.add("error codes", ...ERROR_CODES);
+  const { EXIT } = await load<{ EXIT: object }>("cli/exit-codes", "cli/failure");
+  surface.add("exit codes", ...Object.entries(EXIT).map(([name, code]) => `${name}=${code}`));
+  for (const file of filesIn(join(root, "src"), ".ts"))
+    surface.add("variables", ...(readFileSync(file, "utf8").match(/(?<=")BALSA_\w+(?=")/g) ?? []));
+}
+
+interface Descriptor {
+  readonly name: string;
+  readonly field?: readonly Readonly<Record<string, string | number>>[];
+  readonly value?: readonly { readonly name: string; readonly number: number }[];
+}
+
+/** Methods of services, and fields of messages with number and type. */
+export function addProtobuf(surface: Surface, root: string): void {
+  const folder = join(root, "proto");
+  const files = filesIn(join(folder, "balsa"), ".proto");
+  const definitions = loadSync(files, { keepCase: true, includeDirs: [folder] });
+  for (const [name, definition] of Object.entries(definitions)) {
+    const owner = `protobuf ${name}`;
+    if (typeof definition.format === "string") {
+      const { field = [], value = [] } = definition.type as Descriptor;
+      for (const one of field) {
+        const type = `${one["typeName"] || one["type"]}`;
+        const list = one["label"] === "LABEL_REPEATED" ? "[]" : "";
+        surface.add(owner, `${one["name"]}=${one["number"]}:${type}${list}`);
+      }
+      surface.add(owner, ...value.map((one) => `${one.name}=${one.number}`));
+    } else
+      for (const [method, call] of Object.entries(definition as ServiceDefinition)) {
+        const request = messageText(call.requestType.type, call.requestStream);
+        const response = messageText(call.responseType.type, call.responseStream);
+        surface.add(owner, `${method}(${request}):${response}`);
+      }
+  }
+}
+
+function messageText(type: object, isStream: boolean): string {
+  return `${(type as Descriptor).name}${isStream ? "…" : ""}`;
+}
+
+function filesIn(folder: string, ending: string): string[] {
+  return readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith(ending))
+    .map((name) => join(folder, name));
+}

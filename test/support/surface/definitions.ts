@@ -1,7 +1,8 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
+import { loadSync } from "@grpc/proto-loader";
+import type { ConfigKey } from "../../../src/runtime/config/keys.ts";
 import { runLines } from "./command-lines.ts";
 import type { Surface } from "./surface.ts";
 
@@ -44,8 +45,8 @@ export async function addTables(surface: Surface, root: string): Promise<void> {
     const path = paths.find((one) => existsSync(join(root, `src/${one}.ts`)));
     return import(pathToFileURL(join(root, `dist/${path}.js`)).href) as Promise<T>;
   };
-  type Keys = typeof import("../../../src/runtime/config/keys.ts");
-  for (const { key, flag, choices = [] } of (await load<Keys>("runtime/config/keys")).CONFIG_KEYS)
+  const { CONFIG_KEYS } = await load<{ CONFIG_KEYS: ConfigKey[] }>("runtime/config/keys");
+  for (const { key, flag, choices = [] } of CONFIG_KEYS)
     surface.add(`config ${key}`, `--${flag}`, ...choices);
   const { ERROR_CODES } = await load<{ ERROR_CODES: string[] }>("common/errors");
   surface.add("error codes", ...ERROR_CODES);
@@ -77,7 +78,7 @@ export function addProtobuf(surface: Surface, root: string): void {
       }
       surface.add(owner, ...value.map((one) => `${one.name}=${one.number}`));
     } else
-      for (const [method, call] of Object.entries(definition as ServiceDefinition)) {
+      for (const [method, call] of Object.entries(definition)) {
         const request = messageText(call.requestType.type, call.requestStream);
         const response = messageText(call.responseType.type, call.responseStream);
         surface.add(owner, `${method}(${request}):${response}`);

@@ -47,6 +47,8 @@ export const LONG_TESTS: readonly string[] = [
   "test/cluster/rolling-upgrade.test.ts",
   "test/cluster/slow-link.test.ts",
   "test/cluster/tls.test.ts",
+  "test/compatibility/data.test.ts",
+  "test/compatibility/surface.test.ts",
   "test/containers/cluster.test.ts",
   "test/containers/deployed.test.ts",
   "test/embedding/exact-state.test.ts",

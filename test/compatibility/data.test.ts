@@ -108,7 +108,9 @@ function nodesIn(name: string, { stored }: Log): Promise<LocalCluster> {
 
 /** Records of a named producer, with keys, headers and tombstones; a group; changed settings. */
 async function fill(client: Client, { codecs }: Library, log: Log): Promise<void> {
-  await client.admin.changeSettings({ segmentBytes: 4096 });
+  const { changes } = KINDS[log.kind];
+  // Nodes keep their copies of older segments until one that began after this change can go.
+  await client.admin.changeSettings({ segmentBytes: 4096, ...(log.kind === "remote" && changes) });
   await using producer = client.producer({ name: "import", codec: codecs.text });
   for (let first = 0; first < RECORDS; first += 5) {
     const batch = Array.from({ length: 5 }, (_, at) => first + at).map((offset) => ({
@@ -124,7 +126,7 @@ async function fill(client: Client, { codecs }: Library, log: Log): Promise<void
     await group.commit(record);
     break;
   }
-  await client.admin.changeSettings(KINDS[log.kind].changes);
+  if (log.kind === "compacted") await client.admin.changeSettings(changes);
 }
 
 /** n2 joins and votes, n3 is added and removed, and n1 is the preferred leader. */

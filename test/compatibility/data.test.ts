@@ -17,6 +17,7 @@ const RELEASE = { commit: "58ebfe4e", clusterVersion: 5 };
 const KEYS = 40;
 const ROUNDS = 5;
 const RECORDS = KEYS * ROUNDS;
+const BATCH = 5;
 const GROUP_POSITION = 120;
 
 let folder: string;
@@ -108,18 +109,12 @@ function nodesIn(name: string, { stored }: Log): Promise<LocalCluster> {
 
 /** Records of a named producer, with keys, headers and tombstones; a group; changed settings. */
 async function fill(client: Client, { codecs }: Library, log: Log): Promise<void> {
-  const { changes } = KINDS[log.kind];
+  const { changes, firstOffset } = KINDS[log.kind];
   // Nodes keep their copies of older segments until one that began after this change can go.
   await client.admin.changeSettings({ segmentBytes: 4096, ...(log.kind === "remote" && changes) });
   await using producer = client.producer({ name: "import", codec: codecs.text });
-  for (let first = 0; first < RECORDS; first += 5) {
-    const batch = Array.from({ length: 5 }, (_, at) => first + at).map((offset) => ({
-      key: `key-${offset % KEYS}`,
-      value: offset >= RECORDS - KEYS && offset % 4 === 0 ? null : `${offset} `.repeat(50),
-      headers: { source: "shop" },
-    }));
-    await producer.appendBatch(batch);
-  }
+  for (let first = 0; first < RECORDS - BATCH; first += BATCH)
+    await producer.appendBatch(batchFrom(first));
   await using group = client.group("billing", { from: "start", autoCommit: false });
   for await (const record of group) {
     if (record.offset < GROUP_POSITION - 1) continue;
@@ -127,6 +122,17 @@ async function fill(client: Client, { codecs }: Library, log: Log): Promise<void
     break;
   }
   if (log.kind === "compacted") await client.admin.changeSettings(changes);
+  else await client.admin.trim(firstOffset);
+  // A backup ends with the last segment that holds a record.
+  await producer.appendBatch(batchFrom(RECORDS - BATCH));
+}
+
+function batchFrom(first: number) {
+  return Array.from({ length: BATCH }, (_, at) => first + at).map((offset) => ({
+    key: `key-${offset % KEYS}`,
+    value: offset >= RECORDS - KEYS && offset % 4 === 0 ? null : `${offset} `.repeat(50),
+    headers: { source: "shop" },
+  }));
 }
 
 /** n2 joins and votes, n3 is added and removed, and n1 is the preferred leader. */
@@ -150,7 +156,6 @@ function hasFeatures({ segments }: MemberSegments, { kind, stored }: Log): boole
 /** Resolves when each node has compacted, moved and compressed what the test needs. */
 async function maintained(client: Client, old: Library, cluster: TestCluster, log: Log) {
   const { firstOffset } = KINDS[log.kind];
-  if (log.kind === "remote") await client.admin.trim(firstOffset);
   await client.admin.triggerSnapshot();
   for (const member of cluster.nodeIds)
     await eventually(`${member} has a ${log.kind} log`, async () => {

@@ -1,6 +1,6 @@
 import { rmSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { connect } from "../../src/index.ts";
+import { connect, LogError } from "../../src/index.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { PATIENT, withinSomeLimit } from "../support/until.ts";
 import { balsa } from "./run-balsa.ts";
@@ -12,9 +12,16 @@ describe("a follower whose leader's address leads to another cluster", () => {
     await using local = await SingleNode.start();
     await local.balsa(["append", "b1", "b2"]);
     await using remote = await startFakeCluster(2);
-    remote.node("n2").addresses.set("n1", local.address);
+    await balsa(["append", "a1", "a2", "--endpoints", remote.addressOf("n1")]);
+    const follower = remote.node("n2");
+    follower.copyLog(remote.node("n1"));
+    follower.commitAll();
+    follower.addresses.set("n1", local.address);
+    const hint = new LogError("NOT_LEADER", "the leader is n1", { leader: local.address });
+    follower.lifecycle.trim = () => Promise.reject(hint);
+    follower.lifecycle.changeSettings = () => Promise.reject(hint);
     for (const words of [
-      ["append", "a1"],
+      ["append", "a3"],
       ["segments", "trim", "--before-offset", "2", "--yes"],
       ["config", "set", "retention.bytes=1MiB"],
       ["tail", "-o", "start", "-e", "--from-node", "n1"],

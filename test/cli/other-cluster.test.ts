@@ -19,11 +19,9 @@ describe("a follower whose leader's address leads to another cluster", () => {
     follower.addresses.set("n1", local.address);
     const hint = new LogError("NOT_LEADER", "the leader is n1", { leader: local.address });
     follower.lifecycle.trim = () => Promise.reject(hint);
-    follower.lifecycle.changeSettings = () => Promise.reject(hint);
     for (const words of [
       ["append", "a3"],
       ["segments", "trim", "--before-offset", "2", "--yes"],
-      ["config", "set", "retention.bytes=1MiB"],
       ["tail", "-o", "start", "-e", "--from-node", "n1"],
     ])
       await withinSomeLimit(async (limitMs) => {

@@ -54,7 +54,7 @@ export class Workload {
     const { operations } = this;
     const fast = () => pace.maxPauseMs;
     const slower = () => 2 * pace.maxPauseMs;
-    const { keys, maintenance, names } = operations.simulation.options;
+    const { keys, maintenance, names, settings } = operations.simulation.options;
     const programs: Worker[] = [
       new PlainWriter("p1", operations, fast),
       new Importer("i1", operations, () => 4 * pace.maxPauseMs, false),
@@ -62,7 +62,8 @@ export class Workload {
       new Follower("t1", operations, slower),
     ];
     if (maintenance === true) programs.push(new Operator("operator", operations, slower));
-    if (keys !== undefined) programs.push(new KeyClient("k1", operations, slower));
+    const hasViews = keys !== undefined && settings?.cleanupPolicy?.includes("compact") === true;
+    if (hasViews) programs.push(new KeyClient("k1", operations, slower));
     if (names !== true) return programs;
     const results = new GroupResults(operations);
     return [

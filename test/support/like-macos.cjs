@@ -35,7 +35,7 @@ function refusalOf(place, host = place?.host) {
 }
 
 function limitSockets() {
-  const { listen } = net.Server.prototype;
+  const listen = Reflect.get(net.Server.prototype, "listen");
   net.Server.prototype.listen = function (...words) {
     const code = refusalOf(words[0], typeof words[1] === "string" ? words[1] : undefined);
     if (code === undefined) return listen.apply(this, words);

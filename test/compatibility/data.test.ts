@@ -47,6 +47,8 @@ const KINDS = {
 const LOGS = [
   { kind: "compacted", stored: "compressed" },
   { kind: "remote", stored: "encrypted" },
+  { kind: "compacted", stored: "encrypted" },
+  { kind: "remote", stored: "compressed" },
 ] as const;
 
 type Log = (typeof LOGS)[number];

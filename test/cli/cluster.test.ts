@@ -58,7 +58,7 @@ describe("a local cluster in the foreground", () => {
     expect(code).toBe(130);
     expect(await cluster.survivors()).toEqual([]);
     expect(readdirSync(cluster.directory).sort()).toEqual(["Procfile", "cluster", "data"]);
-    expect(readdirSync(cluster.path("data")).sort()).toEqual(["n1", "n2", "n3"]);
+    expect(readdirSync(cluster.path("data")).sort()).toEqual(["last-run.json", "n1", "n2", "n3"]);
     expect(existsSync(cluster.path("data", "n1", "node.ndjson"))).toBe(true);
   });
 

@@ -8,6 +8,11 @@ function withoutPrograms({ programs }: RunRecord): readonly (string | false)[] {
   return [programs === undefined && "the run did not record what programs saw"];
 }
 
+/** The first entry of a log may have records before it, which no reader gets. */
+function logStartOf({ logs }: RunRecord): number {
+  return Math.max(0, ...logs.map(({ snapshotEnd = 0 }) => snapshotEnd));
+}
+
 export const delivery = defineCheck({
   id: "K30",
   name: "delivery",
@@ -17,19 +22,21 @@ export const delivery = defineCheck({
   check(record, found) {
     const log = finalLog(record);
     if (log === undefined) return;
-    for (const each of record.programs?.deliveries ?? []) checkDelivery(each, log, found);
+    const start = logStartOf(record);
+    for (const each of record.programs?.deliveries ?? []) checkDelivery(each, log, start, found);
   },
 });
 
 function checkDelivery(
   { client, from, records, skipped }: Delivery,
   log: FinalLog,
+  logStart: number,
   found: Findings,
 ): void {
   let next = from;
   for (const { offset, value } of records) {
     if (offset < next) return found.add(`${client} got ${offset} after ${next - 1}`, { offset });
-    const missed = firstRecord(log, next, offset);
+    const missed = firstRecord(log, Math.max(next, logStart), offset);
     if (missed !== undefined)
       return found.add(`${client} never got ${log.valueAt(missed)}`, { offset: missed });
     const inLog = log.valueAt(offset);
@@ -44,7 +51,7 @@ function checkDelivery(
 
 /** The first offset from `from` to before `to` at which the log still has a record. */
 function firstRecord(log: FinalLog, from: number, to: number): number | undefined {
-  for (let offset = Math.max(from, log.start); offset < to; offset++)
+  for (let offset = from; offset < to; offset++)
     if (log.valueAt(offset) !== undefined) return offset;
   return undefined;
 }
@@ -94,9 +101,7 @@ function checkPrinted(record: RunRecord, found: Findings): void {
   const group = record.names?.[0]?.names.find(({ name }) => name === PRINTING_GROUP);
   if (log === undefined || group === undefined) return;
   const printed = new Set(record.programs?.printed);
-  // The first entry may have records that are trimmed.
-  const start = Math.max(log.start, ...record.logs.map(({ snapshotEnd = 0 }) => snapshotEnd));
-  for (let offset = start; offset < group.next; offset++) {
+  for (let offset = logStartOf(record); offset < group.next; offset++) {
     const value = log.valueAt(offset);
     if (value === undefined || printed.has(offset)) continue;
     return found.add(`the group is at ${group.next}, and ${value} was never printed`, { offset });

@@ -1,6 +1,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { repositoryPath } from "../../../scripts/local-cluster/repository-path.ts";
+import { USER_ENVIRONMENT } from "../../support/environment.ts";
 
 const run = promisify(execFile);
 
@@ -22,5 +23,5 @@ export async function engineAnswers(): Promise<boolean> {
 
 /** The image of deploy/Dockerfile, from the source as it is now. */
 export async function buildImage(): Promise<void> {
-  await run(repositoryPath("test/containers/image/build.sh"), [IMAGE]);
+  await run(repositoryPath("test/containers/image/build.sh"), [IMAGE], { env: USER_ENVIRONMENT });
 }

@@ -89,7 +89,7 @@ describe("a hunt", () => {
   it.each([
     ["m11", /state machine safety/],
     ["m45", /durability|leader completeness/],
-    ["import-hole", /imports|names/],
+    ["import-hole", /imports|aborted/],
     ["wrong-cluster", /right cluster|lost/],
     ["starved-heartbeat", /finished work/],
   ])("finds %s by the right check", async (id, check) => {

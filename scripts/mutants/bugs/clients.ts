@@ -20,6 +20,11 @@ export const CLIENT_BUGS: readonly Mutant[] = [
         find: "        await this.#nextTurn();\n        if (signal.aborted) throw signal.reason;",
         replace: "        await this.#nextTurn();",
       },
+      {
+        file: "client/import.ts",
+        find: "new Import(producer, options)",
+        replace: "new Import(producer, { ...options, silenceMs: undefined })",
+      },
       { file: "client/import.ts", find: "stopOnFailure: true", replace: "stopOnFailure: false" },
     ],
     simulation: CLIENTS,

@@ -33,6 +33,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/watching.test.ts",
   "test/client/many-streams.test.ts",
   "test/client/paused-leader.test.ts",
+  "test/client/silent-node.test.ts",
   "test/client/busy-member.test.ts",
   "test/client/group-races.test.ts",
   "test/cluster/backpressure.test.ts",

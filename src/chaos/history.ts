@@ -111,7 +111,7 @@ export async function keepHistory(
 /** The lines of `history.ndjson`, without newlines: docs/checkers.md. */
 export function* writeHistory(record: RunRecord): Iterable<string> {
   const { nodes, recovery, mayBeEmpty, timing, delays, retention, clocks, bounds } = record;
-  const { keyReads, names, refusals, repeatedNonces } = record;
+  const { keyReads, names, refusals, repeatedNonces, programs, backlog, misdirected } = record;
   const limits = bounds?.limits;
   const line = (kind: string, item: object) => JSON.stringify({ line: kind, ...item });
   const judged = {
@@ -124,6 +124,9 @@ export function* writeHistory(record: RunRecord): Iterable<string> {
     keyReads,
     repeatedNonces,
     refusals,
+    programs,
+    backlog,
+    misdirected,
   };
   yield line("run", { nodes, mayBeEmpty, ...judged, limits });
   for (const append of record.appends) yield line("append", append);

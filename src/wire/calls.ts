@@ -236,9 +236,8 @@ export class NodeConnections implements CallNetwork {
     const channel = credentialsOf(async (socket) => {
       // While files are being replaced, the earlier ones are used.
       await tls?.refresh().catch(() => undefined);
-      const carrier = tls === undefined ? socket : await secure(socket, tls, expected);
       keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, congestion);
-      return carrier;
+      return tls === undefined ? socket : secure(socket, tls, expected);
     });
     const interceptors = token === undefined ? [] : [sendingToken(token)];
     const client = new Client(`dns:${address}`, channel, {

@@ -70,7 +70,8 @@ export function keepAlive(
     const { _handle: handle } = tcp as unknown as { _handle: TcpHandle | null };
     if (tcp.destroyed || handle === null) return;
     session ??= findSession();
-    if (session?.destroyed === false) keepalive.tick(handle, session);
+    if (session === undefined) keepalive.awaitSession(handle);
+    else if (!session.destroyed) keepalive.tick(handle, session);
     backgroundScheduler.after(TICK_MS, tick);
   };
   backgroundScheduler.after(TICK_MS, tick);
@@ -109,12 +110,22 @@ class Keepalive {
   /** The ping that has no answer yet. */
   #ping: Ping | undefined;
   #sincePingMs = 0;
+  /** Time without a byte from a peer that has not finished its handshake. */
+  #handshakeSilentMs = 0;
   #tickMs = systemClock.nowMs();
 
   constructor(tcp: Socket, times: KeepaliveTimes, congestion: Congestion | undefined) {
     this.#tcp = tcp;
     this.#times = times;
     this.#congestion = congestion;
+  }
+
+  /** The system accepts connections for a paused process, which then never begins a session. */
+  awaitSession({ bytesRead }: TcpHandle): void {
+    this.#handshakeSilentMs = bytesRead > this.#read ? 0 : this.#handshakeSilentMs + TICK_MS;
+    this.#read = bytesRead;
+    const { everyMs, timeoutMs } = this.#times;
+    if (this.#handshakeSilentMs >= everyMs + timeoutMs) this.#tcp.destroy();
   }
 
   tick(handle: TcpHandle, session: Http2Session): void {

@@ -22,8 +22,11 @@ describe("a mix of faults", () => {
           : [],
       );
     };
-    const all = await injectedWithout([]);
-    expect(await injectedWithout([1, 3])).toEqual(all.filter((line) => !/^[13] /.test(line)));
+    // A run ends with the first event after its time, which may be one more injection.
+    const all = (await injectedWithout([])).slice(0, -1);
+    const others = all.filter((line) => !/^[13] /.test(line));
+    expect(others.length).toBeGreaterThan(3);
+    expect((await injectedWithout([1, 3])).slice(0, others.length)).toEqual(others);
   });
 
   it("draws every combination of features that a cluster can have, and often the largest", () => {

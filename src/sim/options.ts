@@ -44,7 +44,7 @@ const RESERVE_BYTES = 8192;
 /** Small, so that a segment has several blocks. */
 const COMPRESSION_BLOCK_BYTES = 512;
 
-/** Longer than any simulation, even if clocks jump: no tombstone gets old enough to be deleted. */
+/** Longer than any simulation: no tombstone gets so old, unless clocks are wrong by days. */
 export const TOMBSTONES_STAY_MS = 86_400_000;
 
 /** The free space below which a disk counts as low: all accepted, uncommitted entries still fit. */

@@ -1,5 +1,6 @@
 import { countHolding } from "../../common/binary-search.ts";
 import type { ReadLog, ReadOperation, RunRecord } from "../history.ts";
+import { TOMBSTONES_STAY_MS } from "../options.ts";
 import { defineCheck, type Findings, type ViolationFacts } from "./check.ts";
 import { endOfRead, forEachValue } from "./final-log.ts";
 
@@ -17,7 +18,7 @@ export const compaction = defineCheck({
   check(record, found) {
     if (!isCompacted(record)) return;
     const keyed = keyedRecords(record);
-    const stay = record.retention?.deletionsStay === true;
+    const stay = record.retention?.deletionsStay === true && !hasAged(record);
     for (const log of record.logs) checkStretch(stretchOf(log), { keyed, stay, found });
     for (const read of record.reads) {
       const stretch = stretchRead(read);
@@ -250,4 +251,11 @@ function keyedRecords(record: RunRecord): KeyedRecords {
   const found = known.get(record) ?? new KeyedRecords(record);
   known.set(record, found);
   return found;
+}
+
+/** After an outage the log follows wrong clocks, and may so get older than any run lasts. */
+function hasAged({ clocks }: RunRecord): boolean {
+  const times = clocks?.stamps.map(({ timestamp }) => timestamp) ?? [];
+  const oldest = times.reduce((a, b) => Math.min(a, b), Infinity);
+  return times.some((time) => time - oldest >= TOMBSTONES_STAY_MS);
 }

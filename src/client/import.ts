@@ -92,7 +92,7 @@ class Import {
   readonly #options: ImportOptions;
   /** Ends with the caller's signal, and with the first append that fails. */
   readonly #reading = new Scope();
-  /** Ends when the import waits for acknowledgements no longer. */
+  /** Ends when the import stops waiting for acknowledgements. */
   readonly #waiting = new Scope();
   /** One for each batch without an outcome; it resolves when the outcome has been counted. */
   readonly #pending: Promise<void>[] = [];

@@ -151,7 +151,7 @@ describe("A program in a test cluster", () => {
     await expect(cluster.read()).rejects.toThrow(message);
   });
 
-  it("is told what is wrong with a call", async () => {
+  it("gets an error that says what is wrong with a call", async () => {
     const cluster = await createTestCluster(1, { seed: 1 });
     const program = cluster.start("idle", () => cluster.sleep(1000));
     expect(() => program.restart()).toThrow("the program idle cannot restart: it is running");

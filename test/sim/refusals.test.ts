@@ -23,7 +23,7 @@ describe("faults that so few nodes cannot survive", { timeout: 120_000 }, () => 
     await meet(2, "old-backup", ["no majority"]);
   });
 
-  it.each([1, 2])("stop appends while one of %i disks is stuck, and no longer", async (nodes) => {
+  it.each([1, 2])("stop appends only while one of %i disks is stuck", async (nodes) => {
     const options = { seed: 1, nodes, faults: "lasting-stuck-disk", faultsMs: 22_000, skip: [] };
     const { violations, record } = await runSimulation(options);
     expect(violations).toEqual([]);

@@ -426,7 +426,7 @@ const CLUSTER: readonly Planted[] = [
   },
   {
     check: "K29",
-    title: "a reader of a lost record is told to come again",
+    title: "a read of a lost record gets a retryable error",
     plant: () => ({
       ...goodRun(),
       refusals: [

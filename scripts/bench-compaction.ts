@@ -4,7 +4,7 @@ import path from "node:path";
 import type { LogIndex, Offset, Term } from "../src/common/brand.ts";
 import { encodeFrame, type Frame } from "../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../src/common/ports.ts";
-import { SystemCompactionWorkers } from "../src/runtime/system-compaction-workers.ts";
+import { SystemCompactionWorkers } from "../src/server/system-compaction-workers.ts";
 import { CompactedLog } from "../src/storage/compaction/index.ts";
 import type { SegmentStatus } from "../src/storage/index.ts";
 import { encodeFooter } from "../src/storage/log/sealed-segment.ts";

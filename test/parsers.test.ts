@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseScenario } from "../src/chaos/scenario.ts";
-import { describeLine, parseLogLine } from "../src/cli/log-line.ts";
-import { printable } from "../src/cli/printable.ts";
+import { describeLine, parseLogLine } from "../src/server/log-line.ts";
+import { printable } from "../src/common/printable.ts";
 import { parseByte, parseTemplate } from "../src/cli/record-text.ts";
 import { encodeFrame } from "../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../src/common/ports.ts";

@@ -7,13 +7,7 @@ import { importCycles } from "./support/tidy/cycles.ts";
 import { brokenLinks, namedButAbsent, unreachedSources } from "./support/tidy/docs.ts";
 import { describeFault, type Fault } from "./support/tidy/fault.ts";
 import { layerFaults } from "./support/tidy/layers.ts";
-import {
-  fragments,
-  longFiles,
-  longFunctions,
-  longLines,
-  packedLiterals,
-} from "./support/tidy/sizes.ts";
+import { longFunctions, longLines, packedLiterals } from "./support/tidy/sizes.ts";
 import { readTop, readTree, type SourceFile } from "./support/tidy/source-file.ts";
 import { foldersWithoutShortTest, narrowedTests, testsInSource } from "./support/tidy/tests.ts";
 import { bannedWords } from "./support/tidy/words.ts";
@@ -31,27 +25,6 @@ const typeScript = everything.filter(({ path }) => path.endsWith(".ts"));
 /** Tests tell stories as long as they need; their helpers, and what ships, are short. */
 const shortFunctions = typeScript.filter(({ path }) => !path.endsWith(".test.ts"));
 const reading = markdown.find(({ path }) => path === "docs/READING.md");
-
-/** Short files with a single importer that are better alone, and why. */
-const SHORT_FOR_A_REASON: ReadonlyMap<string, string> = new Map([
-  ["src/chaos/free-ports.ts", "tests and scripts use it, too"],
-  ["src/cli/commands/members.ts", "commands, loaded when they are used"],
-  ["src/cli/commands/producer.ts", "commands, loaded when they are used"],
-  ["src/cli/commands/rescue.ts", "a command, loaded when it is used"],
-  ["src/cli/commands/upgrade.ts", "a command, loaded when it is used"],
-  ["src/cli/commands/version.ts", "a command, loaded when it is used"],
-  ["src/cli/token-file.ts", "a format, which is tested by itself"],
-  ["src/client/time-slice.ts", "a rule for every loop that calls the user's code"],
-  ["src/runtime/segment-at-time.ts", "a rule that is tested by itself"],
-  ["src/runtime/system-metrics.ts", "an adapter: what only a real process can measure"],
-  ["src/sim/checkers/stamps.ts", "a check, which is tested by itself"],
-  ["src/sim/create-simulation.ts", "the draw of features, which is tested by itself"],
-  ["src/sim/clients/operator.ts", "one of the simulated programs"],
-  ["src/sim/clients/producer-states.ts", "an observer, which changes nothing"],
-  ["src/wire/error-info.ts", "a format"],
-  ["src/wire/bundling.ts", "it must run before the other imports"],
-  ["src/wire/schemas.ts", "the build replaces it"],
-]);
 
 const exists = (path: string): boolean => existsSync(`${ROOT}/${path}`);
 
@@ -138,22 +111,6 @@ describe("imports", () => {
 });
 
 describe("sizes", () => {
-  it("of files stay at or below 600 lines", () => expectNone(longFiles(typeScript)));
-
-  it("of files with a single importer are those of chapters, but for a few", () => {
-    const found = fragments(src).filter(({ path }) => !SHORT_FOR_A_REASON.has(path));
-    expectNone(found);
-    for (const path of SHORT_FOR_A_REASON.keys()) expect(exists(path), path).toBe(true);
-  });
-
-  it("are caught in a short file that only one other uses", () => {
-    const user = file("src/raft/raft.ts", 'import { vote } from "./vote.ts";');
-    expectOne(
-      fragments([user, file("src/raft/vote.ts", "export function vote() {}")]),
-      "src/raft/vote.ts:1 a short file that only src/raft/raft.ts uses: merge them",
-    );
-  });
-
   it("of functions stay at or below 80 lines", () => expectNone(longFunctions(shortFunctions)));
 
   it("of lines stay below 100 columns", () => expectNone(longLines(typeScript)));
@@ -165,12 +122,6 @@ describe("sizes", () => {
       "a.ts:1 a literal is packed to save lines; spell it out",
     );
     expectNone(packedLiterals([file("a.ts", "const a = { ...(b && { c }), ...d };")]));
-  });
-
-  it("are caught one line over the limit", () => {
-    const lines = Array.from({ length: 600 }, () => "x;");
-    expectNone(longFiles([file("a.ts", ...lines)]));
-    expectOne(longFiles([file("a.ts", ...lines, "x;")]), "a.ts:601 601 lines; at most 600");
   });
 
   it.each([

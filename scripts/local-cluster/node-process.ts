@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
-import { V8_FLAGS } from "#dist/runtime/v8-flags.js";
+import { V8_FLAGS } from "#dist/server/v8-flags.js";
 import { repositoryPath } from "./repository-path.ts";
 
 export const BALSA = repositoryPath("dist/bin/balsa.js");

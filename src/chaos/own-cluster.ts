@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { NodeId } from "../common/brand.ts";
 import type { TraceEvent } from "../common/trace.ts";
-import { V8_FLAGS } from "../runtime/v8-flags.ts";
+import { V8_FLAGS } from "../server/v8-flags.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 import { type ChaosCluster, type ChaosNode, driverMs, type UnexpectedExit } from "./cluster.ts";
 import { DiskSwitches, SWITCH_VARIABLE } from "./disk-switch.ts";

@@ -5,7 +5,7 @@ import type { Client, Producer } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import type { AppendRecord, StructurePicture, Subject } from "../common/scene.ts";
 import { askStatus, clientIdentity, clusterAccess } from "./cluster-client.ts";
-import { packagePath } from "./package-files.ts";
+import { packagePath } from "../server/package-files.ts";
 import { LOG_DIRECTORY } from "../storage/disk/layout.ts";
 import type { LiveCluster, LiveNode } from "../view/live-cluster.ts";
 

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { fstatSync, writeFileSync } from "node:fs";
-import { printable, printableLines } from "./printable.ts";
+import { printable, printableLines } from "../common/printable.ts";
 
 export const OUTPUT_FORMATS = ["table", "json", "ndjson", "simple"] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];

@@ -6,7 +6,7 @@ import { EXIT, Failure } from "./failure.ts";
 import { commandHelp, completionsOf, elsewhere, groupHelp } from "./help.ts";
 import { write } from "./output.ts";
 import { printFailure } from "./terminal.ts";
-import { packageVersion } from "./package-files.ts";
+import { packageVersion } from "../server/package-files.ts";
 
 const kv = () => import("./commands/kv.ts");
 const cluster = () => import("./commands/cluster.ts");

@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { keysOf } from "../runtime/encryption.ts";
+import { keysOf } from "../runtime/replica/encryption.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { listCompacted, listSegments } from "../storage/recovery/list.ts";
 import type { WireSegmentOutlook } from "../wire/admin-messages.ts";

@@ -1,6 +1,6 @@
 import { accessSync, constants } from "node:fs";
 import { delimiter, join } from "node:path";
-import { packagePath } from "./package-files.ts";
+import { packagePath } from "../server/package-files.ts";
 
 /** The folder with the command `balsa`. */
 export const BIN = packagePath("bin");

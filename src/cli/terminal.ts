@@ -2,7 +2,7 @@ import { createInterface } from "node:readline/promises";
 import { styleText } from "node:util";
 import { EXIT, Failure, type FailureReport, reportOf } from "./failure.ts";
 import { write } from "./output.ts";
-import { printableLines } from "./printable.ts";
+import { printableLines } from "../common/printable.ts";
 
 type Style = Parameters<typeof styleText>[0];
 

@@ -1,12 +1,12 @@
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
-import { configFlags, loadConfig } from "../cli/node-config.ts";
-import { type LogFormat, type NodeLogger, openNodeLogger } from "../cli/node-logger.ts";
-import { runNode } from "../cli/node-process.ts";
-import { openFileLimit } from "../cli/process-metrics.ts";
+import { configFlags, loadConfig } from "../server/node-config.ts";
+import { type LogFormat, type NodeLogger, openNodeLogger } from "../server/node-logger.ts";
+import { runNode } from "../server/node-process.ts";
+import { openFileLimit } from "../server/process-metrics.ts";
 import { say } from "../cli/terminal.ts";
-import { type EmbeddedState, settingsRefusal } from "../runtime/embedded-state.ts";
+import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded-state.ts";
 import { portLimits } from "../wire/grpc-port.ts";
 import { ReplicatedState, type StateMachine, type StateNode } from "./replicated-state.ts";
 

@@ -5,9 +5,9 @@ import { type Clock, type Random, randomHex, type Scheduler } from "../common/po
 import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import { TimeSlice } from "../client/time-slice.ts";
 import { pause } from "../runtime/context.ts";
-import type { EmbeddedState } from "../runtime/embedded-state.ts";
+import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import type { AppendAck, NodeApi, ReadAnswer } from "../runtime/node-api.ts";
-import { HighWatermarkWaiters } from "../runtime/reads.ts";
+import { HighWatermarkWaiters } from "../runtime/replica/reads/reads.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import { encodeRecordBatch } from "../wire/record-batch.ts";
 

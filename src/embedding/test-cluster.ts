@@ -5,7 +5,7 @@ import type { LogSettings } from "../client/admin.ts";
 import type { Client, ClientSettings } from "../client/log-client.ts";
 import type { Producer } from "../client/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../client/record.ts";
-import type { EmbeddedState } from "../runtime/embedded-state.ts";
+import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import { ClientProcess } from "../sim/calls/client-process.ts";
 import { ALL_LOST } from "../sim/disk/index.ts";
 import { isLeader, type SimHost } from "../sim/host.ts";

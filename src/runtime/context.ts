@@ -14,9 +14,9 @@ import type { SpaceMarks } from "../storage/index.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
-import type { EmbeddedState } from "./embedded-state.ts";
-import type { NodeMetrics } from "./metrics.ts";
-import type { RuntimeMetrics } from "./node-metrics.ts";
+import type { EmbeddedState } from "./replica/embedded-state.ts";
+import type { NodeMetrics } from "./metrics/metrics.ts";
+import type { RuntimeMetrics } from "./metrics/node-metrics.ts";
 
 /** The options of one node; `config.ts` reads them from file, environment and flags. */
 export interface NodeOptions {

@@ -10,7 +10,7 @@ import type { CompactedCorruption } from "../storage/compaction/types.ts";
 import type { FrameRun, RecordLocation, SegmentStatus } from "../storage/types.ts";
 import type { FilePiece, FileWanted } from "../transport/peer-transport.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
-import type { MetricFamily } from "./metrics.ts";
+import type { MetricFamily } from "./metrics/metrics.ts";
 
 /**
  * `linearizable`: reflects all appends acknowledged before the call. `local`: what this node has.

@@ -18,11 +18,11 @@ import type {
   PeerHandler,
 } from "../transport/peer-transport.ts";
 import { batchCodec } from "../wire/record-batch.ts";
-import { ClusterBootstrap } from "./cluster-bootstrap.ts";
+import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { ClusterMembers } from "./cluster-members.ts";
 import { type NodeContext, type NodeOptions, type NodePorts, pause, Tracer } from "./context.ts";
-import { addLogGauges, addReplicaGauges, addStatusGauges } from "./gauges.ts";
-import { type MetricFamily, NodeMetrics } from "./metrics.ts";
+import { addLogGauges, addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
+import { type MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type {
   AppendBatch,
   CallOptions,
@@ -42,9 +42,9 @@ import type {
   Settle,
   StoredEntry,
 } from "./node-api.ts";
-import { RuntimeMetrics } from "./node-metrics.ts";
-import { PeerValidation } from "./peer-validation.ts";
-import { Replica } from "./replica.ts";
+import { RuntimeMetrics } from "./metrics/node-metrics.ts";
+import { PeerValidation } from "./peers/peer-validation.ts";
+import { Replica } from "./replica/replica.ts";
 
 /** A node that waits to be added says so again after this. */
 const REMIND_EVERY_MS = 600_000;

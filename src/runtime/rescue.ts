@@ -29,7 +29,7 @@ import type {
   LogListener,
   StampInput,
 } from "../storage/types.ts";
-import { originOf, restoreState } from "./maintenance/checkpoints.ts";
+import { originOf, restoreState } from "./replica/maintenance/checkpoints.ts";
 
 /** What the log in a directory holds, as the next start of its node would find it. */
 export interface SurvivingLog {

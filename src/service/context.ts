@@ -2,7 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { afterCongestion, type Clock, type Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
-import type { Counter, NodeMetrics, Series } from "../runtime/metrics.ts";
+import type { Counter, NodeMetrics, Series } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { CallNetwork, ServerCall } from "../wire/call-port.ts";
 import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";

@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
-import type { NodeMetrics } from "../runtime/metrics.ts";
+import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import {
   accept,

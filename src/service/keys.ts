@@ -1,5 +1,5 @@
 import type { Offset } from "../common/brand.ts";
-import { readNewest } from "../runtime/key-index.ts";
+import { readNewest } from "../runtime/replica/reads/key-index.ts";
 import type { NodeApi, ReadAnswer } from "../runtime/node-api.ts";
 import { frameRecords, selectRecords } from "../wire/frame-records.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/log-messages.ts";

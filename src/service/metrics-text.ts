@@ -1,4 +1,4 @@
-import type { MetricFamily, MetricSample } from "../runtime/metrics.ts";
+import type { MetricFamily, MetricSample } from "../runtime/metrics/metrics.ts";
 
 /** Prometheus' text exposition format, version 0.0.4. */
 export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";

@@ -3,7 +3,7 @@ import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
-import { NodeMetrics } from "../runtime/metrics.ts";
+import { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import { NodeConnections } from "../wire/calls.ts";
 import { GrpcPort, type GrpcPortLimits, portLimits } from "../wire/grpc-port.ts";

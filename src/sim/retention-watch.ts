@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import type { TraceEvent } from "../common/trace.ts";
-import { bytesOf, hasRecords } from "../runtime/maintenance/retention.ts";
+import { bytesOf, hasRecords } from "../runtime/replica/maintenance/retention.ts";
 import { compacts } from "../statemachine/settings.ts";
 import type { EarlyDeletion, LogSize, RunRecord, TrimOrder, TrimSeen } from "./history.ts";
 import type { SimHost } from "./host.ts";

@@ -6,7 +6,7 @@ import type { TraceEvent, TraceFacts } from "../common/trace.ts";
 import { type Effect, InvariantChecker, type RaftStatus } from "../raft/index.ts";
 import type { Configuration } from "../raft/types.ts";
 import type { NodePorts } from "../runtime/context.ts";
-import { NodeMetrics } from "../runtime/metrics.ts";
+import { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import { LogNode } from "../runtime/node.ts";
 import { NodeService } from "../service/handlers.ts";
 import { inflatingFileSystem } from "../storage/compression/inflating-file-system.ts";

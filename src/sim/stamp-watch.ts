@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import type { TraceEvent } from "../common/trace.ts";
-import { MAX_SKEW_MS } from "../runtime/log-time.ts";
+import { MAX_SKEW_MS } from "../runtime/replica/log-time.ts";
 import type { StampSeen } from "./history.ts";
 import { isLeader, type SimHost } from "./host.ts";
 import type { Watcher, Simulation } from "./simulation.ts";

@@ -207,7 +207,7 @@ const SEGMENT_TEXTS: Readonly<Record<string, string>> = {
 };
 
 function whySegment(moment: ClusterMoment, node: string, file: string): Answer {
-  const source = "src/runtime/maintenance/retention.ts";
+  const source = "src/runtime/replica/maintenance/retention.ts";
   const { segments = [], snapshotIndex = 0 } = moment.of(node);
   const segment = segments.find((each) => each.file === file);
   if (segment === undefined) return { reason: "It does not: it was deleted.", facts: [], source };

@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { EXIT } from "../../src/cli/failure.ts";
 import { type NodeConfig, resolveConfig } from "../../src/runtime/config/config.ts";
-import { V8_FLAGS } from "../../src/runtime/v8-flags.ts";
+import { V8_FLAGS } from "../../src/server/v8-flags.ts";
 import { composeEnvironments, type Environment, kubernetesEnvironments } from "./environments.ts";
 
 /** The configuration that a node makes of its environment. @throws ConfigError */

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogIndex, Offset, Term } from "../../src/common/brand.ts";
 import { encodeFrame, FrameBlock } from "../../src/common/frame.ts";
 import { deferred } from "../../src/common/promises.ts";
-import { Applier } from "../../src/runtime/applier.ts";
+import { Applier } from "../../src/runtime/replica/applier.ts";
 import { encodeControl } from "../../src/statemachine/control.ts";
 import { LogState, type StateImage } from "../../src/statemachine/log-state.ts";
 import type { WriteAheadLog } from "../../src/storage/log/write-ahead-log.ts";

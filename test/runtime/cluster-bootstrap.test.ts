@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/common/ports.ts";
-import { type Contact, decide, joinCluster } from "../../src/runtime/cluster-bootstrap.ts";
+import { type Contact, decide, joinCluster } from "../../src/runtime/peers/cluster-bootstrap.ts";
 import type { ClusterIdentity, Identity } from "../../src/storage/types.ts";
 import type { Meeting, Standing } from "../../src/transport/peer-transport.ts";
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { type Frame, payloadOf } from "../../src/common/frame.ts";
-import { readNewest } from "../../src/runtime/key-index.ts";
+import { readNewest } from "../../src/runtime/replica/reads/key-index.ts";
 import type { AppendAck } from "../../src/runtime/node-api.ts";
 import type { LogNode } from "../../src/runtime/node.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../../src/wire/record-batch.ts";

@@ -7,9 +7,9 @@ import {
   headerFlagsAt,
   viewOf,
 } from "../../src/common/frame.ts";
-import { needKeys } from "../../src/runtime/encryption.ts";
+import { needKeys } from "../../src/runtime/replica/encryption.ts";
 import type { LogNode } from "../../src/runtime/node.ts";
-import type { ReplicaContext } from "../../src/runtime/replica-context.ts";
+import type { ReplicaContext } from "../../src/runtime/replica/replica-context.ts";
 import { encodeControl } from "../../src/statemachine/control.ts";
 import type { LogSettings } from "../../src/statemachine/settings.ts";
 import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";

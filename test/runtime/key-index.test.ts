@@ -4,7 +4,12 @@ import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame } from "../../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../../src/common/ports.ts";
 import { systemScheduler } from "../../src/common/system-ports.ts";
-import { KeyHash, KeyIndex, NewestRecords, readNewest } from "../../src/runtime/key-index.ts";
+import {
+  KeyHash,
+  KeyIndex,
+  NewestRecords,
+  readNewest,
+} from "../../src/runtime/replica/reads/key-index.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../src/statemachine/settings.ts";
 import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
 import { testReplicaContext } from "../support/node-context.ts";

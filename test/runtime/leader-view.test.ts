@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { Term } from "../../src/common/brand.ts";
 import { ClusterMembers } from "../../src/runtime/cluster-members.ts";
-import { LeaderView } from "../../src/runtime/leader-view.ts";
+import { LeaderView } from "../../src/runtime/replica/leader-view.ts";
 
 it("A follower's refusal names the leader, and its address if it is known", () => {
   const clientAddresses = new Map([["n1", "127.0.0.1:7101"]]);

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import { LogTime } from "../../src/runtime/log-time.ts";
+import { LogTime } from "../../src/runtime/replica/log-time.ts";
 import type { Meeting } from "../../src/transport/peer-transport.ts";
 import { testContext } from "../support/node-context.ts";
 

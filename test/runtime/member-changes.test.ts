@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import type { Membership } from "../../src/common/membership.ts";
-import { CatchUp } from "../../src/runtime/member-changes.ts";
+import { CatchUp } from "../../src/runtime/replica/members/member-changes.ts";
 import type { LogNode } from "../../src/runtime/node.ts";
 import { delegating } from "../support/delegating-transport.ts";
 import { SmallCluster } from "./maintenance/small-cluster.ts";

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import type { ProducerStamp } from "../../src/common/frame.ts";
-import { Group } from "../../src/runtime/group.ts";
+import { Group } from "../../src/runtime/replica/appends/group.ts";
 import type {
   AppendAck,
   Expectation,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../src/common/brand.ts";
-import { addReplicaGauges, type ReplicaView } from "../../src/runtime/gauges.ts";
-import { NodeMetrics } from "../../src/runtime/metrics.ts";
-import { ProposalMetrics } from "../../src/runtime/node-metrics.ts";
+import { addReplicaGauges, type ReplicaView } from "../../src/runtime/replica/gauges.ts";
+import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
+import { ProposalMetrics } from "../../src/runtime/metrics/node-metrics.ts";
 import { valuesOf } from "../support/metric-values.ts";
 
 /** Entries 11..20, ten records each; the first five of them are sealed. */

@@ -12,7 +12,7 @@ import {
   DivergenceError,
   PeerConfirmations,
   receiveFrames,
-} from "../../src/runtime/peer-messages.ts";
+} from "../../src/runtime/replica/peer-messages.ts";
 import { encodeControl } from "../../src/statemachine/control.ts";
 import type { LogTail } from "../../src/storage/index.ts";
 import type { FetchAnswer, FetchRequest, Meeting } from "../../src/transport/peer-transport.ts";

@@ -3,7 +3,7 @@ import { LogIndex, type NodeId, Term } from "../../src/common/brand.ts";
 import type { DiskProgress } from "../../src/common/disk-mark.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import type { ClusterMembers } from "../../src/runtime/cluster-members.ts";
-import { PeerValidation } from "../../src/runtime/peer-validation.ts";
+import { PeerValidation } from "../../src/runtime/peers/peer-validation.ts";
 import type { KnownDisks } from "../../src/storage/types.ts";
 import type { DataDirectory } from "../../src/storage/data-directory.ts";
 import type { HardStateRecord, Identity } from "../../src/storage/types.ts";

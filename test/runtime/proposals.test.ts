@@ -4,9 +4,9 @@ import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
-import { ProducerFences } from "../../src/runtime/admission.ts";
-import { AppendQueue } from "../../src/runtime/proposals.ts";
-import type { ProposedEntry } from "../../src/runtime/replica-context.ts";
+import { ProducerFences } from "../../src/runtime/replica/appends/admission.ts";
+import { AppendQueue } from "../../src/runtime/replica/appends/proposals.ts";
+import type { ProposedEntry } from "../../src/runtime/replica/replica-context.ts";
 
 const TERM = Term(3);
 

@@ -11,7 +11,7 @@ import {
   reachBound,
   ReadGate,
   RecordSource,
-} from "../../src/runtime/reads.ts";
+} from "../../src/runtime/replica/reads/reads.ts";
 import type { CompactedLog } from "../../src/storage/compaction/index.ts";
 import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";
 import type { WriteAheadLog } from "../../src/storage/log/write-ahead-log.ts";

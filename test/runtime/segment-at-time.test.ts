@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../src/common/brand.ts";
-import { segmentAtTime } from "../../src/runtime/segment-at-time.ts";
+import { segmentAtTime } from "../../src/runtime/replica/reads/segment-at-time.ts";
 import type { SegmentStatus } from "../../src/storage/types.ts";
 
 /** Segments by their first and last timestamps. */

@@ -2,7 +2,7 @@ import { LogIndex, type NodeId, Offset, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type EntryType, type Frame } from "../../src/common/frame.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
-import type { MetricFamily } from "../../src/runtime/metrics.ts";
+import type { MetricFamily } from "../../src/runtime/metrics/metrics.ts";
 import type {
   AppendAck,
   AppendBatch,
@@ -21,8 +21,8 @@ import type {
   ReadOptions,
   StoredEntry,
 } from "../../src/runtime/node-api.ts";
-import { ProducerFences } from "../../src/runtime/admission.ts";
-import { HighWatermarkWaiters } from "../../src/runtime/reads.ts";
+import { ProducerFences } from "../../src/runtime/replica/appends/admission.ts";
+import { HighWatermarkWaiters } from "../../src/runtime/replica/reads/reads.ts";
 import type { LogTerms, Membership } from "../../src/raft/types.ts";
 import type { RecordLocation } from "../../src/storage/types.ts";
 import type { FilePiece } from "../../src/transport/peer-transport.ts";

@@ -1,4 +1,4 @@
-import type { NodeMetrics } from "../../src/runtime/metrics.ts";
+import type { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 
 /** All samples as one object: `name{label=value}` to value. */
 export function valuesOf(metrics: NodeMetrics): Readonly<Record<string, number>> {

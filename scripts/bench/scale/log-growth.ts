@@ -1,6 +1,6 @@
 import { type LogIndex, Term } from "#dist/common/brand.js";
 import { type Random, seededRandom } from "#dist/common/ports.js";
-import { originOf, restoreState, termAt } from "#dist/runtime/maintenance/checkpoints.js";
+import { originOf, restoreState, termAt } from "#dist/runtime/replica/maintenance/checkpoints.js";
 import { encodeStateImage } from "#dist/statemachine/log-state.js";
 import {
   type DataDirectory,

@@ -22,7 +22,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "A client that got a definite failure finds its record in the log.",
     edits: [
       {
-        file: "runtime/leader-view.ts",
+        file: "runtime/replica/leader-view.ts",
         find: `      outcome: "unknown",
       term: this.term,
 `,
@@ -65,7 +65,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "An acknowledged record is lost with its leader.",
     edits: [
       {
-        file: "runtime/proposals.ts",
+        file: "runtime/replica/appends/proposals.ts",
         find: "this.#queue.stamped(settle, frames.index(at), frames.baseOffset(at))",
         replace:
           "settle?.({ index: frames.index(at), term: last.term, offset: frames.baseOffset(at) })",
@@ -79,7 +79,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "A record that was read vanishes, or another one takes its offset.",
     edits: [
       {
-        file: "runtime/reads.ts",
+        file: "runtime/replica/reads/reads.ts",
         find: "this.#log.read(next, maxBytes, upTo)",
         replace: "this.#log.read(next, maxBytes, this.#log.tail.last.index)",
       },
@@ -92,7 +92,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "A client does not find what it was acknowledged.",
     edits: [
       {
-        file: "runtime/reads.ts",
+        file: "runtime/replica/reads/reads.ts",
         find: "  if (minHighWatermark === 0) return;\n",
         replace: "  if (minHighWatermark >= 0) return;\n",
       },

@@ -96,7 +96,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
       "A node that came back on an older copy of its disk votes, and acknowledges what it lost.",
     edits: [
       {
-        file: "runtime/peer-validation.ts",
+        file: "runtime/peers/peer-validation.ts",
         find: "    if (!this.#enforced || !this.isAdmitted(nodeId)) return true;\n",
         replace:
           '    if (!this.#enforced || !this.isAdmitted(nodeId) || nodeId !== "") return true;\n',
@@ -112,7 +112,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
       "A voter stores a mark of a start that ends there, and rejects the next one without reason.",
     edits: [
       {
-        file: "runtime/peer-validation.ts",
+        file: "runtime/peers/peer-validation.ts",
         find: "      compared: this.#comparedWith.has(peer),\n",
         replace: '      compared: peer !== "",\n',
       },

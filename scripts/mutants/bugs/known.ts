@@ -36,12 +36,12 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "A crash between the two leaves a term without the vote that was sent in it.",
     edits: [
       {
-        file: "runtime/core-loop.ts",
+        file: "runtime/replica/core-loop.ts",
         find: "      .update(hardState)\n",
         replace: "      .update({ currentTerm: hardState.currentTerm })\n",
       },
       {
-        file: "runtime/core-loop.ts",
+        file: "runtime/replica/core-loop.ts",
         find: '  #truncateSuffix({ from }: EffectOf<"truncateSuffix">): void {\n',
         replace: `  #persistVote({ hardState }: EffectOf<"persistHardState">): void {
     const { directory, fail } = this.#context;
@@ -52,7 +52,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
 `,
       },
       {
-        file: "runtime/core-loop.ts",
+        file: "runtime/replica/core-loop.ts",
         find: "        return this.#persistHardState(effect);\n",
         replace: `        this.#persistHardState(effect);
         return this.#persistVote(effect);
@@ -257,7 +257,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
 `,
       },
       {
-        file: "runtime/snapshots/receiver.ts",
+        file: "runtime/replica/snapshots/receiver.ts",
         find: "    if (this.#holds(offer.last)) return this.#needless(from, offer);\n",
         replace: "",
       },
@@ -276,19 +276,19 @@ export const KNOWN_BUGS: readonly Mutant[] = [
         replace: "  if",
       },
       {
-        file: "runtime/snapshots/receiver.ts",
+        file: "runtime/replica/snapshots/receiver.ts",
         find: `    if (this.#installing)
       throw new LogError("BACKPRESSURE", "another snapshot is being installed here");
 `,
         replace: "",
       },
       {
-        file: "runtime/snapshots/receiver.ts",
+        file: "runtime/replica/snapshots/receiver.ts",
         find: "    if (this.#installing) return;\n",
         replace: "",
       },
       {
-        file: "runtime/snapshots/receiver.ts",
+        file: "runtime/replica/snapshots/receiver.ts",
         find: "    return this.#jobs.run(async () => {\n",
         replace: "    return (this.#installing ? new Sequencer() : this.#jobs).run(async () => {\n",
       },
@@ -302,7 +302,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "A follower needs a snapshot that no node has, or a start finds no state.",
     edits: [
       {
-        file: "runtime/maintenance/cleaner.ts",
+        file: "runtime/replica/maintenance/cleaner.ts",
         find: `    await this.#saveCheckpoint(last);
     if (this.#stopped) return;
     const term`,
@@ -433,7 +433,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "An append from before a reconnect is written after its repetition: a duplicate.",
     edits: [
       {
-        file: "runtime/admission.ts",
+        file: "runtime/replica/appends/admission.ts",
         find: "    return fenced(producer.id, producer.epoch);\n",
         replace: "    return undefined;\n",
       },
@@ -508,7 +508,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "A node that starts from it lacks a setting or a trim.",
     edits: [
       {
-        file: "runtime/applier.ts",
+        file: "runtime/replica/applier.ts",
         find: `        this.#applyChanges(end);
         this.#checkpoints.captured(end, this.#context.state.image());
 `,
@@ -556,7 +556,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "The node loses settings and the log's start, and continues.",
     edits: [
       {
-        file: "runtime/maintenance/checkpoints.ts",
+        file: "runtime/replica/maintenance/checkpoints.ts",
         find: "  if (newest === undefined && start > 0) throw lost(start, damaged);\n",
         replace: "",
       },

@@ -68,7 +68,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "A follower acknowledges entries that a crash can delete.",
     edits: [
       {
-        file: "runtime/snapshots/receiver.ts",
+        file: "runtime/replica/snapshots/receiver.ts",
         find: `    await durable;
     await prepared.adopt();
     this.#installed(start.last);
@@ -99,7 +99,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
 `,
       },
       {
-        file: "runtime/proposals.ts",
+        file: "runtime/replica/appends/proposals.ts",
         find: "    const done = deferred<AppendAck>();\n",
         replace: `    for (const entry of entries)
       if (entry !== "noop" && entry.control === "trim")
@@ -225,12 +225,12 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "A part of the log is nowhere when the leader fails during an upload.",
     edits: [
       {
-        file: "runtime/maintenance/retention.ts",
+        file: "runtime/replica/maintenance/retention.ts",
         find: "const uploadedTo = remote.at(-1)?.lastIndex ?? 0;",
         replace: "const uploadedTo = remote.length + Number.POSITIVE_INFINITY;",
       },
       {
-        file: "runtime/maintenance/remote-tier.ts",
+        file: "runtime/replica/maintenance/remote-tier.ts",
         find: "    if (object === undefined || compacted.segments().length > 0) return false;\n",
         replace: "    if (object === undefined) return compacted.segments().length === 0;\n",
       },
@@ -244,7 +244,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "The leader is replaced, its trim is lost, and with it records that the log still has.",
     edits: [
       {
-        file: "runtime/maintenance/log-maintenance.ts",
+        file: "runtime/replica/maintenance/log-maintenance.ts",
         find: "    this.#proposed = true;\n",
         replace: `    this.#proposed = true;
     const { remote, state } = this.#context;
@@ -265,7 +265,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "One clock that is wrong for seconds makes timestamps useless for years.",
     edits: [
       {
-        file: "runtime/proposals.ts",
+        file: "runtime/replica/appends/proposals.ts",
         find: 'accepted[0]?.type === "noop" ? time.nowMs(timestamp)',
         replace: "true ? this.#context.clock.wallMs()",
       },
@@ -279,7 +279,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "A client reads the old value of a key after the new one was acknowledged.",
     edits: [
       {
-        file: "runtime/key-index.ts",
+        file: "runtime/replica/reads/key-index.ts",
         find: "await node.keys.reached(end, options);",
         replace: "void end;",
       },
@@ -293,7 +293,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "Two clients change the same value, and one change is lost.",
     edits: [
       {
-        file: "runtime/admission.ts",
+        file: "runtime/replica/appends/admission.ts",
         find: "const stamped = this.#newer.get(name) ?? this.#older.get(name);",
         replace: "const stamped = this.#newer.get(name) && this.#index.newest(key);",
       },
@@ -307,7 +307,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "Who has both records learns how they differ, and can forge others.",
     edits: [
       {
-        file: "runtime/proposals.ts",
+        file: "runtime/replica/appends/proposals.ts",
         find: "    this.#sealer = undefined;\n",
         replace: "",
       },

@@ -25,7 +25,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "Two appends that expect the same offset are both written.",
     edits: [
       {
-        file: "runtime/admission.ts",
+        file: "runtime/replica/appends/admission.ts",
         find: "    this.#baseOffset = context.log.tail.nextOffset;",
         replace: "    this.#baseOffset = context.state.highWatermark;",
       },
@@ -39,7 +39,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "An append that is in the log is reported as failed, because of its own first copy.",
     edits: [
       {
-        file: "runtime/admission.ts",
+        file: "runtime/replica/appends/admission.ts",
         find: "      (isNamed ? this.#known(producer, recordCount) : undefined) ??",
         replace: `      (expect && this.#unexpected(expect, records)) ??
       (isNamed ? this.#known(producer, recordCount) : undefined) ??`,
@@ -54,7 +54,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "Two members are active, and each moves the position of the other.",
     edits: [
       {
-        file: "runtime/names.ts",
+        file: "runtime/replica/appends/names.ts",
         find: "      const epoch = names.lastEpoch + 1;",
         replace: "      const epoch = known?.epoch ?? names.lastEpoch + 1;",
       },
@@ -68,7 +68,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "The group goes back, and processes records twice.",
     edits: [
       {
-        file: "runtime/names.ts",
+        file: "runtime/replica/appends/names.ts",
         find: "      if (name?.epoch !== epoch) throw replaced();",
         replace: "      if (name === undefined) throw replaced();",
       },
@@ -87,7 +87,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "A repetition is written while its first copy is on its way to a majority.",
     edits: [
       {
-        file: "runtime/proposals.ts",
+        file: "runtime/replica/appends/proposals.ts",
         find: "    // Absent while no append of the group needs one: most do not.",
         replace: "    this.#admission.begin();",
       },

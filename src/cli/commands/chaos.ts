@@ -8,7 +8,7 @@ import type { ChaosOptions, ChaosResult } from "../../chaos/run.ts";
 import type { Scenario } from "../../chaos/scenario.ts";
 import { defineCommand, integer } from "../command.ts";
 import { EXIT, Failure, unknownVerdict } from "../failure.ts";
-import { clockTime } from "../log-line.ts";
+import { clockTime } from "../../server/log-line.ts";
 import { printObject, printRows } from "../output.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
 import { say } from "../terminal.ts";

@@ -3,7 +3,7 @@ import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { localNodeNames } from "../cluster-client.ts";
 import { type Command, defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { clockTime, describeLine, parseLogLine } from "../log-line.ts";
+import { clockTime, describeLine, parseLogLine } from "../../server/log-line.ts";
 import { elapsedText } from "../numbers.ts";
 import { type OutputFormat, printObject, printRows, write } from "../output.ts";
 import { type ControlRequest, requireAnswer } from "../supervisor/control.ts";

@@ -8,7 +8,7 @@ import { defineCommand } from "../command.ts";
 import { currentContext, LOCAL } from "../contexts.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { type OutputFormat, printObject } from "../output.ts";
-import { PROGRAM } from "../package-files.ts";
+import { PROGRAM } from "../../server/package-files.ts";
 import {
   askSupervisor,
   type ClusterFile,

@@ -18,7 +18,7 @@ import { reportOf } from "../failure.ts";
 import { printObject } from "../output.ts";
 import { clusterFilePath, readClusterFile } from "../supervisor/control.ts";
 import { nodeLogPath } from "../supervisor/node-log.ts";
-import { packageVersion } from "../package-files.ts";
+import { packageVersion } from "../../server/package-files.ts";
 import { askTraces, traceFile } from "./trace.ts";
 
 export const bundle = defineCommand({

@@ -16,7 +16,7 @@ import { corruptionFound } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../hexdump.ts";
 import { GatheredOutput, type OutputFormat } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
-import { printable, printableLines } from "../printable.ts";
+import { printable, printableLines } from "../../common/printable.ts";
 
 export const dump = defineCommand({
   details:

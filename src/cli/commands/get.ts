@@ -12,7 +12,7 @@ import {
 import { defineCommand, integer } from "../command.ts";
 import { printObject, write } from "../output.ts";
 import { recordJson } from "../../wire/record-lines.ts";
-import { printable } from "../printable.ts";
+import { printable } from "../../common/printable.ts";
 
 export const get = defineCommand({
   positionals: {

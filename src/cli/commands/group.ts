@@ -4,7 +4,7 @@ import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { grouped } from "../numbers.ts";
 import { type Column, printObject, printRows } from "../output.ts";
-import { printable } from "../printable.ts";
+import { printable } from "../../common/printable.ts";
 import { say } from "../terminal.ts";
 import { parseFrom } from "./tail.ts";
 

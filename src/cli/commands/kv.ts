@@ -6,7 +6,7 @@ import { parseInteger } from "../../runtime/config/quantity.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { GatheredOutput, type OutputFormat, printObject, write } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
-import { forStdout, printable } from "../printable.ts";
+import { forStdout, printable } from "../../common/printable.ts";
 
 const key = { required: true, describe: "The key" } as const;
 const changeFlags = {

@@ -11,7 +11,7 @@ import {
 } from "../cluster-client.ts";
 import { badUsage, defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { clockTime } from "../log-line.ts";
+import { clockTime } from "../../server/log-line.ts";
 import { elapsedText, grouped } from "../numbers.ts";
 import { printObject, printRows } from "../output.ts";
 import { askTraces } from "./trace.ts";

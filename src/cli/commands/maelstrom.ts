@@ -35,7 +35,7 @@ export const maelstrom = defineCommand({
     const [{ MaelstromNode }, { nodeFileSystem }, logging] = await Promise.all([
       import("../../maelstrom/maelstrom-node.ts"),
       import("../../storage/node-file-system.ts"),
-      import("../node-logger.ts"),
+      import("../../server/node-logger.ts"),
     ]);
     const logger = logging.openNodeLogger("maelstrom", logFormat, process.stderr);
     logging.exitOnUnexpected(logger);

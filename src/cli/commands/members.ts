@@ -7,7 +7,7 @@ import { defineCommand, type OutputArguments } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { elapsedText, grouped } from "../numbers.ts";
 import { asTable, printObject, printRows } from "../output.ts";
-import { printable } from "../printable.ts";
+import { printable } from "../../common/printable.ts";
 import { say } from "../terminal.ts";
 
 const nodePositional = {

@@ -2,7 +2,7 @@ import { megabytes } from "../../common/event-text.ts";
 import { systemRandom } from "../../common/system-ports.ts";
 import { parseName } from "../../runtime/config/quantity.ts";
 import { ageText, InvalidValue } from "../../runtime/config/quantity.ts";
-import { deriveImage } from "../../runtime/maintenance/checkpoints.ts";
+import { deriveImage } from "../../runtime/replica/maintenance/checkpoints.ts";
 import { encodeControl } from "../../statemachine/control.ts";
 import type { StateImage } from "../../statemachine/log-state.ts";
 import { encodeMembers } from "../../statemachine/members.ts";

@@ -5,7 +5,7 @@ import type { FileCounts, FileResult } from "../../sim/matrix/file-cell.ts";
 import { parseSkip } from "../../sim/options.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { packagePath } from "../package-files.ts";
+import { packagePath } from "../../server/package-files.ts";
 import { withWorkers } from "../workers/worker-process.ts";
 import { checked, printResult, progressReporter, violated } from "./sim-verdict.ts";
 

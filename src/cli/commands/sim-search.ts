@@ -4,7 +4,7 @@ import type { Summary } from "../../sim/campaign/summary.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import { defineCommand, integer } from "../command.ts";
 import { EXIT, unknownVerdict } from "../failure.ts";
-import { packagePath } from "../package-files.ts";
+import { packagePath } from "../../server/package-files.ts";
 import { withWorkers } from "../workers/worker-process.ts";
 import {
   printResult,

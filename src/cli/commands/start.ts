@@ -1,6 +1,6 @@
 import { defineCommand } from "../command.ts";
-import { openFileLimit } from "../process-metrics.ts";
-import { configFlags, configFlagsIn } from "../node-config.ts";
+import { openFileLimit } from "../../server/process-metrics.ts";
+import { configFlags, configFlagsIn } from "../../server/node-config.ts";
 
 export const logFormatFlag = {
   "log-format": {
@@ -25,7 +25,7 @@ export const start = defineCommand({
     // Loaded first: the modules of the node open about a hundred files.
     const { portLimits } = await import("../../wire/grpc-port.ts");
     const limits = portLimits(openFileLimit());
-    const { startNode } = await import("../node-process.ts");
+    const { startNode } = await import("../../server/node-process.ts");
     await startNode(configFlagsIn(args), args.logFormat, limits);
   },
 });

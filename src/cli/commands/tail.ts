@@ -4,7 +4,7 @@ import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "
 import { EXIT, invalidValue } from "../failure.ts";
 import { GatheredOutput } from "../output.ts";
 import { type ReadFrom, readFromIn, recordJson } from "../../wire/record-lines.ts";
-import { forStdout } from "../printable.ts";
+import { forStdout } from "../../common/printable.ts";
 import { parseTemplate } from "../record-text.ts";
 import { leaveForOutput, printFailure, say } from "../terminal.ts";
 

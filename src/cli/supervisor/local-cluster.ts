@@ -3,13 +3,13 @@ import { createServer } from "node:net";
 import { dirname, resolve } from "node:path";
 import { hostOf, portOf } from "../../common/address.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
-import { V8_FLAGS } from "../../runtime/v8-flags.ts";
+import { V8_FLAGS } from "../../server/v8-flags.ts";
 import type { TlsFiles } from "../../wire/tls.ts";
 import { readArguments } from "../command.ts";
 import { start } from "../commands/start.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
-import { configFlagsIn, loadConfig } from "../node-config.ts";
-import { packagePath, PROGRAM } from "../package-files.ts";
+import { configFlagsIn, loadConfig } from "../../server/node-config.ts";
+import { packagePath, PROGRAM } from "../../server/package-files.ts";
 import { shellWord } from "../shell-path.ts";
 import type { NodeStart } from "./shell-line.ts";
 

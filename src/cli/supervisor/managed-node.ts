@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { identify, type ProcessIdentity } from "../../storage/node-process-identity.ts";
-import { isLeaderReady, type LogLine, parseLogLine } from "../log-line.ts";
+import { isLeaderReady, type LogLine, parseLogLine } from "../../server/log-line.ts";
 import type { ProcessReport, ProcessState } from "./control.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 import { WriteWatch } from "./messages.ts";

@@ -5,7 +5,7 @@ import { identify } from "../../storage/node-process-identity.ts";
 import { askStatus, connectError, leaderOf } from "../cluster-client.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { LiveSource, PAGE_PORTS, readPageFiles } from "../live-page.ts";
-import { isLeaderReady, type LogLine } from "../log-line.ts";
+import { isLeaderReady, type LogLine } from "../../server/log-line.ts";
 import type { LiveNode } from "../../view/live-cluster.ts";
 import { RequestError, ViewServer } from "../../view/server.ts";
 import {

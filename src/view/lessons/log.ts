@@ -201,7 +201,7 @@ export const RETENTION: Lesson = {
   scenario: { seed: 2, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
   onRealNodes: true,
-  sources: [{ file: "src/runtime/maintenance/retention.ts" }, { file: "docs/log-life.md" }],
+  sources: [{ file: "src/runtime/replica/maintenance/retention.ts" }, { file: "docs/log-life.md" }],
 };
 
 export const SNAPSHOT: Lesson = {
@@ -370,5 +370,5 @@ export const ONE_BIT: Lesson = {
   scenario: { seed: 3, nodes: 3, actions: [] },
   startMs: 9000,
   onRealNodes: false,
-  sources: [{ file: "src/runtime/entry-repair.ts" }, { file: "docs/repair.md" }],
+  sources: [{ file: "src/runtime/replica/entry-repair.ts" }, { file: "docs/repair.md" }],
 };

@@ -264,7 +264,11 @@ function SegmentDetails({ viewer, node, file, view }: SegmentProps) {
     ["compressed to", segment?.storedBytes],
   ];
   return (
-    <Panel viewer={viewer} title={`Segment ${file}`} source="src/runtime/maintenance/retention.ts">
+    <Panel
+      viewer={viewer}
+      title={`Segment ${file}`}
+      source="src/runtime/replica/maintenance/retention.ts"
+    >
       <Why
         viewer={viewer}
         ask="Why does it still exist?"

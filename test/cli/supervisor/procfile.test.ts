@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseProcfile, readLocalCluster } from "../../../src/cli/supervisor/local-cluster.ts";
-import { V8_FLAGS } from "../../../src/runtime/v8-flags.ts";
+import { V8_FLAGS } from "../../../src/server/v8-flags.ts";
 
 describe("a Procfile", () => {
   it("of the project starts three nodes with fixed ports", async () => {

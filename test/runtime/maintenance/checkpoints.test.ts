@@ -4,7 +4,7 @@ import {
   checkpointBefore,
   deriveImage,
   restoreState,
-} from "../../../src/runtime/maintenance/checkpoints.ts";
+} from "../../../src/runtime/replica/maintenance/checkpoints.ts";
 import { decodeStateImage, FIRST_ORIGIN } from "../../../src/statemachine/log-state.ts";
 import { decodeCheckpoint } from "../../../src/storage/snapshots/checkpoint-file.ts";
 import type { SegmentStatus } from "../../../src/storage/types.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import { Cleaner, TransferPins } from "../../../src/runtime/maintenance/cleaner.ts";
-import type { ReplicaContext } from "../../../src/runtime/replica-context.ts";
+import { Cleaner, TransferPins } from "../../../src/runtime/replica/maintenance/cleaner.ts";
+import type { ReplicaContext } from "../../../src/runtime/replica/replica-context.ts";
 import { testReplicaContext } from "../../support/node-context.ts";
 import { turns } from "../../support/until.ts";
 import { segmentsOf, settingsOf } from "./segments.ts";

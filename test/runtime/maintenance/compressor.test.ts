@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { LogIndex } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import { Compressor, type Leaving } from "../../../src/runtime/maintenance/compressor.ts";
+import { Compressor, type Leaving } from "../../../src/runtime/replica/maintenance/compressor.ts";
 import type {
   CompressionResult,
   CompressionTask,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
-import { remoteStorageProblem } from "../../../src/runtime/maintenance/remote-tier.ts";
+import { remoteStorageProblem } from "../../../src/runtime/replica/maintenance/remote-tier.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import { SimRemoteStore } from "../../../src/sim/remote-store.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../../src/statemachine/settings.ts";

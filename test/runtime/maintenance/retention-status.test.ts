@@ -3,7 +3,7 @@ import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import {
   type RetentionStatusInput,
   retentionStatusOf,
-} from "../../../src/runtime/maintenance/retention-status.ts";
+} from "../../../src/runtime/replica/maintenance/retention-status.ts";
 import { SEGMENT_REASONS } from "../../../src/runtime/node-api.ts";
 import { inputOf, MINUTE_MS, NOW_MS, segmentsOf, settingsOf } from "./segments.ts";
 

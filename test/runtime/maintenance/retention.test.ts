@@ -5,7 +5,7 @@ import {
   type FollowerView,
   MAX_HELD_BACK_SEGMENTS,
   type RetentionInput,
-} from "../../../src/runtime/maintenance/retention.ts";
+} from "../../../src/runtime/replica/maintenance/retention.ts";
 import { inputOf, MINUTE_MS, NOW_MS, segmentsOf, settingsOf } from "./segments.ts";
 
 /** What would be proposed, absent parts left out. */

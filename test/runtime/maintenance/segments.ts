@@ -1,5 +1,5 @@
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
-import type { RetentionInput } from "../../../src/runtime/maintenance/retention.ts";
+import type { RetentionInput } from "../../../src/runtime/replica/maintenance/retention.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../src/statemachine/settings.ts";
 import type { SegmentState, SegmentStatus } from "../../../src/storage/types.ts";
 

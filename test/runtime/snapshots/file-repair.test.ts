@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
-import { FileRepair } from "../../../src/runtime/snapshots/file-repair.ts";
+import { FileRepair } from "../../../src/runtime/replica/snapshots/file-repair.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import { encodeManifest, NOT_COMPACTED } from "../../../src/storage/compaction/manifest.ts";
 import type { CompactedCorruption } from "../../../src/storage/compaction/types.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import { FileServer } from "../../../src/runtime/snapshots/file-server.ts";
+import { FileServer } from "../../../src/runtime/replica/snapshots/file-server.ts";
 import { type CompactedExport, fileInMemory } from "../../../src/storage/compaction/types.ts";
 import { ioError } from "../../../src/storage/disk/file-system.ts";
 import type { FilePiece } from "../../../src/transport/peer-transport.ts";

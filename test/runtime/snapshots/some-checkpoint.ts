@@ -1,5 +1,5 @@
 import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
-import type { SnapshotContent } from "../../../src/runtime/snapshots/sender.ts";
+import type { SnapshotContent } from "../../../src/runtime/replica/snapshots/sender.ts";
 import { encodeStateImage, LogState } from "../../../src/statemachine/log-state.ts";
 import { type ExportedFile, fileInMemory } from "../../../src/storage/compaction/types.ts";
 import { encodeCheckpoint } from "../../../src/storage/snapshots/checkpoint-file.ts";

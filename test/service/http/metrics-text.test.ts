@@ -1,13 +1,17 @@
 import { describe, expect, it } from "vitest";
 import type { TraceEvent } from "../../../src/common/trace.ts";
-import { addLogGauges, addReplicaGauges, addStatusGauges } from "../../../src/runtime/gauges.ts";
-import { type MetricFamily, NodeMetrics } from "../../../src/runtime/metrics.ts";
+import {
+  addLogGauges,
+  addReplicaGauges,
+  addStatusGauges,
+} from "../../../src/runtime/replica/gauges.ts";
+import { type MetricFamily, NodeMetrics } from "../../../src/runtime/metrics/metrics.ts";
 import {
   measuredFileSystem,
   RuntimeMetrics,
   TraceMetrics,
-} from "../../../src/runtime/node-metrics.ts";
-import { addSystemMetrics } from "../../../src/runtime/system-metrics.ts";
+} from "../../../src/runtime/metrics/node-metrics.ts";
+import { addSystemMetrics } from "../../../src/server/system-metrics.ts";
 import { OpenCalls, ServiceMetrics } from "../../../src/service/context.ts";
 import { metricsText } from "../../../src/service/metrics-text.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";

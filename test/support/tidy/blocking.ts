@@ -14,10 +14,13 @@ const BLOCKING = new RegExp(
  */
 const MAY_BLOCK = /^src\/(cli\/|sim\/|chaos\/|common\/system-text-file)/;
 
+/** These read before the node starts, read `/proc`, or write to the standard output. */
+const NO_DATA_DISK = /^src\/server\/(node-config|package-files|process-metrics|line-output)\.ts/;
+
 /** Calls of `node:fs` that hold the event loop of a node for as long as its disk hangs. */
 export function blockingFileCalls(files: readonly SourceFile[]): readonly Fault[] {
   return files
-    .filter(({ path }) => !MAY_BLOCK.test(path))
+    .filter(({ path }) => !MAY_BLOCK.test(path) && !NO_DATA_DISK.test(path))
     .flatMap(({ path, text }) =>
       text.split("\n").flatMap((line, at) => {
         const [name] = BLOCKING.exec(line) ?? [];

@@ -22,8 +22,9 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   statemachine: { folders: ["common"], types: ["raft"] },
   wire: { folders: ["common"], packages: [...GRPC, "@opentelemetry/api", "protobufjs"] },
   transport: { folders: ["common", "wire"], types: ["raft"], packages: GRPC },
-  runtime: { folders: BELOW_RUNTIME, packages: ["pino", "yaml", "zod"] },
+  runtime: { folders: BELOW_RUNTIME, packages: ["yaml", "zod"] },
   service: { folders: ["common", "wire", "runtime"], types: ["statemachine"], packages: GRPC },
+  server: { folders: [...BELOW_RUNTIME, "runtime", "service", "cli"], packages: ["pino"] },
   client: { folders: ["common", "wire"], packages: GRPC },
   sim: { folders: [...BELOW_RUNTIME, "runtime", "service", "client"] },
   // The sandbox is a simulation; the page is drawn with preact.
@@ -32,17 +33,20 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: ["preact", "buffer", "pako", "@noble/hashes"],
   },
   maelstrom: { folders: [...BELOW_RUNTIME, "runtime"], packages: ["zod"] },
-  chaos: { folders: [...BELOW_RUNTIME, "runtime", "client", "sim"], packages: ["yaml", "zod"] },
+  chaos: {
+    folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim"],
+    packages: ["yaml", "zod"],
+  },
   // What programs import that run nodes themselves, real or simulated.
   embedding: {
-    folders: [...BELOW_RUNTIME, "runtime", "client", "sim", "cli"],
+    folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim", "cli"],
   },
   "index.ts": { folders: ["client", "wire"] },
 };
 
 /** Files that touch the simulation; the simulator brings its own in their place. */
 const NODE_ADAPTER =
-  /^src\/(storage\/node-|transport\/grpc-|(common|runtime)\/system-|wire\/(grpc-port|calls)|service\/(server|grpc-|http)|client\/(client|index))/;
+  /^src\/(storage\/node-|transport\/grpc-|common\/system-|server\/|wire\/(grpc-port|calls)|service\/(server|grpc-|http)|client\/(client|index))/;
 
 /** First path segment below `src/`: the folder, or the file itself at the top. */
 export function folderOf(path: string): string {

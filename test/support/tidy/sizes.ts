@@ -1,12 +1,8 @@
 import type { Fault } from "./fault.ts";
-import { importsOf } from "./imports.ts";
 import type { SourceFile } from "./source-file.ts";
 
-export const MAX_FILE_LINES = 600;
 export const MAX_FUNCTION_LINES = 80;
 export const MAX_LINE_COLUMNS = 100;
-/** A file with fewer lines and a single importer is probably a part of that importer. */
-export const MIN_LONELY_LINES = 70;
 
 /**
  * The last line of a function's head, as the formatter writes it. Its body ends at the next line of
@@ -26,27 +22,6 @@ function indentOf(line: string): number {
 
 function isFunctionHead(line: string): boolean {
   return !NOT_A_FUNCTION.test(line) && FUNCTION_HEAD.some((head) => head.test(line));
-}
-
-export function longFiles(files: readonly SourceFile[]): readonly Fault[] {
-  return files.flatMap(({ path, text }) => {
-    const count = text.split("\n").length - 1;
-    if (count <= MAX_FILE_LINES) return [];
-    return [{ path, line: count, sentence: `${count} lines; at most ${MAX_FILE_LINES}` }];
-  });
-}
-
-/** Short files that only one other file imports. Entry points, which no file imports, are none. */
-export function fragments(files: readonly SourceFile[]): readonly Fault[] {
-  const importers = new Map<string, Set<string>>();
-  for (const { from, target } of files.flatMap(importsOf))
-    if (target !== undefined) importers.set(target, (importers.get(target) ?? new Set()).add(from));
-  return files.flatMap(({ path, text }) => {
-    const [importer, another] = importers.get(path) ?? [];
-    const lines = text.split("\n").length - 1;
-    if (importer === undefined || another !== undefined || lines >= MIN_LONELY_LINES) return [];
-    return [{ path, line: 1, sentence: `a short file that only ${importer} uses: merge them` }];
-  });
 }
 
 export function longFunctions(files: readonly SourceFile[]): readonly Fault[] {

@@ -1,0 +1,137 @@
+import type { NodeId } from "../../common/brand.ts";
+import type { Cancel } from "../../common/ports.ts";
+import type { Meeting } from "../../transport/peer-transport.ts";
+import type { NodeContext } from "../context.ts";
+
+/** What is said at a meeting, and what follows from the answer (`PeerValidation`). */
+interface Validation {
+  meeting(peer: NodeId): Meeting;
+  met(theirs: Meeting): Promise<void>;
+  isSettled(peer: NodeId): boolean;
+}
+
+/** How often every voter is asked without a reason. */
+const MEET_EVERY_MS = 10_000;
+/** How often while the answers of one of the two do not count: soon at first, then less often. */
+const RETRY_MS_MIN = 50;
+const RETRY_MS_MAX = 1000;
+/** Anybody can send a hint; it causes at most one question in this time. */
+const HINT_MS = 10;
+const ASK_TIMEOUT_MS = 1000;
+
+interface PeerSchedule {
+  /** By this node's log. One that is added again may be another machine. */
+  readonly isPeer: boolean;
+  cancel: Cancel | undefined;
+  isAsking: boolean;
+  /** A hint came: ask again as soon as the present question is answered. */
+  again: boolean;
+  askedMs: number;
+  retryMs: number;
+}
+
+/** Asks every other member, at its address, for its mark of this node's disk. */
+export class PeerMeetings {
+  readonly #context: NodeContext;
+  readonly #validation: Validation;
+  readonly #peers = new Map<NodeId, PeerSchedule>();
+  #running = false;
+
+  constructor(context: NodeContext, validation: Validation) {
+    this.#context = context;
+    this.#validation = validation;
+    context.members.onChange(() => this.#follow());
+  }
+
+  /** To be called when the cluster is known. */
+  start(): void {
+    this.#running = true;
+    this.#follow();
+  }
+
+  /** Begins to ask new members, and ends it for removed ones. */
+  #follow(): void {
+    if (!this.#running) return;
+    const { contacts, peers } = this.#context.members;
+    for (const [peer, { cancel, isPeer }] of this.#peers) {
+      if (contacts.includes(peer) && peers.includes(peer) === isPeer) continue;
+      cancel?.();
+      this.#peers.delete(peer);
+    }
+    for (const peer of contacts) {
+      if (this.#peers.has(peer)) continue;
+      const schedule = {
+        isPeer: peers.includes(peer),
+        cancel: undefined,
+        isAsking: false,
+        again: false,
+        askedMs: Number.NEGATIVE_INFINITY,
+        retryMs: RETRY_MS_MIN,
+      };
+      this.#peers.set(peer, schedule);
+      this.#ask(peer, schedule);
+    }
+  }
+
+  /** A node called that this log does not name: a newer one may, and the others know it. */
+  askAll(): void {
+    for (const peer of this.#peers.keys()) this.soon(peer);
+  }
+
+  /** The peer may have something new to say. */
+  soon(peer: NodeId): void {
+    const schedule = this.#peers.get(peer);
+    if (schedule === undefined || !this.#running) return;
+    schedule.retryMs = RETRY_MS_MIN;
+    if (schedule.isAsking) schedule.again = true;
+    else {
+      const sinceMs = this.#context.clock.nowMs() - schedule.askedMs;
+      this.#askAfter(peer, schedule, HINT_MS - sinceMs);
+    }
+  }
+
+  stop(): void {
+    this.#running = false;
+    for (const { cancel } of this.#peers.values()) cancel?.();
+  }
+
+  #askAfter(peer: NodeId, schedule: PeerSchedule, delayMs: number): void {
+    schedule.cancel?.();
+    if (delayMs <= 0) this.#ask(peer, schedule);
+    else schedule.cancel = this.#context.scheduler.after(delayMs, () => this.#ask(peer, schedule));
+  }
+
+  #ask(peer: NodeId, schedule: PeerSchedule): void {
+    if (!this.#running || schedule.isAsking || this.#peers.get(peer) !== schedule) return;
+    const { transport, clock, members, fail } = this.#context;
+    schedule.isAsking = true;
+    schedule.again = false;
+    schedule.askedMs = clock.nowMs();
+    const sent = this.#validation.meeting(peer);
+    transport
+      .meet(peer, sent, ASK_TIMEOUT_MS)
+      .catch(() => undefined)
+      .then(async (answer) => {
+        // A node that was removed meanwhile may come back on another disk.
+        const isCurrent = this.#running && this.#peers.get(peer) === schedule;
+        if (answer !== undefined && isCurrent) await this.#validation.met(answer);
+        const isThere =
+          answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;
+        if (!isThere && !this.#validation.isSettled(peer)) members.missed(peer);
+        schedule.isAsking = false;
+        // The peer waits to hear that this node has compared its disk.
+        const hasNews = this.#validation.meeting(peer).compared !== sent.compared;
+        this.#askAfter(peer, schedule, this.#delayMs(peer, schedule, schedule.again || hasNews));
+      })
+      .catch(fail);
+  }
+
+  #delayMs(peer: NodeId, schedule: PeerSchedule, hasNews: boolean): number {
+    if (!this.#running) return MEET_EVERY_MS;
+    if (hasNews) return HINT_MS;
+    if (this.#validation.isSettled(peer)) return MEET_EVERY_MS;
+    const delayMs = schedule.retryMs;
+    schedule.retryMs = Math.min(2 * delayMs, RETRY_MS_MAX);
+    return delayMs;
+  }
+}

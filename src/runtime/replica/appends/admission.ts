@@ -1,0 +1,341 @@
+import type { Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { FIRST_NAMED_ID, type FrameBlock, type ProducerStamp } from "../../../common/frame.ts";
+import { checkControl } from "../../../statemachine/log-state.ts";
+import { isNameControl, type NameKind, nextAfter, NameTable } from "../../../statemachine/names.ts";
+import { splitBatch } from "../../../wire/record-batch.ts";
+import type { KeyIndex } from "../reads/key-index.ts";
+import type { AppendAck, Expectation, NewestRecord } from "../../node-api.ts";
+import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
+
+/**
+ * The answer to an append that does not enter the log, once all that it depends on is committed.
+ */
+export type Answer = () => AppendAck | LogError;
+
+/**
+ * Decides on the leader which appends of named producers, and which with conditions, enter the log.
+ * It knows everything that this leader has stamped, committed or not: a table of committed entries
+ * would accept a repetition whose first copy is still on its way to a majority.
+ */
+export class Admission {
+  readonly #context: ReplicaContext;
+  readonly #index: KeyIndex;
+  #names = new NameTable();
+  /** Absent until the first condition on a key. */
+  #keys: StampedKeys | undefined;
+
+  constructor(context: ReplicaContext, index: KeyIndex) {
+    this.#context = context;
+    this.#index = index;
+  }
+
+  /** The named producers and groups as they will be when everything stamped is applied. */
+  get names(): NameTable {
+    return this.#names;
+  }
+
+  /** This leader begins to accept appends: all entries before are applied. */
+  begin(): void {
+    this.#names = this.#context.state.names.copy();
+    this.#keys = undefined;
+  }
+
+  /** `entries` are those of the frames. */
+  stamped(frames: FrameBlock, entries: readonly ProposedEntry[]): void {
+    if (this.#keys !== undefined)
+      for (const [at, { payload, type }] of entries.entries())
+        if (type === "data") this.#keys.stamped(payload, frames.baseOffset(at));
+    if (this.#keys?.useless === true) this.#keys = undefined;
+    for (let at = 0; at < frames.count; at++) {
+      if (!frames.changesState(at)) continue;
+      const frame = frames.frame(at);
+      const control = checkControl(frame);
+      const { timestamp } = frame.header;
+      if (control === undefined) this.#names.appended(frame.header);
+      else if (isNameControl(control)) this.#names.apply(control, timestamp);
+      else if (control.control === "time") this.#names.startPeriod(timestamp);
+    }
+  }
+
+  /** Begins a group of appends that will be stamped together, after everything stamped so far. */
+  group(): GroupAdmission {
+    const keys = () => (this.#keys ??= new StampedKeys(this.#index, this.#context.log.tail));
+    return new GroupAdmission(this.#context, this.#names, keys);
+  }
+
+  /** @throws LogError when the appends of this epoch cannot be accepted any more */
+  checkEpoch(id: number, epoch: number): void {
+    if (id >= FIRST_NAMED_ID && this.#names.get(id)?.epoch !== epoch)
+      throw epochProblem(this.#names, id, epoch);
+  }
+}
+
+/** Whether an append has a condition, or a producer that the log knows. */
+export function needsAdmission({ expect, producer }: ProposedEntry): boolean {
+  return expect !== undefined || (producer !== undefined && producer.id >= FIRST_NAMED_ID);
+}
+
+/** The appends that were admitted to one group, before they are stamped. */
+export class GroupAdmission {
+  readonly #context: ReplicaContext;
+  readonly #names: NameTable;
+  readonly #keys: () => StampedKeys;
+  readonly #next = new Map<number, number>();
+  /** Offset of the group's first record. */
+  readonly #baseOffset: number;
+
+  constructor(context: ReplicaContext, names: NameTable, keys: () => StampedKeys) {
+    this.#context = context;
+    this.#names = names;
+    this.#keys = keys;
+    this.#baseOffset = context.log.tail.nextOffset;
+  }
+
+  /**
+   * @param records how many the group has before this append
+   * @returns nothing if the append enters the log
+   */
+  admit(append: ProposedEntry, records: number): Answer | undefined {
+    const { expect, payload, producer, recordCount } = append;
+    const isNamed = producer !== undefined && producer.id >= FIRST_NAMED_ID;
+    // A repetition of an append must not be refused because of its own first copy.
+    const answer =
+      (isNamed ? this.#known(producer, recordCount) : undefined) ??
+      (isNamed ? this.#beyondEnd(producer, records) : undefined) ??
+      (expect && (this.#unexpected(expect, records) ?? this.#unexpectedKey(expect, payload)));
+    if (answer !== undefined) return answer;
+    if (isNamed) {
+      const { kind = "producer" } = this.#names.get(producer.id) ?? {};
+      this.#next.set(producer.id, nextAfter(kind, producer.sequence, recordCount));
+    }
+    return undefined;
+  }
+
+  /** The answer to a repetition, or to an append that its producer may not make. */
+  #known({ epoch, id, sequence }: ProducerStamp, recordCount: number): Answer | undefined {
+    const name = this.#names.get(id);
+    if (name?.epoch !== epoch) return () => epochProblem(this.#names, id, epoch);
+    const next = this.#next.get(id) ?? name.next;
+    if (name.kind === "group" ? sequence > next : sequence >= next) return undefined;
+    if (nextAfter(name.kind, sequence, recordCount) > next)
+      return () => overlapping(sequence, next);
+    return () => this.#firstCopy(name.kind, id, sequence);
+  }
+
+  /** The answer to a group's append whose position follows records that the log does not have. */
+  #beyondEnd({ id, sequence }: ProducerStamp, records: number): Answer | undefined {
+    const end = this.#baseOffset + records;
+    if (sequence <= end || this.#names.get(id)?.kind !== "group") return undefined;
+    return () => commitBeyondEnd(sequence, end);
+  }
+
+  /** Asked when the first copy is applied. */
+  #firstCopy(kind: NameKind, id: number, sequence: number): AppendAck | LogError {
+    const { latest = [] } = this.#context.state.names.get(id) ?? {};
+    const first = latest.findLast(
+      (one) => one.sequence === sequence || (one.sequence < sequence && sequence < one.next),
+    );
+    if (first === undefined && kind === "group") return notAhead(sequence);
+    // All appends since the oldest that is remembered are known: this one was never written.
+    if (first === undefined && sequence >= (latest[0]?.sequence ?? 0)) return skipped(sequence);
+    if (first === undefined) return FORGOTTEN;
+    const { index, offset, term } = first;
+    return { offset: (offset + sequence - first.sequence) as Offset, term, index, duplicate: true };
+  }
+
+  #unexpected({ nextOffset }: Expectation, records: number): Answer | undefined {
+    const actual = this.#baseOffset + records;
+    if (nextOffset === undefined || nextOffset === actual) return undefined;
+    return () =>
+      new LogError("EXPECTATION_FAILED", `the next offset is ${actual}, not ${nextOffset}`, {
+        actualOffset: actual,
+        hint: "somebody else has appended: read what is new, and decide again",
+      });
+  }
+
+  #unexpectedKey({ lastKeyOffset }: Expectation, payload: Uint8Array): Answer | undefined {
+    if (lastKeyOffset === undefined) return undefined;
+    const key = splitBatch(payload)[0]?.key;
+    if (key === undefined) return () => NO_KEY;
+    const newest = this.#keys().newest(key);
+    if (newest instanceof LogError) return () => newest;
+    // A deleted key is as good as none; the offset of its tombstone is right, too.
+    const actual = newest === undefined || newest.isTombstone ? null : newest.offset;
+    if (lastKeyOffset === actual || lastKeyOffset === newest?.offset) return undefined;
+    const found =
+      actual === null ? "there is no such key" : `the value of the key is that of offset ${actual}`;
+    return () =>
+      new LogError("EXPECTATION_FAILED", found, {
+        actualOffset: actual,
+        hint: "somebody else has changed the key: read it, and decide again",
+      });
+  }
+}
+
+const NO_KEY = new LogError("INVALID_ARGUMENT", "a condition on a key, and a record without one", {
+  hint: "the first record of the batch must have the key",
+});
+
+/** Keys of records that the index has not read yet; with more, conditions on keys are refused. */
+const MAX_STAMPED_KEY_BYTES = 16 << 20;
+/** Memory of a key besides its text. */
+const KEY_OVERHEAD_BYTES = 100;
+
+/**
+ * The newest record of each key after everything that this leader has stamped: the index knows what
+ * is committed, and here is what it has not read yet.
+ */
+class StampedKeys {
+  readonly #index: KeyIndex;
+  /** The index must have read everything below it. */
+  #from: Offset;
+  /** By key. What is in `#older` is below `#olderEnd`. */
+  #older = new Map<string, NewestRecord>();
+  #olderEnd: Offset;
+  #newer = new Map<string, NewestRecord>();
+  #newerBytes = 0;
+
+  constructor(index: KeyIndex, { nextOffset }: { readonly nextOffset: Offset }) {
+    this.#index = index;
+    this.#from = nextOffset;
+    this.#olderEnd = nextOffset;
+  }
+
+  stamped(payload: Uint8Array, baseOffset: Offset): void {
+    let offset = baseOffset;
+    for (const { key, tombstone: isTombstone } of splitBatch(payload)) {
+      if (key !== undefined) {
+        this.#newer.set(nameOf(key), { offset, isTombstone });
+        this.#newerBytes += key.length + KEY_OVERHEAD_BYTES;
+      }
+      offset = (offset + 1) as Offset;
+    }
+    if (this.#index.problem(this.#olderEnd) !== undefined) return;
+    this.#from = this.#olderEnd;
+    this.#older = this.#newer;
+    this.#olderEnd = offset;
+    this.#newer = new Map();
+    this.#newerBytes = 0;
+  }
+
+  /** There is no index, or it does not keep up: the next condition begins again. */
+  get useless(): boolean {
+    const problem = this.#index.problem(this.#from);
+    const isBehind = problem?.code === "UNAVAILABLE";
+    return (problem !== undefined && !isBehind) || this.#newerBytes > MAX_STAMPED_KEY_BYTES;
+  }
+
+  /** @returns an error while the index has not read enough, or where there is none */
+  newest(key: Uint8Array): NewestRecord | LogError | undefined {
+    const name = nameOf(key);
+    const stamped = this.#newer.get(name) ?? this.#older.get(name);
+    if (stamped !== undefined) return this.#index.unlessTrimmed(stamped);
+    return this.#index.problem(this.#from) ?? this.#index.newest(key);
+  }
+}
+
+function nameOf(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
+}
+
+const FORGOTTEN = { offset: 0, term: 0, index: 0, duplicate: true } as AppendAck;
+
+/** Why an append of `epoch`, which is not the present one, is refused. */
+function epochProblem(names: NameTable, id: number, epoch: number): LogError {
+  const { kind } = names.get(id) ?? {};
+  if (kind === undefined)
+    return new LogError("SEQUENCE_CONFLICT", `the log has forgotten the producer ${id}`, {
+      outcome: "unknown",
+      hint: "its name was not used for too long, or was deleted: open it again",
+    });
+  return new LogError("PRODUCER_FENCED", `epoch ${epoch} of this ${kind} has ended`, {
+    outcome: "unknown",
+    hint: "another program, or another connection of this one, has opened the same name",
+  });
+}
+
+/** A group's position was committed without this append, so it is no repetition. */
+function notAhead(position: number): LogError {
+  return new LogError("SEQUENCE_CONFLICT", `the group has already committed offset ${position}`, {
+    outcome: "unknown",
+    hint: "an append that commits a position must move the group forward",
+  });
+}
+
+/** The group would skip the records that get the offsets from `end` up to `position`. */
+export function commitBeyondEnd(position: number, end: number): LogError {
+  return new LogError(
+    "INVALID_ARGUMENT",
+    `the group cannot commit position ${position}: the log ends at offset ${end}`,
+    {
+      hint:
+        "the position is not of this log, which may have been restored or replaced: " +
+        "start the member again, and it continues where the group is",
+    },
+  );
+}
+
+function skipped(sequence: number): LogError {
+  return new LogError("SEQUENCE_CONFLICT", `a later append has passed sequence ${sequence}`, {
+    hint: "it is not in the log, and cannot be written any more under this sequence",
+  });
+}
+
+function overlapping(sequence: number, next: number): LogError {
+  return new LogError(
+    "SEQUENCE_CONFLICT",
+    `the batch begins with sequence ${sequence}, and a part of it is in the log: ${next} is next`,
+    { outcome: "unknown", hint: "repeat appends with the same records in a batch" },
+  );
+}
+
+/** So many producers are remembered by a leader; the one idle longest is forgotten first. */
+const MAX_PRODUCERS = 100_000;
+
+/**
+ * The newest epoch of each producer that opened a stream at this leader. An append of any other
+ * epoch is refused, so after an opening nothing sent earlier can still be stamped: the log up to
+ * the barrier says what became of appends that the producer did not see acknowledged (see
+ * docs/decisions/0004). Empty at the start of every leadership.
+ */
+export class ProducerFences {
+  readonly #epochs = new Map<number, number>();
+
+  /** @throws LogError PRODUCER_FENCED when a newer epoch has been opened. */
+  open(id: number, epoch: number): void {
+    const known = this.#epochs.get(id);
+    if (known !== undefined && known > epoch) throw fenced(id, epoch);
+    this.#epochs.delete(id);
+    this.#epochs.set(id, epoch);
+    if (this.#epochs.size <= MAX_PRODUCERS) return;
+    for (const oldest of this.#epochs.keys()) {
+      this.#epochs.delete(oldest);
+      break;
+    }
+  }
+
+  /** Refuses the appends of a producer until it opens a stream again. */
+  close(id: number): void {
+    this.#epochs.delete(id);
+  }
+
+  /** The error for an append of an epoch that is not open here; undefined when it may pass. */
+  check(producer: ProducerStamp | undefined): LogError | undefined {
+    if (producer === undefined || this.#epochs.get(producer.id) === producer.epoch)
+      return undefined;
+    return fenced(producer.id, producer.epoch);
+  }
+
+  clear(): void {
+    this.#epochs.clear();
+  }
+}
+
+function fenced(id: number, epoch: number): LogError {
+  return new LogError("PRODUCER_FENCED", `epoch ${epoch} of producer ${id} is not open here`, {
+    // A named producer may repeat an append whose first copy is in the log.
+    outcome: id >= FIRST_NAMED_ID ? "unknown" : "failed",
+    hint: "another connection of the same producer took over, or the leader forgot it: open again",
+  });
+}

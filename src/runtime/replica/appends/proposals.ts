@@ -1,0 +1,585 @@
+import { assert } from "../../../common/assert.ts";
+import { countHolding } from "../../../common/binary-search.ts";
+import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { LogError } from "../../../common/errors.ts";
+import {
+  type EntryType,
+  FRAME_HEADER_BYTES,
+  type FrameBlock,
+  type PayloadSealer,
+} from "../../../common/frame.ts";
+import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
+import { deferred } from "../../../common/promises.ts";
+import type { Effect } from "../../../raft/index.ts";
+import { changeTo } from "../../../raft/membership.ts";
+import type { Membership, RejectReason } from "../../../raft/types.ts";
+import { type Control, encodeControl } from "../../../statemachine/control.ts";
+import { encodeMembers } from "../../../statemachine/members.ts";
+import { isNameControl, type NameControl, type NameTable } from "../../../statemachine/names.ts";
+import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
+import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
+import type { TracedEntry } from "../../../wire/raft-messages.ts";
+import type { AppendSpan } from "../../../wire/tracing.ts";
+import {
+  Admission,
+  type Answer,
+  type GroupAdmission,
+  needsAdmission,
+  ProducerFences,
+} from "./admission.ts";
+import { keyNamedIn, nextKey } from "../encryption.ts";
+import type { KeyIndex } from "../reads/key-index.ts";
+import type { AppendAck, AppendBatch, ProducerOpened, Settle } from "../../node-api.ts";
+import type { ReadGate } from "../reads/reads.ts";
+import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
+
+/** A group that reaches this size is full. Its frames stay in memory as long as each other. */
+const GROUP_BYTES = MAX_APPEND_ENTRIES_BYTES;
+
+/** So much is encrypted before other events get their turn: about ten milliseconds at most. */
+const ENCRYPTED_AT_ONCE = { entries: 1024, bytes: GROUP_BYTES } as const;
+
+/** What a leader appends beside records and settings. */
+export type MaintenanceEntry = Exclude<Control, { control: "settings" }> | "noop";
+
+/** How soon settings that were refused, or not possible yet, are proposed again. */
+const SETTINGS_RETRY_MS = 200;
+
+/**
+ * Takes appends on the leader, from their arrival to their acknowledgement. Appends that arrive
+ * together become one group. A new leader accepts none until its no-op is applied and the log has
+ * settings: then everything before its own entries is committed.
+ */
+export class ProposalQueue {
+  readonly traced = new TracedEntries();
+  readonly #context: ReplicaContext;
+  readonly #queue = new AppendQueue(MAX_UNCOMMITTED_BYTES);
+  readonly #fences = new ProducerFences();
+  readonly #admission: Admission;
+  readonly #gate: ReadGate;
+  /** Why the core refused a part of the latest group. */
+  #cut: LogError | undefined;
+  #open = false;
+  #paused = false;
+  #settingsProposed = false;
+  /** Settings that are not applied yet: the next change builds on them. */
+  #changing: LogSettings | undefined;
+  /** Encrypts the records of this leadership. Absent: the log has no key yet. */
+  #sealer: PayloadSealer | undefined;
+  /** Who was last reported to keep a new log from its first record. */
+  #keyLackedBy = "";
+
+  /** @param gate confirms that this node still leads */
+  constructor(context: ReplicaContext, gate: ReadGate, keys: KeyIndex) {
+    this.#context = context;
+    this.#admission = new Admission(context, keys);
+    this.#gate = gate;
+  }
+
+  /** Whether this node leads and accepts appends. */
+  get open(): boolean {
+    return this.#open;
+  }
+
+  /** Appends that are not acknowledged yet. */
+  get pending(): number {
+    return this.#queue.gathered + this.#queue.waiting;
+  }
+
+  /** Calls `settle` exactly once: acknowledged, refused, or unknown. */
+  append(batch: AppendBatch, settle: Settle): void {
+    const { leader } = this.#context;
+    if (leader.role !== "leader" || leader.stoppedBy !== undefined) return settle(leader.refusal());
+    const fenced = this.#fences.check(batch.producer);
+    if (fenced !== undefined) return settle(fenced);
+    if (!this.#gather(newEntry("data", batch, settle))) settle(leader.refusal("backpressure"));
+  }
+
+  /** @throws LogError NOT_LEADER | NO_QUORUM | UNAVAILABLE | PRODUCER_FENCED */
+  openProducer(id: number, epoch: number): ProducerOpened {
+    const { leader } = this.#context;
+    if (!this.#open || leader.stoppedBy !== undefined) throw leader.refusal();
+    this.#admission.checkEpoch(id, epoch);
+    this.#fences.open(id, epoch);
+    return { term: this.#context.leader.term, barrier: this.#context.log.tail.nextOffset };
+  }
+
+  /**
+   * Replaces the given settings by an entry of the log; answers all of them once it is applied.
+   * Refused off the leader, and until the leader accepts appends.
+   */
+  changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
+    if (!this.#open) return Promise.reject(this.#context.leader.refusal());
+    const settings = { ...(this.#changing ?? this.settings), ...changes };
+    const problem = settingsProblem(settings);
+    if (problem !== undefined) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
+    const changed = deferred<LogSettings>();
+    const settle: Settle = (result) => {
+      if (this.#changing === settings) this.#changing = undefined;
+      if (result instanceof LogError) changed.reject(result);
+      else changed.resolve(settings);
+    };
+    if (!this.#gather(ownEntry({ control: "settings", settings }, settle)))
+      return Promise.reject(this.#context.leader.refusal("backpressure"));
+    this.#changing = settings;
+    return changed.promise;
+  }
+
+  /**
+   * Appends these entries as one group. They are accepted on full disks, too, because they lead to
+   * free space. Resolves with the place of the last one once it is applied. Refused off the leader,
+   * and until the leader accepts appends.
+   */
+  appendMaintenance(entries: readonly MaintenanceEntry[]): Promise<AppendAck> {
+    if (!this.#open) return Promise.reject(this.#context.leader.refusal());
+    const done = deferred<AppendAck>();
+    const settle: Settle = (result) => {
+      if (result instanceof LogError) done.reject(result);
+      else done.resolve(result);
+    };
+    const last = entries.length - 1;
+    this.#propose(entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined)));
+    return done.promise;
+  }
+
+  /**
+   * Changes the named producers and groups: `decide` gets them as they are after everything
+   * stamped. Resolves with the place of the entry once it is applied. Refused off the leader.
+   */
+  changeNames(decide: (names: NameTable) => NameControl): Promise<AppendAck> {
+    const changed = deferred<AppendAck>();
+    // No event is being carried out then, so nothing is stamped between decision and entry.
+    this.#context.scheduler.defer(() => {
+      if (!this.#open) return changed.reject(this.#context.leader.refusal());
+      if (this.#paused) return changed.reject(this.#context.leader.refusal("transferring"));
+      try {
+        const entry = ownEntry(decide(this.#admission.names), (result) => {
+          if (result instanceof LogError) changed.reject(result);
+          else changed.resolve(result);
+        });
+        this.#propose([entry]);
+      } catch (thrown) {
+        changed.reject(LogError.from(thrown));
+      }
+    });
+    return changed.promise;
+  }
+
+  /**
+   * Makes `wanted` the members, by one entry, or by two if the voters change. Resolves with the
+   * place of the first once it is applied. Refused off the leader, and while another change runs.
+   */
+  changeMembers(wanted: Membership): Promise<AppendAck> {
+    if (!this.#open) return Promise.reject(this.#context.leader.refusal());
+    const changed = deferred<AppendAck>();
+    const { membership: present } = this.#context.core.status().configuration;
+    const membership = changeTo(present, wanted);
+    const entry = membersEntry(membership, (result) => {
+      if (result instanceof LogError) changed.reject(result);
+      else changed.resolve(result);
+    });
+    this.#propose([{ ...entry, membership }]);
+    return changed.promise;
+  }
+
+  /** The settings in force, or those that this node proposes while the log has none. */
+  get settings(): LogSettings {
+    return this.#context.state.settings ?? this.#context.options.settings;
+  }
+
+  /** Makes the frames of entries that the core has accepted: its own, or proposals. */
+  stamp(
+    { source, first, last }: Extract<Effect, { type: "appendEntries" }>,
+    group: readonly ProposedEntry[],
+  ): FrameBlock {
+    if (source === "proposals") this.#context.metrics.proposals.proposed(last.index);
+    const count = last.index - first + 1;
+    const accepted = source === "proposals" ? group.slice(0, count) : [this.#coresEntry(source)];
+    const frames = stampBlock(
+      this.#context.log.tail,
+      this.settings,
+      last.term,
+      this.#stampMs(accepted),
+      accepted,
+      this.#sealer,
+    );
+    this.#sealWith(keyNamedIn(accepted));
+    this.#admission.stamped(frames, accepted);
+    assert(frames.index(0) === first, "the core and the log agree on the next index");
+    accepted.forEach(({ settle, span }, at) => {
+      this.#queue.stamped(settle, frames.index(at), frames.baseOffset(at));
+      if (span !== undefined) this.traced.add(frames.index(at), span);
+    });
+    return frames;
+  }
+
+  /** Everything that is stamped from now on is encrypted with this key. */
+  #sealWith(keyId: string | undefined): void {
+    const { encryption, random } = this.#context;
+    if (keyId !== undefined) this.#sealer = encryption?.sealer(keyId, random);
+  }
+
+  #coresEntry(source: "noop" | "endOfChange" | "leader"): ProposedEntry {
+    if (source === "noop") return ownEntry("noop", undefined);
+    return membersEntry(this.#context.core.status().configuration.membership, undefined);
+  }
+
+  /** The core refuses the entries of `group` from position `from` on. */
+  rejected(group: readonly ProposedEntry[], from: number, reason: RejectReason): void {
+    this.#context.tracer.detail("append.rejected", { count: group.length - from, reason });
+    const error = this.#context.leader.refusal(reason);
+    this.#cut = error;
+    this.#context.metrics.proposals.failed(group.length - from, error.code);
+    for (const { producer, settle } of group.slice(from)) {
+      // Later appends of its producer are gathered already, and must not overtake it.
+      if (producer !== undefined) this.#fences.close(producer.id);
+      settle?.(error);
+    }
+  }
+
+  /**
+   * Acknowledges what waits for an entry up to `index`, which is applied now and of term `ofTerm`.
+   */
+  acknowledge(index: LogIndex, ofTerm: Term | undefined): void {
+    if (this.#queue.waiting === 0) return;
+    this.#context.tracer.detail("append.acknowledged", { upTo: index, ofTerm });
+    // What waits was stamped by this leader, hence committed in its term.
+    this.#queue.acknowledge(index, this.#context.leader.term);
+  }
+
+  /** Called at every change of role, term or leader; `led`: this node was the leader before. */
+  leaderChanged(led: boolean): void {
+    const { leader } = this.#context;
+    const lost = leader.lostEntry;
+    if (lost !== undefined && this.pending > 0) this.#abandon(withUnknownOutcome(lost), lost);
+    if (leader.role === "leader") return;
+    this.#open = false;
+    this.#settingsProposed = false;
+    this.#sealer = undefined;
+    this.#fences.clear();
+    if (led) this.#abandon(leader.lost(), leader.refusal());
+  }
+
+  /** Keeps new appends waiting, while the leadership is transferred. */
+  pause(): void {
+    this.#paused = true;
+  }
+
+  resume(): void {
+    this.#paused = false;
+    this.#context.scheduler.defer(() => this.#flush());
+  }
+
+  /** Accepts appends as soon as the no-op of this term and the settings are applied. */
+  openSoon(): void {
+    if (this.#open || this.#context.leader.role !== "leader") return;
+    this.#context.scheduler.defer(() => this.#tryOpen());
+  }
+
+  close(error: LogError): void {
+    this.#open = false;
+    this.#abandon(withUnknownOutcome(error), error);
+  }
+
+  #abandon(unknown: LogError, failed: LogError): void {
+    this.#context.metrics.proposals.lost(this.#queue.waiting);
+    this.#context.metrics.proposals.failed(this.#queue.gathered, failed.code);
+    this.#queue.abandon(unknown, failed);
+    this.traced.clear();
+  }
+
+  #tryOpen(): void {
+    const { leader } = this.#context;
+    if (this.#open || leader.role !== "leader" || !this.#context.core.status().ready) return;
+    if (this.#context.state.settings === undefined) {
+      if (this.#settingsProposed) return;
+      this.#settingsProposed = true;
+      return this.#beginLog();
+    }
+    const keyId = this.#context.state.keys.at(-1)?.keyId;
+    // Such a node is about to halt; until then it must not write plain records.
+    if (keyId !== undefined && !this.#context.encryption?.keyIds.includes(keyId)) return;
+    // It is there already if this leader has stamped an entry that names the key.
+    if (this.#sealer === undefined) this.#sealWith(keyId);
+    this.#open = true;
+    this.#admission.begin();
+    this.#context.tracer.trace("leader.ready", {
+      highWatermark: this.#context.state.highWatermark,
+    });
+    leader.ready();
+    this.#flush();
+  }
+
+  /** Names the key before the first record, so it waits until every member has it. */
+  #beginLog(): void {
+    const { options, state } = this.#context;
+    const key = this.nextKey();
+    if (key === "awaited") return this.#beginLater();
+    const mayBeRemote = state.clusterVersion >= SINCE_VERSION.remoteStorage;
+    const remoteStorageEnable = mayBeRemote && options.settings.remoteStorageEnable;
+    const settings = { ...options.settings, remoteStorageEnable };
+    const entry = ownEntry({ control: "settings", settings }, this.#settingsSettled);
+    if (key === undefined) return this.#propose([entry]);
+    this.#propose([ownEntry(key, undefined), entry]);
+  }
+
+  /** The entry that names the next key, if there is one; traces the names of those who lack it. */
+  nextKey(): { readonly control: "key"; readonly keyId: string } | "awaited" | undefined {
+    const { state, tracer } = this.#context;
+    const { keyId, lackedBy } = nextKey(this.#context) ?? {};
+    const lacking = lackedBy?.join(", ") ?? "";
+    const isNews = lacking !== this.#keyLackedBy;
+    this.#keyLackedBy = lacking;
+    if (keyId === undefined) return undefined;
+    if (lacking === "") return { control: "key", keyId };
+    const isNewLog = state.settings === undefined;
+    if (isNews) tracer.trace("key.awaited", { keyId, lacking, isNewLog });
+    return "awaited";
+  }
+
+  /** Settings that were refused, because a disk is full for instance, are proposed again later. */
+  readonly #settingsSettled: Settle = (result) => {
+    if (result instanceof LogError && this.#context.leader.role === "leader") this.#beginLater();
+  };
+
+  #beginLater(): void {
+    const { leader } = this.#context;
+    const { term } = leader;
+    this.#context.scheduler.after(SETTINGS_RETRY_MS, () => {
+      if (leader.term !== term) return;
+      this.#settingsProposed = false;
+      this.#tryOpen();
+    });
+  }
+
+  /** @returns whether there was room for it */
+  #gather(append: ProposedEntry): boolean {
+    if (!this.#queue.gather(append)) return false;
+    if (this.#queue.gathered === 1) this.#context.scheduler.defer(() => this.#flush());
+    return true;
+  }
+
+  #flush(): void {
+    if (!this.#open || this.#paused || this.#context.leader.role !== "leader") return;
+    let group: ProposedEntry[] = [];
+    let bytes = 0;
+    const isEncrypted = this.#sealer !== undefined;
+    // Absent while no append of the group needs one: most do not.
+    let admission: GroupAdmission | undefined;
+    let records = 0;
+    let answers: { readonly answer: Answer; readonly settle: Settle }[] = [];
+    const proposeGroup = () => {
+      this.#cut = undefined;
+      if (group.length > 0) this.#propose(group);
+      // What the core refused was not written, so an answer that depends on it would be wrong.
+      for (const { answer, settle } of answers)
+        if (this.#cut === undefined) this.#answer(answer, settle);
+        else settle(this.#cut);
+      admission = undefined;
+      records = 0;
+      answers = [];
+      group = [];
+      bytes = 0;
+    };
+    for (const append of this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined)) {
+      // A newer connection of the same producer may have been opened since it was gathered.
+      const fenced = this.#fences.check(append.producer);
+      if (fenced !== undefined) {
+        this.#context.metrics.proposals.failed(1, fenced.code);
+        append.settle?.(fenced);
+        continue;
+      }
+      // A condition on a key is compared with what is stamped.
+      if (append.expect?.lastKeyOffset !== undefined) proposeGroup();
+      const answer = needsAdmission(append)
+        ? (admission ??= this.#admission.group()).admit(append, records)
+        : undefined;
+      if (answer !== undefined) {
+        if (append.settle !== undefined) answers.push({ answer, settle: append.settle });
+        continue;
+      }
+      group.push(append);
+      records += append.recordCount;
+      bytes += append.bytes;
+      if (bytes >= GROUP_BYTES) proposeGroup();
+    }
+    proposeGroup();
+    if (this.#queue.gathered > 0) this.#context.scheduler.defer(() => this.#flush());
+  }
+
+  /**
+   * Answers an append that did not enter the log. What this leader has stamped may still be lost
+   * with it, and another leader may have written more: first, everything must be committed, and a
+   * majority must confirm this leader.
+   */
+  #answer(answer: Answer, settle: Settle): void {
+    const { leader, log, state } = this.#context;
+    const lost = () => {
+      const result = answer();
+      const isNowhere = result instanceof LogError && result.outcome === "failed";
+      settle(isNowhere ? leader.refusal() : leader.lost());
+    };
+    const confirm = () => void this.#gate.pass().then(() => settle(answer()), lost);
+    const { index } = log.tail.last;
+    if (state.appliedIndex >= index) return confirm();
+    const committed: Settle = (result) => (result instanceof LogError ? lost() : confirm());
+    this.#queue.stamped(committed, index, log.tail.nextOffset);
+  }
+
+  #propose(group: readonly ProposedEntry[]): void {
+    if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
+    this.#context.core.post({ type: "proposed", proposals: group }, { group });
+  }
+
+  #stampMs(accepted: readonly ProposedEntry[]): number {
+    const { time, log } = this.#context;
+    const { timestamp } = log.tail;
+    const startsPeriod = accepted.some(({ type, payload }) => isTimePeriod(type, payload));
+    if (startsPeriod) return time.startPeriod();
+    // A no-op holds no record: it may be older than its timestamp.
+    return accepted[0]?.type === "noop" ? time.nowMs(timestamp) : time.stampMs(timestamp);
+  }
+}
+
+/**
+ * An entry of the leader itself. All that do not lead to free space are refused on full disks, as
+ * appends are.
+ */
+function ownEntry(entry: Control | "noop", settle: Settle | undefined): ProposedEntry {
+  const payload = entry === "noop" ? new Uint8Array(0) : encodeControl(entry);
+  const batch = { payload, recordCount: 0, producer: undefined };
+  const makesRoom = entry === "noop" || !(entry.control === "settings" || isNameControl(entry));
+  return newEntry(entry === "noop" ? "noop" : "control", batch, settle, makesRoom);
+}
+
+function withUnknownOutcome({ code, message }: LogError): LogError {
+  return new LogError(code, message, { outcome: "unknown" });
+}
+
+function membersEntry(membership: Membership, settle: Settle | undefined): ProposedEntry {
+  const payload = encodeMembers(membership);
+  return newEntry("config", { payload, recordCount: 0, producer: undefined }, settle, true);
+}
+
+function newEntry(
+  type: EntryType,
+  { expect, payload, recordCount, producer, span }: AppendBatch,
+  settle: Settle | undefined,
+  makesRoom = false,
+): ProposedEntry {
+  const bytes = FRAME_HEADER_BYTES + payload.length;
+  return { type, payload, recordCount, producer, bytes, makesRoom, settle, expect, span };
+}
+
+interface StampedAppend {
+  readonly index: LogIndex;
+  readonly offset: Offset;
+  readonly settle: Settle;
+}
+
+/**
+ * Appends between arrival and acknowledgement. First they are gathered, and may still fail. Then
+ * they are stamped and wait for their commit; if the node stops leading, their outcome is unknown.
+ */
+export class AppendQueue {
+  readonly #maxGatheredBytes: number;
+  #gathered: ProposedEntry[] = [];
+  #gatheredBytes = 0;
+  /** What waits for its commit, in the order of the log. */
+  readonly #stamped: StampedAppend[] = [];
+
+  constructor(maxGatheredBytes: number) {
+    this.#maxGatheredBytes = maxGatheredBytes;
+  }
+
+  get gathered(): number {
+    return this.#gathered.length;
+  }
+
+  /** Stamped and not yet settled. */
+  get waiting(): number {
+    return this.#stamped.length;
+  }
+
+  /** @returns false when the queue is full and the append was not accepted */
+  gather(append: ProposedEntry): boolean {
+    const { bytes } = append;
+    if (this.#gatheredBytes + bytes > this.#maxGatheredBytes && this.#gathered.length > 0)
+      return false;
+    this.#gathered.push(append);
+    this.#gatheredBytes += bytes;
+    return true;
+  }
+
+  /**
+   * Everything gathered so far, as one group.
+   * @param atOnce the group ends where it reaches one of them, and the others stay
+   */
+  takeGathered(atOnce?: { readonly entries: number; readonly bytes: number }): ProposedEntry[] {
+    const group = this.#gathered;
+    let bytes = 0;
+    const end =
+      atOnce &&
+      group.findIndex((one, at) => {
+        bytes += one.bytes;
+        return at + 1 === atOnce.entries || bytes >= atOnce.bytes;
+      });
+    const isWhole = end === undefined || end < 0;
+    this.#gathered = isWhole ? [] : group.splice(end + 1);
+    this.#gatheredBytes = isWhole ? 0 : this.#gatheredBytes - bytes;
+    return group;
+  }
+
+  stamped(settle: Settle | undefined, index: LogIndex, offset: Offset): void {
+    if (settle !== undefined) this.#stamped.push({ index, offset, settle });
+  }
+
+  /** Acknowledges everything stamped up to entry `upTo`, which committed in `term`. */
+  acknowledge(upTo: LogIndex, term: Term): void {
+    const isCommitted = (at: number) => (this.#stamped[at]?.index ?? 0) <= upTo;
+    const committed = this.#stamped.splice(0, countHolding(this.#stamped.length, isCommitted));
+    for (const { index, offset, settle } of committed) settle({ offset, term, index });
+  }
+
+  /** The node stops leading: stamped appends end with `unknown`, gathered ones with `failed`. */
+  abandon(unknown: LogError, failed: LogError): void {
+    for (const { settle } of this.#stamped.splice(0)) settle(unknown);
+    for (const { settle } of this.takeGathered()) settle?.(failed);
+  }
+}
+
+/** The spans of entries that this leader has stamped and that are not committed; mostly none. */
+export class TracedEntries {
+  readonly #spans = new Map<LogIndex, AppendSpan>();
+
+  add(index: LogIndex, span: AppendSpan): void {
+    this.#spans.set(index, span);
+  }
+
+  /** What followers get with the entries after `prev`, up to `last`. */
+  between(prev: LogIndex, last: LogIndex): readonly TracedEntry[] | undefined {
+    if (this.#spans.size === 0) return undefined;
+    const traced: TracedEntry[] = [];
+    for (const [index, { traceparent }] of this.#spans)
+      if (index > prev && index <= last) traced.push({ index, traceparent });
+    return traced;
+  }
+
+  /** This node's disk has all up to `last`. */
+  synced(last: LogIndex): void {
+    for (const [index, span] of this.#spans) if (index <= last) span.synced();
+  }
+
+  committed(last: LogIndex): void {
+    for (const [index, span] of this.#spans) {
+      if (index > last) return;
+      span.committed();
+      this.#spans.delete(index);
+    }
+  }
+
+  clear(): void {
+    this.#spans.clear();
+  }
+}

@@ -1,0 +1,82 @@
+import { LogError } from "../../common/errors.ts";
+import { compacts, type LogSettings } from "../../statemachine/settings.ts";
+import type { NodeMetrics } from "../metrics/metrics.ts";
+
+/**
+ * What a node knows of the state that its program builds from the log (docs/embedding.md). The
+ * program's side keeps it current. The node deletes no record that the state needs.
+ */
+export interface EmbeddedState {
+  /** The newest complete snapshot in the log covers the records before this offset. */
+  savedTo: number;
+  /** Records that it needs are gone, and no snapshot in the log covers them. */
+  isLost: boolean;
+}
+
+const KEEPS_ALL = {
+  cleanupPolicy: "delete",
+  retentionBytes: undefined,
+  retentionMs: undefined,
+} as const;
+
+/** Whether these settings delete records that nobody has trimmed. */
+function deletesRecords(settings: Partial<LogSettings>): boolean {
+  const { cleanupPolicy = "delete", retentionBytes, retentionMs } = settings;
+  return cleanupPolicy !== "delete" || retentionBytes !== undefined || retentionMs !== undefined;
+}
+
+/** The log may have such settings from a time when no program protected it. */
+export function withoutDeletion(settings: LogSettings): LogSettings {
+  return { ...settings, ...KEEPS_ALL };
+}
+
+/** Why a log with an embedded state cannot get these settings; absent: it can. */
+export function settingsRefusal(changes: Partial<LogSettings>): LogError | undefined {
+  if (!deletesRecords(changes)) return undefined;
+  return new LogError(
+    "INVALID_ARGUMENT",
+    "retention and compaction delete records of the state that a program builds from this log",
+    { hint: "leave retention.* and cleanup.policy as they are: snapshots keep the log short" },
+  );
+}
+
+/** Why a snapshot of the log cannot be taken now; absent: it can. */
+export function snapshotRefusal(settings: LogSettings): LogError | undefined {
+  if (!compacts(settings)) return undefined;
+  return new LogError(
+    "INVALID_ARGUMENT",
+    "a snapshot would compact records of the state that a program builds from this log",
+    { hint: "first run: balsa config set cleanup.policy=delete" },
+  );
+}
+
+/** Why the log cannot begin at `logStartOffset`; absent: it can. */
+export function trimRefusal(
+  { savedTo }: EmbeddedState,
+  logStartOffset: number,
+): LogError | undefined {
+  if (logStartOffset <= savedTo) return undefined;
+  return new LogError(
+    "INVALID_ARGUMENT",
+    `a program builds its state from this log, and needs the records from offset ${savedTo} on`,
+    { hint: "it trims the log whenever it has saved the state: lower its snapshotEveryBytes" },
+  );
+}
+
+/** Adds what `balsa check` needs to judge the state. */
+export function addEmbeddedGauges(
+  metrics: NodeMetrics,
+  state: EmbeddedState,
+  settings: () => LogSettings | undefined,
+): void {
+  metrics.gauge(
+    "balsa_embedded_state_lost",
+    "1 if the state of this node's program cannot be rebuilt from the log.",
+    () => Number(state.isLost),
+  );
+  metrics.gauge(
+    "balsa_embedded_state_endangered",
+    "1 if the log's settings ask for retention or compaction, which would destroy the state.",
+    () => Number(deletesRecords(settings() ?? {})),
+  );
+}

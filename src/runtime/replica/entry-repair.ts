@@ -1,0 +1,299 @@
+import type { LogIndex, NodeId } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import { decodeFrame, type Frame } from "../../common/frame.ts";
+import type { Cancel } from "../../common/ports.ts";
+import { deferred } from "../../common/promises.ts";
+import { configurationIn } from "../../statemachine/members.ts";
+import type { FaultyEntry } from "../../storage/types.ts";
+import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
+import type { Applier } from "./applier.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+
+/** How long a peer may take to look for an entry, and how soon all are asked again. */
+const ASK_TIMEOUT_MS = 1000;
+const ASK_EVERY_MS = 100;
+/** The same while every corrupt entry has been asked for in vain, and the log goes on. */
+const ASK_RARELY_MS = 1000;
+/** Each may be as large as a batch. The lowest come first, because all others wait for them. */
+const MAX_ENTRIES_AT_ONCE = 16;
+
+const REMOTE_STORE = "the remote storage";
+
+/**
+ * Replaces corrupt entries by those of other nodes, and reports to the core the entries that a peer
+ * does not have. Only the core of a leader may give up an entry (docs/repair.md).
+ */
+export class EntryRepair {
+  readonly #context: ReplicaContext;
+  readonly #applier: Pick<Applier, "repaired" | "resume">;
+  /** Entries that are being written back: one answer is enough. */
+  readonly #writing = new Set<LogIndex>();
+  /** Entries that are being fetched from the remote store. */
+  readonly #fetching = new Set<LogIndex>();
+  /** Entries that are corrupt in the remote store, too. */
+  readonly #corruptInStore = new WeakSet<FaultyEntry>();
+  /** The round in which each entry was last asked for. */
+  readonly #askedIn = new WeakMap<FaultyEntry, number>();
+  readonly #changed: () => void;
+  #round = 0;
+  #running = false;
+  #endPause: (() => void) | undefined;
+  #stopped = false;
+
+  /** @param changed called when more may be known about what cannot be repaired */
+  constructor(
+    context: ReplicaContext,
+    applier: Pick<Applier, "repaired" | "resume">,
+    changed: () => void,
+  ) {
+    this.#context = context;
+    this.#applier = applier;
+    this.#changed = changed;
+  }
+
+  /** Repairs what is corrupt in the log. To be called when corruption is found. */
+  start(): void {
+    this.#reportFaulty();
+    this.askAgain();
+    if (this.#running || this.#stopped || this.#context.log.faulty.length === 0) return;
+    this.#running = true;
+    this.#run().catch(this.#context.fail);
+  }
+
+  /** Answers a peer that asks whether this node has an entry. */
+  async answer(request: FetchRequest): Promise<FetchAnswer> {
+    const { directory, log } = this.#context;
+    // Read first: what an older leader could still have sent is refused from this term on.
+    const term = directory.hardState.current.currentTerm;
+    const possession = await log.possession(request);
+    if (possession.kind === "dontHave") return { ...possession, term };
+    const isHeld = possession.kind === "haveFaulty" && request.index > log.start.last.index;
+    return isHeld ? { kind: "haveFaulty", isHeld } : possession;
+  }
+
+  /** Asks again at once: for a new leader, answers from before its term do not count. */
+  askAgain(): void {
+    this.#endPause?.();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#endPause?.();
+  }
+
+  async #run(): Promise<void> {
+    const { log } = this.#context;
+    while (!this.#stopped) {
+      const entries = this.#nextEntries();
+      await Promise.all(entries.map((entry) => this.#repair(entry)));
+      if (this.#stopped) break;
+      this.#reportFaulty();
+      // The log may also have written back an entry that it had in memory.
+      this.#applier.resume();
+      if (log.faulty.length === 0) break;
+      const isInVain = entries.every((entry) => log.faulty.includes(entry));
+      if (isInVain && log.faulty.every((entry) => this.#askedIn.has(entry))) await this.#pause();
+    }
+    this.#running = false;
+  }
+
+  /** The entry that the log waits for, and those that were not asked for the longest. */
+  #nextEntries(): readonly FaultyEntry[] {
+    const { log, unrepaired } = this.#context;
+    const { firstFaulty } = unrepaired;
+    const rank = (entry: FaultyEntry) =>
+      entry === firstFaulty ? -1 : (this.#askedIn.get(entry) ?? 0);
+    const entries = log.faulty.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_ENTRIES_AT_ONCE);
+    this.#round++;
+    for (const entry of entries) this.#askedIn.set(entry, this.#round);
+    return entries;
+  }
+
+  /**
+   * Asks all peers at once and takes the first intact answer. Resolves then, or when all have
+   * answered.
+   */
+  #repair(entry: FaultyEntry): Promise<void> {
+    const { transport, members, leader, nodeId, fail } = this.#context;
+    const { index, term, chain } = entry;
+    // The entry may name other members: then the leader may be none of those that this node knows.
+    const peers = new Set([...members.peers, leader.leaderId ?? nodeId]);
+    peers.delete(nodeId);
+    const { promise, resolve } = deferred<void>();
+    const asked = [...peers].map(async (peer) => {
+      const request = { index, term, chain };
+      // A peer that cannot be reached has not answered.
+      const answer = await transport.fetch(peer, request, ASK_TIMEOUT_MS).catch(() => undefined);
+      if (answer !== undefined && (await this.#use(entry, peer, answer))) resolve();
+      return [peer, answer] as const;
+    });
+    Promise.all(asked)
+      .then((answers) => this.#noteSearch(entry, answers))
+      .then(() => resolve(), fail);
+    // It may take long, and the peers are asked again meanwhile.
+    this.#repairFromStore(entry).then((isRepaired) => isRepaired && resolve(), fail);
+    return promise;
+  }
+
+  async #noteSearch(
+    entry: FaultyEntry,
+    answers: readonly (readonly [NodeId, FetchAnswer | undefined])[],
+  ): Promise<void> {
+    const { log, remote, unrepaired } = this.#context;
+    if (this.#stopped || !log.faulty.includes(entry)) return;
+    const unanswered: string[] = [];
+    const corruptAt: NodeId[] = [];
+    for (const [peer, answer] of answers) {
+      if (answer === undefined) unanswered.push(peer);
+      else if (answer.kind === "haveFaulty" && answer.isHeld === true) corruptAt.push(peer);
+      // The peer has sent the entry, or has a snapshot in its place.
+      else if (answer.kind !== "dontHave") return unrepaired.searched(entry, undefined);
+    }
+    if (remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry))
+      unanswered.push(REMOTE_STORE);
+    const records = await log.locateEntry(entry.index).catch(unlessLogError);
+    unrepaired.searched(entry, records && { unanswered, corruptAt, records });
+  }
+
+  /** The entry may be in an old segment, of which the remote store has a copy. */
+  async #repairFromStore(entry: FaultyEntry): Promise<boolean> {
+    const { log, remote } = this.#context;
+    const { index } = entry;
+    if (!remote.holdsEntry(index) || this.#fetching.has(index)) return false;
+    this.#fetching.add(index);
+    try {
+      const { baseOffset } = (await log.locateEntry(index)) ?? {};
+      if (baseOffset === undefined) return false;
+      const frame = await remote.frameOf(index, baseOffset);
+      return await this.#use(entry, REMOTE_STORE, { kind: "have", frame });
+    } catch (thrown) {
+      // The store is away, or its copy is corrupt as well.
+      if (!(thrown instanceof LogError)) throw thrown;
+      if (thrown.code === "CORRUPT") this.#corruptInStore.add(entry);
+      else this.#corruptInStore.delete(entry);
+      return false;
+    } finally {
+      this.#fetching.delete(index);
+    }
+  }
+
+  /** @returns whether the entry is intact again, or gone. */
+  async #use(entry: FaultyEntry, peer: NodeId, answer: FetchAnswer): Promise<boolean> {
+    const { core, log, tracer } = this.#context;
+    const { index, term } = entry;
+    if (this.#stopped || !log.faulty.some((one) => one.index === index)) return true;
+    if (answer.kind === "dontHave") {
+      const missing = { peer, term: answer.term, entry: { index, term } };
+      this.#context.validation.whenMarked(peer, answer.term, () =>
+        core.post({ type: "entryMissing", ...missing }),
+      );
+    }
+    if (answer.kind !== "have" || this.#writing.has(index)) return false;
+    const frame = decodeFrame(answer.frame, 0, undefined);
+    if (typeof frame === "string" || !isSameEntry(frame, entry)) return false;
+    if (!(await this.#write(frame))) return false;
+    tracer.trace("entry.repaired", { index, from: peer, file: entry.file });
+    if (frame.header.type !== "data") {
+      const { membership } = configurationIn(frame) ?? {};
+      core.post({ type: "configurationRead", index, membership });
+    }
+    this.#applier.repaired(frame);
+    this.#reportFaulty();
+    return true;
+  }
+
+  async #write(frame: Frame): Promise<boolean> {
+    const { index } = frame.header;
+    this.#writing.add(index);
+    try {
+      await this.#context.log.repair(frame.bytes);
+      return true;
+    } catch (thrown) {
+      // The entry was truncated meanwhile, and another one in its place is corrupt, too.
+      if (thrown instanceof LogError && thrown.code === "INVALID_ARGUMENT") return false;
+      throw thrown;
+    } finally {
+      this.#writing.delete(index);
+    }
+  }
+
+  #reportFaulty(): void {
+    const { core, unrepaired } = this.#context;
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
+    this.#changed();
+  }
+
+  #pause(): Promise<void> {
+    const { promise, resolve } = deferred<void>();
+    this.#endPause = () => resolve();
+    const { scheduler, unrepaired } = this.#context;
+    const delayMs = unrepaired.firstFaulty === undefined ? ASK_RARELY_MS : ASK_EVERY_MS;
+    const cancel = scheduler.after(delayMs, () => resolve());
+    return promise.then(cancel);
+  }
+}
+
+/** The entry may have left the log meanwhile. */
+function unlessLogError(thrown: unknown): undefined {
+  if (thrown instanceof LogError) return undefined;
+  throw thrown;
+}
+
+/** Equal chains mean equal histories: these are the bytes of that entry. */
+export function isSameEntry({ header }: Frame, { index, term, chain }: FetchRequest): boolean {
+  return header.index === index && header.term === term && header.chain === chain;
+}
+
+/** Bytes that are read at once: few enough that nobody notices. */
+const READ_BYTES = 1 << 20;
+
+/**
+ * Finds corruption before anybody needs the bytes: reads and verifies all sealed segments again and
+ * again, then the compacted ones, no faster than `bytesPerSecond`. The log and the compacted log
+ * report what is corrupt.
+ */
+export class Scrubber {
+  readonly #context: ReplicaContext;
+  readonly #bytesPerSecond: number;
+  #cancel: Cancel | undefined;
+  #roundBytes = 0;
+  /** All of the log was read in this round. */
+  #inCompacted = false;
+
+  constructor(context: ReplicaContext, bytesPerSecond: number) {
+    this.#context = context;
+    this.#bytesPerSecond = bytesPerSecond;
+  }
+
+  start(): void {
+    this.#readAfter(1000);
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#cancel = undefined;
+  }
+
+  #readAfter(delayMs: number): void {
+    const { scheduler, fail } = this.#context;
+    this.#cancel = scheduler.after(delayMs, () => {
+      this.#read().catch(fail);
+    });
+  }
+
+  async #read(): Promise<void> {
+    const { log, compacted, tracer } = this.#context;
+    const part = this.#inCompacted ? compacted : log;
+    const bytesPerSecond = this.#bytesPerSecond;
+    const { bytes, roundEnded: partEnded } = await part.scrub(Math.min(READ_BYTES, bytesPerSecond));
+    if (this.#cancel === undefined) return;
+    this.#roundBytes += bytes;
+    const roundEnded = partEnded && (this.#inCompacted || compacted.segments().length === 0);
+    if (partEnded) this.#inCompacted = !roundEnded;
+    if (roundEnded && this.#roundBytes > 0) {
+      tracer.detail("scrub.passed", { bytes: this.#roundBytes, faulty: log.faulty.length });
+      this.#roundBytes = 0;
+    }
+    this.#readAfter(Math.max(1000 * (bytes / bytesPerSecond), roundEnded ? 1000 : 0));
+  }
+}

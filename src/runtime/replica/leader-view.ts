@@ -1,0 +1,131 @@
+import { type NodeId, Term } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import type { RejectReason, Role } from "../../raft/types.ts";
+import type { ClusterMembers } from "../cluster-members.ts";
+
+/** Called at every change of role, term, leader or readiness. `led`: this node led before it. */
+type LeaderListener = (led: boolean) => void;
+
+type Members = Pick<ClusterMembers, "clientAddress" | "latestChange" | "voters">;
+
+/** The leader as this node sees it now, and the errors that name it to clients. */
+export class LeaderView {
+  readonly #members: Members;
+  readonly #listeners: LeaderListener[] = [];
+  role: Role = "follower";
+  term = Term(0);
+  leaderId: NodeId | undefined;
+  /** Why a corrupt entry has stopped the log on this node. */
+  stoppedBy: LogError | undefined;
+
+  constructor(members: Members) {
+    this.#members = members;
+  }
+
+  /** Listeners are called in the order in which they were added. */
+  onChange(listener: LeaderListener): void {
+    this.#listeners.push(listener);
+  }
+
+  /** The core reports a new role, term or leader. */
+  update(role: Role, term: Term, leaderId: NodeId | undefined): void {
+    const led = this.role === "leader";
+    this.role = role;
+    this.term = term;
+    this.leaderId = leaderId;
+    this.#changed(led);
+  }
+
+  /** This node leads, and accepts appends from now on. */
+  ready(): void {
+    this.#changed(true);
+  }
+
+  /** A corrupt entry has stopped the log on this node, or the log goes on again. */
+  stopped(by: LogError | undefined): void {
+    this.stoppedBy = by;
+    this.#changed(this.role === "leader");
+  }
+
+  /** The error for everything that needs a commit, if waiting does not help. */
+  get lostEntry(): LogError | undefined {
+    return this.stoppedBy?.code === "CORRUPT" ? this.stoppedBy : undefined;
+  }
+
+  #changed(led: boolean): void {
+    for (const listener of this.#listeners) listener(led);
+  }
+
+  /** The error for a client that asks this node for what only a leader can do. */
+  refusal(reason: RejectReason = "notLeader"): LogError {
+    const stop = this.role === "leader" ? this.stoppedBy : this.lostEntry;
+    if (stop !== undefined) return stop;
+    if (reason === "backpressure")
+      return new LogError("BACKPRESSURE", "too many bytes wait for a majority", {
+        term: this.term,
+        hint: "send again a little later, or send less at a time",
+      });
+    if (reason === "storageFull")
+      return new LogError("STORAGE_FULL", "too little disk space is left on a majority", {
+        term: this.term,
+        hint: "free space on the nodes' disks; appends go on by themselves",
+      });
+    if (reason === "membersChanging") {
+      const { latestChange } = this.#members;
+      const which = latestChange === "" ? "" : `: ${latestChange}`;
+      return new LogError("UNAVAILABLE", `another change of the members is under way${which}`, {
+        term: this.term,
+        hint: "it ends by itself when a majority has it; try again",
+      });
+    }
+    if (reason === "transferring")
+      return new LogError("UNAVAILABLE", "the leadership is being transferred", {
+        term: this.term,
+        hint: "try again",
+      });
+    if (reason === "leaderNotReady" || this.role === "leader")
+      return new LogError("UNAVAILABLE", "the leader of this term is not ready yet", {
+        term: this.term,
+        hint: "its first entry waits for a majority; try again",
+      });
+    if (this.leaderId === undefined) return this.noQuorum();
+    const leader = this.#address(this.leaderId);
+    const at = leader === undefined ? "" : `, at ${leader}`;
+    return new LogError("NOT_LEADER", `the leader is ${this.leaderId}${at}`, {
+      term: this.term,
+      leader,
+    });
+  }
+
+  /**
+   * The error while no leader is known: a majority does not answer, or an election is under way.
+   */
+  noQuorum(): LogError {
+    const { voters } = this.#members;
+    const majority = Math.floor(voters.length / 2) + 1;
+    return new LogError("NO_QUORUM", "no leader is known", {
+      term: this.term,
+      hint: this.#stopHint ?? `a leader needs ${majority} of ${voters.join(", ")}; try again`,
+    });
+  }
+
+  /**
+   * The error for an append that this node stamped before it lost the leadership: it may commit.
+   */
+  lost(): LogError {
+    return new LogError("NOT_LEADER", "leadership was lost before the append was committed", {
+      outcome: "unknown",
+      term: this.term,
+      leader: this.#address(this.leaderId),
+      hint: "look for the record from the last acknowledged offset on before sending it again",
+    });
+  }
+
+  get #stopHint(): string | undefined {
+    return this.stoppedBy && `${this.stoppedBy.message}; ${this.stoppedBy.hint}`;
+  }
+
+  #address(leaderId: NodeId | undefined): string | undefined {
+    return leaderId && this.#members.clientAddress(leaderId);
+  }
+}

@@ -1,0 +1,342 @@
+import { LogIndex, type Term } from "../../../common/brand.ts";
+import { FIRST_CLUSTER_VERSION } from "../../../common/cluster-version.ts";
+import { FatalError, LogError } from "../../../common/errors.ts";
+import { type Frame, FRAME_HEADER_BYTES } from "../../../common/frame.ts";
+import type { Configuration, EntryId, LogTerms } from "../../../raft/types.ts";
+import {
+  checkControl,
+  decodeStateImage,
+  encodeStateImage,
+  type LogOrigin,
+  LogState,
+  type StateImage,
+} from "../../../statemachine/log-state.ts";
+import { configurationIn } from "../../../statemachine/members.ts";
+import { newestInLog } from "../../../storage/recovery/recover-log.ts";
+import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
+import { encodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
+import { type CheckpointStore, isIntact } from "../../../storage/snapshots/checkpoints.ts";
+import type {
+  Checkpoint,
+  CheckpointStatus,
+  Identity,
+  LogStart,
+  SegmentStatus,
+} from "../../../storage/types.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+/**
+ * Saves a checkpoint at the end of every segment that is sealed *and* applied: only then is all of
+ * it durable and committed.
+ */
+export class Checkpointer {
+  readonly #context: ReplicaContext;
+  readonly #saved: (durationMs: number) => void;
+  /** States at the ends of segments that are not sealed yet. */
+  readonly #waiting = new Map<LogIndex, StateImage>();
+  #saving: Promise<unknown> = Promise.resolve();
+  #stopped = false;
+
+  /** @param saved called when a checkpoint is durable, with the time that it took */
+  constructor(context: ReplicaContext, saved: (durationMs: number) => void) {
+    this.#context = context;
+    this.#saved = saved;
+  }
+
+  /** All up to `index`, the end of a segment, is applied. */
+  captured(index: LogIndex, image: StateImage): void {
+    const { directory, log } = this.#context;
+    if (isIntact(directory.checkpoints, index)) return;
+    this.#waiting.set(index, image);
+    const segment = log.segments().find(({ lastIndex }) => lastIndex === index);
+    if (segment?.state === "sealed") this.sealed(segment);
+  }
+
+  sealed(segment: SegmentStatus): void {
+    const { lastIndex } = segment;
+    const image = this.#waiting.get(lastIndex);
+    if (image === undefined) return;
+    this.#waiting.delete(lastIndex);
+    this.save(segment, image).catch(this.#context.fail);
+  }
+
+  /** A snapshot replaced all entries up to `index`: segments that end there are never sealed. */
+  replaced(index: number): void {
+    for (const end of [...this.#waiting.keys()]) if (end <= index) this.#waiting.delete(end);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#waiting.clear();
+  }
+
+  /** Resolves when the state at the end of `segment` is durable; one after the other. */
+  save(segment: SegmentStatus, image: StateImage): Promise<void> {
+    const { directory, log, clock } = this.#context;
+    const done = this.#saving.then(async () => {
+      const start = startAfter(log, segment);
+      // A snapshot may have replaced the segment meanwhile.
+      if (this.#stopped || start === undefined) return;
+      const sinceMs = clock.nowMs();
+      await directory.checkpoints.save({ start, state: encodeStateImage(image) });
+      this.#saved(clock.nowMs() - sinceMs);
+    });
+    this.#saving = done.catch(() => undefined);
+    return done;
+  }
+}
+
+/**
+ * The file of the checkpoint before the first entry of a segment that the log holds; empty before
+ * entry 1.
+ * @throws LogError CORRUPT while an entry on the way is corrupt
+ */
+export async function checkpointBefore(
+  context: Pick<ReplicaContext, "directory" | "log">,
+  segment: SegmentStatus,
+): Promise<Uint8Array> {
+  const { directory, log } = context;
+  const { firstIndex } = segment;
+  const { checkpoints, identity } = directory;
+  const index = LogIndex(firstIndex - 1);
+  if (index === 0) return new Uint8Array(0);
+  if (isIntact(checkpoints, index)) return checkpoints.readFile(index);
+  const { start: logStart } = log;
+  const image = await deriveImage(log, checkpoints, originOf(identity.current), index);
+  // The cleaner may have deleted segments meanwhile, whose entries would be missing in the image.
+  if (log.start !== logStart) return checkpointBefore(context, segment);
+  const before = log.segments().find(({ lastIndex }) => lastIndex === index);
+  const start = before && startAfter(log, before);
+  if (start !== undefined) return encodeCheckpoint({ start, state: encodeStateImage(image) });
+  throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);
+}
+
+/** The log start after `segment`; absent when the log does not hold its end any more. */
+function startAfter(log: WriteAheadLog, segment: SegmentStatus): LogStart | undefined {
+  const { lastIndex: index, nextOffset, lastTimestamp } = segment;
+  const term = termAt(log.terms(), index);
+  const chain = log.chainAt(index);
+  if (term === undefined || index <= log.start.last.index) return undefined;
+  if (chain === undefined)
+    throw new LogError("UNAVAILABLE", `the chain of entry ${index} is not available`);
+  return { last: { index, term }, nextOffset, chain, timestamp: lastTimestamp };
+}
+
+/** The state before the log's first entry: what the cluster was founded with. */
+export function originOf({ cluster }: Identity): LogOrigin {
+  const { voters = [], initialVersion: clusterVersion = FIRST_CLUSTER_VERSION } = cluster ?? {};
+  return { voters, clusterVersion };
+}
+
+/**
+ * Computes the state after the committed entry at `index` from the newest intact checkpoint before
+ * it and the few control entries between. Only the newest checkpoints are kept, so the one that the
+ * log will begin at is made when it is needed.
+ * @throws LogError CORRUPT while one of these is corrupt, or when there is no checkpoint
+ */
+export async function deriveImage(
+  log: WriteAheadLog,
+  store: CheckpointStore,
+  origin: LogOrigin,
+  index: LogIndex,
+): Promise<StateImage> {
+  const start = log.start.last.index;
+  const newest = await store.newest(index);
+  const base = newest !== undefined && newest.start.last.index >= start ? newest : undefined;
+  if (base === undefined && start > 0)
+    throw new LogError("CORRUPT", `there is no intact checkpoint between ${start} and ${index}`);
+  const state = base === undefined ? new LogState(origin) : stateAt(base);
+  const leftOut: LogIndex[] = [];
+  for await (const frame of changesBehind(log, state, leftOut, index)) state.apply(frame);
+  const torn = leftOut.find((at) => at <= index);
+  if (torn === undefined) return state.image();
+  throw new LogError("CORRUPT", `entry ${torn} is corrupt, and may change the state`);
+}
+
+/** What a start reads from checkpoints and log. */
+export interface RestoredState {
+  readonly state: LogState;
+  /** Last entry of the newest intact checkpoint: committed, and applied in `state`. */
+  readonly committed: EntryId | undefined;
+  /** Entries after it that change more than the high watermark, in order. */
+  readonly changes: readonly Frame[];
+  /** The one in effect at that entry, and those in the entries after it, committed or not. */
+  readonly configurations: readonly Configuration[];
+  /** Corrupt entries after it that may name other members. */
+  readonly unread: readonly LogIndex[];
+  /** States at the ends of segments whose checkpoint was corrupt or missing, to be saved again. */
+  readonly captured: readonly { readonly index: LogIndex; readonly image: StateImage }[];
+  readonly damaged: readonly CheckpointStatus[];
+}
+
+/**
+ * Restores the state from the newest intact checkpoint: what it covers is committed and not
+ * replayed. If an older one is corrupt, the replay begins before it, so that it can be written
+ * again.
+ * @throws FatalError("corruption") when the log's start is deleted and no checkpoint has its state
+ */
+export async function restoreState(
+  log: WriteAheadLog,
+  store: CheckpointStore,
+  origin: LogOrigin,
+): Promise<RestoredState> {
+  const start = log.start.last.index;
+  // This ignores the checkpoint of a snapshot whose installation had not begun before a crash.
+  const newest = await newestInLog(store, log);
+  const damaged = store.list().filter(({ damage }) => damage !== undefined);
+  if (newest === undefined && start > 0) throw lost(start, damaged);
+  const base = newest && (await replayFrom(log, store, newest, damaged));
+  const replayedTo = newest?.start.last.index ?? LogIndex(0);
+  let state = base === undefined ? new LogState(origin) : stateAt(base);
+  let behind = await allChangesBehind(log, state);
+  if (newest !== undefined && behind.leftOut.some((index) => index <= replayedTo)) {
+    // The replay found more corruption. The newest checkpoint does not need those entries.
+    state = stateAt(newest);
+    behind = await allChangesBehind(log, state);
+  }
+  const { changes } = behind;
+  const captured = replay(log, state, changes, replayedTo);
+  if (newest !== undefined) state.advance(replayedTo, newest.start.nextOffset);
+  const open = changes.filter(({ header }) => header.index > replayedTo);
+  const unread: LogIndex[] = [];
+  for (const index of behind.leftOut)
+    if (index > replayedTo && (await mayNameMembers(log, index))) unread.push(index);
+  return {
+    state,
+    captured,
+    damaged,
+    committed: newest?.start.last,
+    changes: open,
+    configurations: [state.configuration, ...open.map(configurationIn)].filter(
+      (configuration) => configuration !== undefined,
+    ),
+    unread,
+  };
+}
+
+/** Whether a corrupt entry may name members. Without its header only the length can exclude it. */
+async function mayNameMembers(log: WriteAheadLog, index: LogIndex): Promise<boolean> {
+  const type = await log.entryType(index);
+  if (type !== undefined) return type === "config";
+  const { length } = (await log.locateEntry(index)) ?? {};
+  return length !== FRAME_HEADER_BYTES;
+}
+
+interface Changes {
+  readonly changes: readonly Frame[];
+  /** Corrupt entries that may have changed the state, too. */
+  readonly leftOut: readonly LogIndex[];
+}
+
+/**
+ * The entries up to `upTo` that change `state` and are not applied in it. Corrupt entries, which
+ * may have changed it, too, are added to `leftOut`.
+ */
+async function* changesBehind(
+  log: WriteAheadLog,
+  { appliedIndex, names }: LogState,
+  leftOut: LogIndex[],
+  upTo: LogIndex,
+): AsyncGenerator<Frame, void, undefined> {
+  const from = LogIndex(appliedIndex + 1);
+  const note = (index: LogIndex) => void leftOut.push(index);
+  const found: Frame[] = [];
+  for await (const frame of log.nonDataFrames(from, note)) {
+    if (frame.header.index > upTo) break;
+    found.push(frame);
+  }
+  // A corrupt entry may have opened the first name.
+  const hasNames = names.lastEpoch > 0 || leftOut.length > 0 || found.some(opensName);
+  if (!hasNames) return yield* found;
+  for await (const frame of log.stateFrames(from, note)) {
+    if (frame.header.index > upTo) return;
+    yield frame;
+  }
+}
+
+function opensName(frame: Frame): boolean {
+  return checkControl(frame)?.control === "open";
+}
+
+async function allChangesBehind(log: WriteAheadLog, state: LogState): Promise<Changes> {
+  const changes: Frame[] = [];
+  const leftOut: LogIndex[] = [];
+  const { index } = log.tail.last;
+  for await (const frame of changesBehind(log, state, leftOut, index)) changes.push(frame);
+  return { changes, leftOut: [...new Set(leftOut)] };
+}
+
+/** The state that a checkpoint holds. */
+function stateAt({ start, state }: Checkpoint): LogState {
+  const { last, nextOffset } = start;
+  return LogState.restore(decodeStateImage(state), { index: last.index, nextOffset });
+}
+
+/** The intact checkpoint before the oldest corrupt one, if the log between is intact. */
+async function replayFrom(
+  log: WriteAheadLog,
+  store: CheckpointStore,
+  newest: Checkpoint,
+  damaged: readonly CheckpointStatus[],
+): Promise<Checkpoint | undefined> {
+  const start = log.start.last.index;
+  const until = newest.start.last.index;
+  const oldest = damaged.find(({ index }) => index > start && index < until);
+  if (oldest === undefined) return newest;
+  const older = notBefore(await store.newest(LogIndex(oldest.index - 1)), start);
+  if (older === undefined && start > 0) return newest;
+  const from = older?.start.last.index ?? 0;
+  const torn = log.faulty.some(({ index }) => index > from && index <= until);
+  return torn ? newest : older;
+}
+
+/** Applies the entries up to `upTo`; returns the states at the ends of segments on the way. */
+function replay(
+  log: WriteAheadLog,
+  state: LogState,
+  changes: readonly Frame[],
+  upTo: LogIndex,
+): RestoredState["captured"] {
+  const captured: { index: LogIndex; image: StateImage }[] = [];
+  const from = state.appliedIndex;
+  let at = 0;
+  const applyUpTo = (index: LogIndex) => {
+    for (; at < changes.length; at++) {
+      const change = changes[at];
+      if (change === undefined || change.header.index > index) break;
+      state.apply(change);
+    }
+  };
+  for (const { lastIndex: index, state: kind } of log.segments()) {
+    if (index <= from || index >= upTo || kind !== "sealed") continue;
+    applyUpTo(index);
+    captured.push({ index, image: state.image() });
+  }
+  applyUpTo(upTo);
+  return captured;
+}
+
+function notBefore(found: Checkpoint | undefined, start: LogIndex): Checkpoint | undefined {
+  return found !== undefined && found.start.last.index >= start ? found : undefined;
+}
+
+function lost(start: LogIndex, damaged: readonly CheckpointStatus[]): FatalError {
+  const files = damaged.map(({ file, damage }) => `snapshots/${file} (${damage})`).join(", ");
+  return new FatalError(
+    "corruption",
+    `the log begins after entry ${start} and no checkpoint from there on is intact: ` +
+      `${files === "" ? "none is there" : files}; copy one of the same name from another node, ` +
+      "or wipe this node and let the leader send it a snapshot (docs/runtime.md)",
+  );
+}
+
+/** The term of the entry at `index`, or of the one before the first that is held. */
+export function termAt({ prev, runs }: LogTerms, index: LogIndex): Term | undefined {
+  if (index === prev.index) return prev.term;
+  let last: number = prev.index;
+  for (const { term, count } of runs) {
+    last += count;
+    if (index > prev.index && index <= last) return term;
+  }
+  return undefined;
+}

@@ -1,0 +1,355 @@
+import { LogIndex, type Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import type { LogState } from "../../../statemachine/log-state.ts";
+import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
+import type { CompactionOrder } from "../../../storage/compaction/index.ts";
+import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
+import type { SegmentStatus } from "../../../storage/types.ts";
+import type { KeyIndex } from "../reads/key-index.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { Checkpointer, deriveImage, originOf, termAt } from "./checkpoints.ts";
+import { Compressor } from "./compressor.ts";
+import type { RemoteTier } from "./remote-tier.ts";
+import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
+
+/** Length of a window of the strategy `time-window`. */
+const COMPACTION_WINDOW_MS = 86_400_000;
+
+/**
+ * Deletes and compacts on this node what the committed log allows: compacts up to the snapshot, and
+ * deletes segments that lie below the log start or are compacted, and checkpoints in between.
+ * Everything is derived from `LogState` each time, so a restart continues after a crash.
+ */
+export class Cleaner {
+  readonly checkpointer: Checkpointer;
+  readonly pins: TransferPins;
+  readonly #context: ReplicaContext;
+  readonly #tier: Pick<RemoteTier, "covers">;
+  readonly #keys: Pick<KeyIndex, "covers">;
+  /** Absent: this node compresses nothing. */
+  readonly #compressor: Compressor | undefined;
+  #running: Promise<void> | undefined;
+  #again = false;
+  #compaction: AbortController | undefined;
+  #compression: AbortController | undefined;
+  /** So many segments may wait for a compaction. Doubles when one is aborted, so that one ends. */
+  #patience = MAX_HELD_BACK_SEGMENTS;
+  /** A compaction that was not worth it: the next snapshot may be, or another ratio. */
+  #skipped: { readonly upTo: LogIndex; readonly ratio: number } | undefined;
+  /** The reason for the last delay that was traced. */
+  #delayedBy: string | undefined;
+  #suspended = false;
+  #stopped = false;
+
+  constructor(
+    context: ReplicaContext,
+    pins: TransferPins,
+    tier: Pick<RemoteTier, "covers">,
+    keys: Pick<KeyIndex, "covers">,
+  ) {
+    this.#context = context;
+    this.#tier = tier;
+    this.#keys = keys;
+    this.pins = pins;
+    this.checkpointer = new Checkpointer(context, (durationMs) => {
+      context.metrics.trace.checkpointed(durationMs);
+      this.wake();
+    });
+    this.#compressor =
+      context.options.compressionType === "deflate" ? new Compressor(context) : undefined;
+  }
+
+  /**
+   * Something changed: a control was applied, a segment was sealed, a transfer ended, time passed.
+   */
+  wake(): void {
+    if (this.#stopped) return;
+    this.#again = true;
+    // A compaction reads segments that could be deleted: they wait for it, but not too many.
+    if (this.#compaction?.signal.aborted === false && this.#isHeldTooMuch()) {
+      this.#compaction.abort();
+      this.#patience *= 2;
+    }
+    if (this.#running !== undefined || this.#suspended) return;
+    this.#running = this.#run()
+      .catch(this.#context.fail)
+      .finally(() => {
+        this.#running = undefined;
+        // It may have been woken in its last moment.
+        if (this.#again) this.wake();
+      });
+  }
+
+  /** Stops before a snapshot replaces the log. Resolves when nothing is being written any more. */
+  async suspend(): Promise<void> {
+    this.#suspended = true;
+    this.#abort();
+    await this.#running;
+  }
+
+  /** The snapshot is installed. */
+  resume(): void {
+    this.#suspended = false;
+    this.wake();
+  }
+
+  /** Resolves when nothing is being written any more. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#abort();
+    await this.#running;
+  }
+
+  #abort(): void {
+    this.#compaction?.abort();
+    this.#compression?.abort();
+  }
+
+  async #run(): Promise<void> {
+    try {
+      while (this.#again && !this.#stopped && !this.#suspended) {
+        this.#again = false;
+        await this.#pass();
+        this.#delayedBy = undefined;
+      }
+    } catch (thrown) {
+      if (thrown instanceof LogError && thrown.code === "ABORTED") return;
+      // Corruption or a full disk: traced once, and tried again at the next wake.
+      this.#again = false;
+      if (!(thrown instanceof LogError)) throw thrown;
+      const { message: reason } = thrown;
+      if (reason === this.#delayedBy) return;
+      this.#delayedBy = reason;
+      this.#context.tracer.trace("upkeep.delayed", { reason });
+    }
+  }
+
+  async #pass(): Promise<void> {
+    const { compacted, state } = this.#context;
+    const start = state.logStartOffset;
+    if (compacted.segments().some(({ nextOffset }) => nextOffset <= start))
+      await compacted.trim(start);
+    await this.#deleteSegments();
+    await this.#pruneCheckpoints();
+    await this.#compact();
+    if (this.#compressor !== undefined) await this.#compress(this.#compressor);
+  }
+
+  #isHeldTooMuch(): boolean {
+    const { settings } = this.#context.state;
+    return bytesOf(this.#deletable()) > this.#patience * (settings?.segmentBytes ?? 0);
+  }
+
+  /** The oldest segments that snapshot, log start, compaction and remote store allow to delete. */
+  #deletable(): readonly SegmentStatus[] {
+    const { log, state } = this.#context;
+    const upTo = Math.min(state.snapshot.index, state.appliedIndex);
+    const going: SegmentStatus[] = [];
+    for (const segment of log.segments()) {
+      const free = this.#isObsolete(segment) || this.#tier.covers(segment);
+      if (segment.state !== "sealed" || segment.lastIndex > upTo || !free) break;
+      going.push(segment);
+    }
+    return going;
+  }
+
+  /** Whether its records are deleted or compacted. */
+  #isObsolete({ lastIndex, nextOffset }: SegmentStatus): boolean {
+    const { compacted, state } = this.#context;
+    return nextOffset <= state.logStartOffset || lastIndex <= compacted.upTo.index;
+  }
+
+  /** The last of those that no transfer needs. */
+  #lastDeletable(): SegmentStatus | undefined {
+    const going = this.#deletable();
+    const last = going.at(-1);
+    if (last === undefined) return undefined;
+    const bytesFrom = (from: LogIndex) =>
+      bytesOf(going.filter(({ lastIndex }) => lastIndex >= from));
+    const allowed = this.pins.allowed(last.lastIndex, bytesFrom);
+    // By the checkpoint where its log begins, a node must know that older records may be in the
+    // remote store. Otherwise it would call them deleted until it has applied more.
+    const { since = 0 } = this.#context.state.remote ?? {};
+    return going.findLast(
+      (segment) =>
+        segment.lastIndex <= allowed && (segment.lastIndex >= since || this.#isObsolete(segment)),
+    );
+  }
+
+  async #deleteSegments(): Promise<void> {
+    const { core, log, state, unrepaired } = this.#context;
+    const last = this.#lastDeletable();
+    if (last === undefined) return;
+    await this.#saveCheckpoint(last);
+    if (this.#stopped) return;
+    const term = termAt(log.terms(), last.lastIndex);
+    // A snapshot was installed meanwhile.
+    if (term === undefined || last.lastIndex <= log.start.last.index) return;
+    const gone = await log.truncatePrefix(last.lastIndex, {
+      snapshot: { index: last.lastIndex, term },
+    });
+    if (gone.length === 0 || this.#stopped) return;
+    core.post({ type: "prefixTruncated", last: { index: last.lastIndex, term } });
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
+    this.#traceDeleted(gone, state.logStartOffset);
+  }
+
+  #traceDeleted(gone: readonly SegmentStatus[], logStartOffset: Offset): void {
+    for (const { file, lastIndex, nextOffset, bytes } of gone) {
+      const isRemote = lastIndex > this.#context.compacted.upTo.index;
+      const kept = isRemote ? "local retention" : "compaction";
+      const why = nextOffset <= logStartOffset ? "retention" : kept;
+      this.#context.tracer.trace("segment.deleted", { file, lastIndex, bytes, why });
+    }
+  }
+
+  /**
+   * Keeps those where the log begins and the compacted log ends, the two newest, and the first
+   * after each corrupt entry: the state after that may not be computed again.
+   */
+  async #pruneCheckpoints(): Promise<void> {
+    const { log, directory, compacted } = this.#context;
+    const store = directory.checkpoints;
+    const intact = store.list().filter(({ damage }) => damage === undefined);
+    const kept = new Set(intact.slice(-2).map(({ index }) => index));
+    kept.add(log.start.last.index);
+    kept.add(compacted.upTo.index);
+    for (const entry of log.faulty)
+      kept.add(intact.find(({ index }) => index >= entry.index)?.index ?? entry.index);
+    const going = new Set(intact.flatMap(({ index }) => (kept.has(index) ? [] : [index])));
+    // A checkpoint that is being saved now is not on the list, and stays.
+    if (going.size > 0) await store.prune((at) => !going.has(at));
+  }
+
+  async #compact(): Promise<void> {
+    const { log, state, compacted, tracer } = this.#context;
+    const { settings, snapshot } = state;
+    if (settings === undefined || !compacts(settings)) return;
+    const ratio = settings.minCleanableDirtyRatio;
+    const skipped = this.#skipped?.upTo === snapshot.index && this.#skipped.ratio === ratio;
+    if (snapshot.index <= compacted.upTo.index || skipped) return;
+    // A compaction would stop at the corrupt file each time.
+    if (snapshot.index <= log.start.last.index || compacted.damage.length > 0) return;
+    const segments = log
+      .segments()
+      .filter((one) => one.firstIndex > compacted.upTo.index && one.lastIndex <= snapshot.index);
+    const [first, last] = [segments[0], segments.at(-1)];
+    const sealed = segments.every((segment) => segment.state === "sealed");
+    if (!sealed || first === undefined || last?.lastIndex !== snapshot.index) return;
+    // Records may be missing between the compacted log and the log only below the log start.
+    const follows = first.firstIndex === compacted.upTo.index + 1;
+    if (!follows && first.baseOffset > state.logStartOffset) return;
+    // The index would miss the keys that the compaction drops. It wakes this later.
+    if (!this.#keys.covers(last.nextOffset)) return;
+    // Entries that are applied during the compaction may move the snapshot.
+    const order = orderOf(state, settings);
+    await this.#saveCheckpoint(last);
+    tracer.trace("compaction.started", { upTo: snapshot.index });
+    this.#compaction = new AbortController();
+    const { signal } = this.#compaction;
+    const before = compacted.counters;
+    try {
+      const outcome = await compacted.compact(order, segments, { signal });
+      this.#patience = MAX_HELD_BACK_SEGMENTS;
+      if (outcome.kind === "skipped") this.#skipped = { upTo: snapshot.index, ratio };
+      else this.#again = true;
+      const { bytesWritten, recordsDropped } = compacted.counters;
+      tracer.trace("compaction.finished", {
+        upTo: snapshot.index,
+        outcome: outcome.kind,
+        bytesWritten: bytesWritten - before.bytesWritten,
+        recordsDropped: recordsDropped - before.recordsDropped,
+      });
+    } finally {
+      this.#compaction = undefined;
+    }
+  }
+
+  /** Compresses a few files only, so that deletions do not wait for all of them. */
+  async #compress(compressor: Compressor): Promise<void> {
+    const { settings, snapshot } = this.#context.state;
+    if (settings === undefined || this.#stopped || this.#suspended) return;
+    const leaving = { upTo: snapshot.index, all: compacts(settings) };
+    this.#compression = new AbortController();
+    try {
+      if (await compressor.run(leaving, this.#compression.signal)) this.#again = true;
+    } finally {
+      this.#compression = undefined;
+    }
+  }
+
+  /** Makes sure of the checkpoint at the end of `segment`; old ones are not kept. */
+  async #saveCheckpoint(segment: SegmentStatus): Promise<void> {
+    const { log, directory } = this.#context;
+    const { checkpoints, identity } = directory;
+    if (isIntact(checkpoints, segment.lastIndex)) return;
+    const origin = originOf(identity.current);
+    const image = await deriveImage(log, checkpoints, origin, segment.lastIndex);
+    await this.checkpointer.save(segment, image);
+  }
+}
+
+function orderOf(state: LogState, settings: LogSettings): CompactionOrder {
+  const { snapshot, logStartOffset } = state;
+  const { deleteRetentionMs, minCompactionLagMs, minCleanableDirtyRatio } = settings;
+  const { compactionStrategy: strategy, segmentBytes } = settings;
+  return {
+    index: snapshot.index,
+    snapshotTimestamp: snapshot.timestamp,
+    period: snapshot.period,
+    keyId: state.keys.at(-1)?.keyId,
+    periodStarts: state.periods.map(({ index }) => index),
+    logStartOffset,
+    rules: {
+      strategy,
+      deleteRetentionMs,
+      minCompactionLagMs,
+      minCleanableDirtyRatio,
+      segmentBytes,
+      windowMs: COMPACTION_WINDOW_MS,
+    },
+  };
+}
+
+/**
+ * The parts of the log that transfers still need: a follower continues after the snapshot, and
+ * would need another one if those entries were deleted by then. A pin ends when it keeps more than
+ * `maxBytes`, which may change.
+ */
+export class TransferPins {
+  readonly #maxBytes: () => number;
+  /** Each pins the log from this index on. */
+  readonly #pins = new Set<{ readonly from: LogIndex }>();
+
+  constructor(maxBytes: () => number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** The lowest pinned index; absent: nothing is pinned. */
+  get pinnedFrom(): LogIndex | undefined {
+    let lowest: LogIndex | undefined;
+    for (const { from } of this.#pins) if (lowest === undefined || from < lowest) lowest = from;
+    return lowest;
+  }
+
+  /** Pins everything after `last`. @returns a function that ends the pin */
+  pin(last: LogIndex): () => void {
+    const pin = { from: LogIndex(last + 1) };
+    this.#pins.add(pin);
+    return () => void this.#pins.delete(pin);
+  }
+
+  /**
+   * The last entry that may be deleted, which is `upTo` where nothing before it is pinned.
+   * @param bytesFrom the size of the log from an index to `upTo`
+   */
+  allowed(upTo: LogIndex, bytesFrom: (from: LogIndex) => number): LogIndex {
+    let allowed: LogIndex = upTo;
+    for (const pin of this.#pins) {
+      if (pin.from > upTo) continue;
+      if (bytesFrom(pin.from) > this.#maxBytes()) this.#pins.delete(pin);
+      else if (pin.from <= allowed) allowed = LogIndex(pin.from - 1);
+    }
+    return allowed;
+  }
+}

@@ -1,0 +1,341 @@
+import { LogIndex, Offset } from "../../../common/brand.ts";
+import { CLUSTER_VERSION, SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { LogError } from "../../../common/errors.ts";
+import type { Cancel } from "../../../common/ports.ts";
+import { type Deferred, deferred } from "../../../common/promises.ts";
+import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
+import type { SegmentStatus } from "../../../storage/types.ts";
+import {
+  settingsRefusal,
+  snapshotRefusal,
+  trimRefusal,
+  withoutDeletion,
+} from "../embedded-state.ts";
+import { keysOf } from "../encryption.ts";
+import type { LogView } from "../gauges.ts";
+import type {
+  LifecycleApi,
+  SegmentRetention,
+  SegmentSelection,
+  SnapshotStatus,
+} from "../../node-api.ts";
+import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { RestoredState } from "./checkpoints.ts";
+import type { Cleaner } from "./cleaner.ts";
+import { type RemoteTier, remoteStorageProblem } from "./remote-tier.ts";
+import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
+import { decideRetention, type FollowerView, hasRecords } from "./retention.ts";
+
+/** How often the retention rules are checked without traffic; they also are at every seal. */
+const CHECK_EVERY_MS = 1000;
+
+/** The leader keeps old segments for a follower that it heard from within this time. */
+const FOLLOWER_LIVE_MS = 10_000;
+
+/** It may be receiving or sending files. */
+interface Transferring {
+  transfers(): SnapshotStatus["transfers"];
+}
+
+/**
+ * Decides what happens to the segments of the log: on the leader by entries, which follow from the
+ * retention rules or from an operator's command. What committed entries allow, the cleaner does.
+ */
+export class LogMaintenance implements LifecycleApi {
+  readonly #context: ReplicaContext;
+  readonly #proposals: ProposalQueue;
+  readonly #cleaner: Cleaner;
+  readonly #tier: RemoteTier;
+  readonly #transferring: readonly Transferring[];
+  /** Commands that wait until the entry at an index is in a sealed segment. */
+  readonly #waiting = new Map<LogIndex, Deferred<void>>();
+  /** The values that were last traced. */
+  #logStartOffset = Offset(0);
+  #snapshotIndex = LogIndex(0);
+  #periodIndex: LogIndex | undefined;
+  /** Entries of the retention rules are not applied yet. */
+  #proposed = false;
+  #cancel: Cancel | undefined;
+  #stopped = false;
+
+  constructor(
+    context: ReplicaContext,
+    proposals: ProposalQueue,
+    cleaner: Cleaner,
+    tier: RemoteTier,
+    transferring: readonly Transferring[],
+  ) {
+    this.#context = context;
+    this.#proposals = proposals;
+    this.#cleaner = cleaner;
+    this.#tier = tier;
+    this.#transferring = transferring;
+    this.stateReplaced();
+  }
+
+  /** Writes checkpoints again that were corrupt at the start, and begins to check the rules. */
+  start({ captured, damaged }: Pick<RestoredState, "captured" | "damaged">): void {
+    for (const { file, damage } of damaged)
+      this.#context.tracer.trace("snapshot.damaged", { file, reason: damage });
+    for (const { index, image } of captured)
+      if (damaged.some((one) => one.index === index))
+        this.#cleaner.checkpointer.captured(index, image);
+    this.#checkLater();
+    this.#cleaner.wake();
+  }
+
+  /** Nothing begins from now on. Resolves when nothing is being written any more. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#cancel?.();
+    this.#cleaner.checkpointer.stop();
+    this.#tier.stop();
+    this.#abandon(new LogError("CLOSED", "the node is shutting down"));
+    await this.#cleaner.stop();
+  }
+
+  segmentSealed(segment: SegmentStatus): void {
+    this.#cleaner.checkpointer.sealed(segment);
+    for (const [index, { resolve }] of this.#waiting)
+      if (this.#isSealed(index)) {
+        this.#waiting.delete(index);
+        resolve();
+      }
+    // Otherwise disk use would depend on how much is written between two checks.
+    this.#check();
+    this.#cleaner.wake();
+    this.#tier.wake();
+  }
+
+  /** Entries were applied: a trim, a snapshot or a time period may be among them. */
+  applied(): void {
+    const { state, tracer } = this.#context;
+    const { logStartOffset, snapshot, period } = state;
+    if (period !== undefined && period.index !== this.#periodIndex) {
+      this.#periodIndex = period.index;
+      tracer.trace("period.started", { ...period });
+    }
+    if (logStartOffset === this.#logStartOffset && snapshot.index === this.#snapshotIndex) return;
+    if (logStartOffset !== this.#logStartOffset) tracer.trace("log.trimmed", { logStartOffset });
+    if (snapshot.index !== this.#snapshotIndex)
+      tracer.trace("snapshot.taken", { upTo: snapshot.index });
+    this.#logStartOffset = logStartOffset;
+    this.#snapshotIndex = snapshot.index;
+    this.#cleaner.wake();
+    this.#tier.wake();
+  }
+
+  /** A snapshot replaced the state: its changes are not traced one by one. */
+  stateReplaced(): void {
+    const { logStartOffset, snapshot, period } = this.#context.state;
+    this.#logStartOffset = logStartOffset;
+    this.#snapshotIndex = snapshot.index;
+    this.#periodIndex = period?.index;
+  }
+
+  /** This node does not lead any more: commands that wait fail. */
+  steppedDown(): void {
+    this.#abandon(this.#context.leader.lost());
+  }
+
+  changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
+    const refusal = this.#context.embedded && settingsRefusal(changes);
+    if (refusal !== undefined) return Promise.reject(refusal);
+    const problem = this.#proposals.open && remoteStorageProblem(this.#context, changes);
+    if (problem) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
+    return this.#proposals.changeSettings(changes);
+  }
+
+  settings(): LogSettings | undefined {
+    return this.#context.state.settings;
+  }
+
+  async trim(beforeOffset: Offset): Promise<Offset> {
+    const { embedded, state } = this.#context;
+    this.#needLeader();
+    const logStartOffset = Offset(Math.min(beforeOffset, state.highWatermark));
+    if (logStartOffset > state.logStartOffset) {
+      const refusal = embedded && trimRefusal(embedded, logStartOffset);
+      if (refusal !== undefined) throw refusal;
+      await this.#proposals.appendMaintenance([{ control: "trim", logStartOffset }]);
+    }
+    this.#check();
+    return state.logStartOffset;
+  }
+
+  async roll(): Promise<LogIndex> {
+    this.#needLeader();
+    const active = this.#context.log.segments().at(-1);
+    if (active === undefined || !hasRecords(active)) return active?.firstIndex ?? LogIndex(1);
+    return (await this.#proposals.appendMaintenance([{ control: "roll" }, "noop"])).index;
+  }
+
+  async triggerSnapshot(): Promise<LogIndex> {
+    const { embedded, state, log } = this.#context;
+    const refusal = embedded && snapshotRefusal(this.#proposals.settings);
+    if (refusal !== undefined) throw refusal;
+    const index = LogIndex((await this.roll()) - 1);
+    if (index <= Math.max(state.snapshot.index, log.start.last.index)) return state.snapshot.index;
+    await this.#sealedAt(index);
+    // With remote storage the entry would let nodes delete what `local.retention` keeps. They have
+    // a checkpoint there without it.
+    if (state.remote !== undefined && !compacts(this.#proposals.settings)) return index;
+    await this.#proposals.appendMaintenance([{ control: "snapshot", index }]);
+    return state.snapshot.index;
+  }
+
+  async upgrade(): Promise<number> {
+    const { state, validation } = this.#context;
+    this.#needLeader();
+    if (state.clusterVersion >= CLUSTER_VERSION) return state.clusterVersion;
+    const problem = validation.upgradeProblem(CLUSTER_VERSION);
+    if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
+    await this.#proposals.appendMaintenance([{ control: "version", version: CLUSTER_VERSION }]);
+    return state.clusterVersion;
+  }
+
+  outlook(select?: SegmentSelection): readonly SegmentRetention[] {
+    const { keys } = this.#context.state;
+    const found = retentionStatusOf(this.#retentionInput(), select);
+    if (keys.length === 0) return found;
+    return found.map((one) => ({ ...one, keyIds: keysOf(keys, one.segment) }));
+  }
+
+  snapshots(): SnapshotStatus {
+    const { compacted, directory, state } = this.#context;
+    // A snapshot that the leader sent is in the hard state before it is in the log's state.
+    const recorded = directory.hardState.current.snapshot?.index ?? LogIndex(0);
+    return {
+      index: recorded > state.snapshot.index ? recorded : state.snapshot.index,
+      checkpoints: directory.checkpoints.list(),
+      damaged: compacted.damage,
+      transfers: this.#transferring.flatMap((one) => one.transfers()),
+    };
+  }
+
+  /** What the metrics of the log are computed from. */
+  view(): LogView {
+    const { compacted } = this.#context;
+    return { input: this.#retentionInput(), snapshots: this.snapshots(), compacted };
+  }
+
+  #needLeader(): void {
+    if (this.#stopped || !this.#proposals.open) throw this.#context.leader.refusal();
+  }
+
+  async #sealedAt(index: LogIndex): Promise<void> {
+    if (this.#isSealed(index)) return;
+    const waiting = this.#waiting.get(index) ?? deferred<void>();
+    this.#waiting.set(index, waiting);
+    await waiting.promise;
+  }
+
+  /** Also true for entries that are deleted: their segments were sealed. */
+  #isSealed(index: LogIndex): boolean {
+    const unsealed = this.#context.log.segments().find(({ state }) => state !== "sealed");
+    return unsealed === undefined || index < unsealed.firstIndex;
+  }
+
+  #abandon(error: LogError): void {
+    const waiting = [...this.#waiting.values()];
+    this.#waiting.clear();
+    for (const { reject } of waiting) reject(error);
+  }
+
+  #checkLater(): void {
+    const { scheduler, leader, time } = this.#context;
+    this.#cancel = scheduler.after(CHECK_EVERY_MS, () => {
+      if (this.#stopped) return;
+      // What failed before may succeed now.
+      this.#cleaner.wake();
+      this.#tier.wake();
+      if (leader.role === "leader") {
+        time.askOthers();
+        this.#keepTime();
+        this.#keepKey();
+      }
+      this.#check();
+      this.#checkLater();
+    });
+  }
+
+  /**
+   * On the leader, appends the entries that the retention rules ask for, one group at a time. After
+   * a failure the next check proposes them again.
+   */
+  #check(): void {
+    if (this.#proposed || this.#stopped || !this.#proposals.open) return;
+    if (this.#context.state.settings === undefined) return;
+    const entries = entriesFor(this.#retentionInput());
+    if (entries.length === 0) return;
+    this.#proposed = true;
+    const settled = () => (this.#proposed = false);
+    this.#proposals.appendMaintenance(entries).then(settled, (thrown: unknown) => {
+      settled();
+      if (!(thrown instanceof LogError)) throw thrown;
+    });
+  }
+
+  /** Lets the log follow the majority's time: by an entry, once every member understands it. */
+  #keepTime(): void {
+    const { log, state, time, fail } = this.#context;
+    if (!this.#proposals.open || !time.isOutdated(log.tail.timestamp)) return;
+    if (state.clusterVersion < SINCE_VERSION.timePeriods) return time.follow();
+    this.#proposals.appendMaintenance([{ control: "time" }]).catch((thrown: unknown) => {
+      // Refused or lost: the next check shows whether it is still needed.
+      if (!(thrown instanceof LogError)) fail(thrown);
+    });
+  }
+
+  /** Encrypts with a new key, once every member has it. */
+  #keepKey(): void {
+    const key = this.#proposals.open ? this.#proposals.nextKey() : undefined;
+    if (key === undefined || key === "awaited") return;
+    this.#proposals.appendMaintenance([key]).catch((thrown: unknown) => {
+      if (!(thrown instanceof LogError)) this.#context.fail(thrown);
+    });
+  }
+
+  #retentionInput(): RetentionStatusInput {
+    const { log, state, compacted, clock, remote, time, leader } = this.#context;
+    const leads = leader.role === "leader";
+    const { settings } = this.#proposals;
+    return {
+      settings: this.#context.embedded === undefined ? settings : withoutDeletion(settings),
+      segments: log.segments(),
+      compacted: compacted.segments(),
+      compactedTo: compacted.upTo.index,
+      remote: remote.segments(),
+      snapshot: state.snapshot,
+      period: state.period,
+      logStartOffset: state.logStartOffset,
+      appliedIndex: state.appliedIndex,
+      nowMs: leads ? time.confirmedMs(log.tail.timestamp) : clock.wallMs(),
+      followers: this.#followers(),
+      pinnedFrom: this.#cleaner.pins.pinnedFrom,
+    };
+  }
+
+  #followers(): readonly FollowerView[] {
+    const { core, clock } = this.#context;
+    const sinceMs = clock.nowMs() - FOLLOWER_LIVE_MS;
+    return core.status().peers.map(({ peer, matchIndex, lastContactMs }) => ({
+      peer,
+      matchIndex,
+      live: lastContactMs !== undefined && lastContactMs >= sinceMs,
+    }));
+  }
+}
+
+function entriesFor(input: RetentionStatusInput): readonly MaintenanceEntry[] {
+  const { roll, snapshot, trim } = decideRetention(input);
+  const entries: MaintenanceEntry[] = [];
+  if (snapshot !== undefined) entries.push({ control: "snapshot", index: snapshot });
+  if (trim !== undefined) entries.push({ control: "trim", logStartOffset: trim });
+  // Last: the entry behind it begins the next segment, so that this one ends at once. By
+  // `segment.ms` any entry does.
+  if (roll !== undefined && roll !== "segment.ms") entries.push({ control: "roll" });
+  if (roll !== undefined) entries.push("noop");
+  return entries;
+}

@@ -1,0 +1,366 @@
+import type { LogIndex } from "../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { LogError } from "../../../common/errors.ts";
+import { randomHex } from "../../../common/ports.ts";
+import {
+  isObjectName,
+  isObjectOf,
+  objectName,
+  type RemoteSegment,
+} from "../../../common/remote-segment.ts";
+import { continues, isDeleted } from "../../../statemachine/remote-segments.ts";
+import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
+import { FileCorruption } from "../../../storage/compaction/types.ts";
+import { type File, withFile } from "../../../storage/disk/file-system.ts";
+import { unlessDeleted } from "../../../storage/disk/files.ts";
+import { join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
+import type { Footer } from "../../../storage/log/sealed-segment.ts";
+import { footerOf, upload } from "../../../storage/remote/remote-object.ts";
+import type { RemoteStore } from "../../../storage/remote/remote-store.ts";
+import type { SegmentStatus } from "../../../storage/types.ts";
+import type { ProposalQueue } from "../appends/proposals.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { checkpointBefore } from "./checkpoints.ts";
+
+/** After a failure the same kind of work waits for this time. */
+const RETRY_MS = 5000;
+/** After a failure to replace an object the others are tried first, for this time. */
+const REPLACE_AGAIN_MS = 600_000;
+/** Objects that one entry reports as deleted. */
+const MAX_ERASED = 100;
+
+/** One kind of work with the store. A failure delays no other kind. */
+interface Task {
+  /** Does one thing. @returns whether there may be more to do */
+  readonly run: (store: RemoteStore) => Promise<boolean>;
+  pausedUntilMs: number;
+  /** The reason for the last delay. */
+  delayedBy: string | undefined;
+}
+
+/**
+ * Moves old segments to the remote store. The leader copies each sealed segment once:
+ *
+ * 1. `control: upload` names a new object.
+ * 2. The object is written, read back, and compared.
+ * 3. `control: uploaded` confirms it. From then on nodes may delete their copy.
+ *
+ * An attempt that fails is given up by the next one, which has another name. The leader deletes an
+ * object only after a committed entry has given it up, and only one that this cluster has written.
+ */
+export class RemoteTier {
+  readonly #context: ReplicaContext;
+  readonly #proposals: ProposalQueue;
+  /** Called when this node may delete more copies. */
+  readonly #found: () => void;
+  /** The objects that this node has found in its store, by the first entry of their segment. */
+  readonly #verified = new Map<LogIndex, string>();
+  readonly #tasks: readonly Task[] = [
+    (store: RemoteStore) => this.#verifyNext(store),
+    (store: RemoteStore) => this.#uploadNext(store),
+    (store: RemoteStore) => this.#replaceNext(store),
+    (store: RemoteStore) => this.#eraseNext(store),
+    (store: RemoteStore) => this.#reportUnknown(store),
+  ].map((run) => ({ run, pausedUntilMs: 0, delayedBy: undefined }));
+  /** When to replace objects that were missing or corrupt, or could not be replaced before. */
+  readonly #replaceAtMs = new Map<string, number>();
+  #running: Promise<void> | undefined;
+  /** The last term in which this node led and looked for unknown objects. */
+  #listedInTerm: number | undefined;
+  #lackReported = false;
+  #stopped = false;
+
+  constructor(context: ReplicaContext, proposals: ProposalQueue, found: () => void) {
+    this.#context = context;
+    this.#proposals = proposals;
+    this.#found = found;
+  }
+
+  /**
+   * Whether the store has this sealed segment, so that the copy here may be deleted. A node checks
+   * that itself: another one may be configured with another store.
+   */
+  covers({ firstIndex, lastIndex }: SegmentStatus): boolean {
+    const { compacted, state } = this.#context;
+    const object = this.#verified.get(firstIndex);
+    // What is compacted must stay right before the log.
+    if (object === undefined || compacted.segments().length > 0) return false;
+    const { segments = [] } = state.remote ?? {};
+    return segments.some((one) => one.object === object && one.lastIndex === lastIndex);
+  }
+
+  /** Something changed, or time passed. */
+  wake(): void {
+    const { remote, state } = this.#context;
+    if (this.#stopped || this.#running !== undefined || state.remote === undefined) return;
+    if (remote.store === undefined) return this.#reportLack();
+    this.#running = this.#run(remote.store)
+      .catch(this.#context.fail)
+      .finally(() => (this.#running = undefined));
+  }
+
+  /** Says once that nothing is copied while this node leads. */
+  #reportLack(): void {
+    if (this.#lackReported || !this.#copies) return;
+    this.#lackReported = true;
+    this.#context.tracer.trace("remote.delayed", {
+      reason:
+        "this node leads and has no remote storage, so nothing is copied there; next: set " +
+        "remote.storage.location on every node",
+    });
+  }
+
+  /** Nothing is written any more when it resolves; a store that hangs is not waited for. */
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  async #run(store: RemoteStore): Promise<void> {
+    for (let isBusy = true; isBusy; ) {
+      isBusy = false;
+      for (const task of this.#tasks) {
+        if (this.#stopped) return;
+        if (await this.#try(task, store)) isBusy = true;
+      }
+    }
+  }
+
+  async #try(task: Task, store: RemoteStore): Promise<boolean> {
+    const { clock, tracer } = this.#context;
+    if (clock.nowMs() < task.pausedUntilMs) return false;
+    try {
+      const isBusy = await task.run(store);
+      task.delayedBy = undefined;
+      return isBusy;
+    } catch (thrown) {
+      if (!(thrown instanceof LogError) && !(thrown instanceof FileCorruption)) throw thrown;
+      task.pausedUntilMs = clock.nowMs() + RETRY_MS;
+      const { message: reason } = thrown;
+      const isKnown = this.#tasks.some(({ delayedBy }) => delayedBy === reason);
+      if (!isKnown && !this.#stopped) tracer.trace("remote.delayed", { reason });
+      task.delayedBy = reason;
+      return false;
+    }
+  }
+
+  /** Finds the next segment in the store whose copy here may go then. @returns whether it did */
+  async #verifyNext(store: RemoteStore): Promise<boolean> {
+    const { log, state } = this.#context;
+    const { segments = [] } = state.remote ?? {};
+    const first = log.segments()[0]?.firstIndex ?? 0;
+    for (const index of this.#verified.keys()) if (index < first) this.#verified.delete(index);
+    const next = segments.find(
+      ({ firstIndex, lastIndex, object }) =>
+        firstIndex >= first &&
+        lastIndex <= state.snapshot.index &&
+        this.#isOurs(object) &&
+        this.#verified.get(firstIndex) !== object,
+    );
+    const segment = next && this.#sealed(next.firstIndex);
+    if (next === undefined || segment === undefined) return false;
+    const kept = await this.#read(segment, (file) => footerOf(file, segment));
+    if (kept === undefined) return true;
+    await this.#compare(store, next, kept);
+    this.#verified.set(next.firstIndex, next.object);
+    this.#found();
+    return true;
+  }
+
+  /** Notes an object that is missing or corrupt, so that this node replaces it if it leads. */
+  async #compare(store: RemoteStore, segment: RemoteSegment, kept: Footer): Promise<void> {
+    const { clock, remote } = this.#context;
+    const { object } = segment;
+    try {
+      const { sha256 } = await footerOf(remote.fileOf(segment), segment);
+      if (!Buffer.from(sha256).equals(kept.sha256))
+        throw new FileCorruption(object, 0, "it is not equal to the segment of this node");
+      this.#replaceAtMs.delete(object);
+    } catch (thrown) {
+      const isLost =
+        thrown instanceof FileCorruption || (await store.get(object, 0, 1)) === undefined;
+      if (isLost && !this.#replaceAtMs.has(object)) this.#replaceAtMs.set(object, clock.nowMs());
+      throw thrown;
+    }
+  }
+
+  /** Whether this node leads, and all members understand the entries about the store. */
+  get #leads(): boolean {
+    const { clusterVersion } = this.#context.state;
+    return this.#proposals.open && clusterVersion >= SINCE_VERSION.remoteStorage;
+  }
+
+  /** Whether this node copies segments to the store. */
+  get #copies(): boolean {
+    return this.#leads && this.#context.state.settings?.remoteStorageEnable === true;
+  }
+
+  /** Copies the oldest segment that the store does not have. */
+  async #uploadNext(store: RemoteStore): Promise<boolean> {
+    const { log, state } = this.#context;
+    if (!this.#copies) return false;
+    const { segments = [] } = state.remote ?? {};
+    const last = segments.at(-1)?.lastIndex ?? 0;
+    const next = log
+      .segments()
+      .find((one) => one.firstIndex > last && !isDeleted(one, state.logStartOffset));
+    if (next?.state !== "sealed" || next.lastIndex > state.appliedIndex) return false;
+    if (!continues(segments, next, state.logStartOffset))
+      throw new LogError(
+        "UNAVAILABLE",
+        `entries ${last + 1} to ${next.firstIndex - 1} are neither here nor in the remote ` +
+          "storage, so nothing after them is copied; next: `balsa segments trim " +
+          `--before-offset ${next.baseOffset}\` deletes the records before them, too`,
+      );
+    await this.#upload(store, next);
+    return true;
+  }
+
+  /**
+   * Makes a new object for a segment of which only another cluster has one, after a rescue or
+   * restore, or whose object is lost while this node still has the segment.
+   */
+  async #replaceNext(store: RemoteStore): Promise<boolean> {
+    const { clock, remote, state } = this.#context;
+    if (!this.#copies) return false;
+    const { segments = [] } = state.remote ?? {};
+    const nowMs = clock.nowMs();
+    const at = segments.findIndex(({ object, firstIndex }) => {
+      const atMs = this.#replaceAtMs.get(object);
+      const isLost = atMs !== undefined && this.#sealed(firstIndex) !== undefined;
+      return (isLost || !this.#isOurs(object)) && nowMs >= (atMs ?? 0);
+    });
+    const next = remote.segments()[at];
+    if (next === undefined) return false;
+    this.#replaceAtMs.set(next.file, nowMs + REPLACE_AGAIN_MS);
+    await this.#upload(store, next);
+    this.#replaceAtMs.delete(next.file);
+    return true;
+  }
+
+  /** Deletes objects that a committed entry has given up. */
+  async #eraseNext(store: RemoteStore): Promise<boolean> {
+    const objects = this.#context.state.remote?.leaving.slice(0, MAX_ERASED) ?? [];
+    if (!this.#leads || objects.length === 0) return false;
+    for (const object of objects) if (this.#isOurs(object)) await store.delete(object);
+    await this.#proposals.appendMaintenance([{ control: "erased", objects }]);
+    return true;
+  }
+
+  /**
+   * Reports objects that the log does not name: an upload may have been interrupted. None is
+   * deleted, because a copy of this cluster, or a newer state of it, may have written them.
+   */
+  async #reportUnknown(store: RemoteStore): Promise<boolean> {
+    const { leader, state, tracer } = this.#context;
+    if (!this.#leads || this.#listedInTerm === leader.term) return false;
+    const { segments = [], leaving = [], upload: running } = state.remote ?? {};
+    const named = new Set([...segments.map(({ object }) => object), ...leaving, running?.object]);
+    const listed = await store.list(this.#clusterId);
+    const unknown = listed.filter((object) => isObjectName(object) && !named.has(object));
+    const [first] = unknown;
+    if (first !== undefined)
+      tracer.trace("remote.unknown", { place: store.place, objects: unknown.length, first });
+    this.#listedInTerm = leader.term;
+    return false;
+  }
+
+  async #upload(store: RemoteStore, segment: SegmentStatus): Promise<void> {
+    const { random, remote, state, tracer } = this.#context;
+    const { firstIndex } = segment;
+    await this.#checkStore();
+    const object = objectName(this.#clusterId, firstIndex, randomHex(random, 8));
+    await this.#proposals.appendMaintenance([{ control: "upload", object, firstIndex }]);
+    const { segments = [], upload: named } = state.remote ?? {};
+    if (named?.object !== object) return;
+    const kept = this.#sealed(firstIndex);
+    const before = segments.find((one) => one.firstIndex === firstIndex);
+    const fromStore = kept === undefined && before !== undefined;
+    const checkpoint = fromStore
+      ? ((await remote.checkpointBefore(firstIndex)) ?? new Uint8Array(0))
+      : await checkpointBefore(this.#context, segment);
+    const copy = (file: Pick<File, "path" | "read">) =>
+      upload(store, object, file, segment, checkpoint);
+    const copied = fromStore
+      ? await copy(remote.fileOf(before))
+      : await this.#read(kept ?? segment, copy);
+    // It was trimmed meanwhile.
+    if (copied === undefined) return;
+    if (before !== undefined && copied.sha256 !== before.sha256)
+      throw new FileCorruption(before.object, 0, "this node has another segment in its place");
+    const stored = { ...segment, object, ...copied };
+    await this.#proposals.appendMaintenance([{ control: "uploaded", segment: stored }]);
+    const isTaken = state.remote?.segments.some((one) => one.object === object);
+    if (isTaken !== true && !isDeleted(segment, state.logStartOffset))
+      throw new LogError("UNAVAILABLE", `the log did not take over the new object ${object}`);
+    const { bytes, lastIndex } = segment;
+    tracer.trace("segment.uploaded", { object, lastIndex, bytes });
+  }
+
+  /**
+   * The store must have one of the two newest segments that this cluster has put there. Otherwise
+   * it is another one: a disk that is not mounted, perhaps, so that the folder is there and empty.
+   */
+  async #checkStore(): Promise<void> {
+    const { remote, state } = this.#context;
+    const find = (one: RemoteSegment) => footerOf(remote.fileOf(one), one);
+    const ours = state.remote?.segments.filter(({ object }) => this.#isOurs(object)) ?? [];
+    const [newest, before] = [ours.at(-1), ours.at(-2)];
+    if (newest === undefined) return;
+    await find(newest).catch((thrown: unknown) => {
+      if (before === undefined) throw thrown;
+      return find(before);
+    });
+  }
+
+  /** This node's copy of a sealed segment. */
+  #sealed(firstIndex: LogIndex): SegmentStatus | undefined {
+    const segments = this.#context.log.segments();
+    return segments.find((one) => one.firstIndex === firstIndex && one.state === "sealed");
+  }
+
+  /** Absent: the segment was deleted meanwhile. */
+  #read<T>({ file }: SegmentStatus, read: (file: File) => Promise<T>): Promise<T | undefined> {
+    const { fileSystem, options } = this.#context;
+    const path = join(join(options.dataDirectory, LOG_DIRECTORY), file);
+    return unlessDeleted(fileSystem, path, () => withFile(fileSystem, path, "read", read));
+  }
+
+  #isOurs(object: string): boolean {
+    return isObjectOf(this.#clusterId, object);
+  }
+
+  get #clusterId(): string {
+    return this.#context.directory.identity.current.cluster?.clusterId ?? "";
+  }
+}
+
+/** Why these settings cannot be changed so, as one line; absent: they can. */
+export function remoteStorageProblem(
+  { compacted, remote, state }: Pick<ReplicaContext, "compacted" | "remote" | "state">,
+  changes: Partial<LogSettings>,
+): string | undefined {
+  const { settings } = state;
+  const { localRetentionBytes, localRetentionMs } = changes;
+  const isLocal = localRetentionBytes !== undefined || localRetentionMs !== undefined;
+  // Nodes of older versions would drop these settings.
+  if (isLocal && state.clusterVersion < SINCE_VERSION.remoteStorage)
+    return "local.retention.* needs a newer cluster version: run `balsa upgrade` first";
+  if (changes.remoteStorageEnable === true && settings?.remoteStorageEnable !== true) {
+    if (state.clusterVersion < SINCE_VERSION.remoteStorage)
+      return "remote storage needs a newer cluster version: run `balsa upgrade` first";
+    if (remote.store === undefined)
+      return "this node has no remote storage: set remote.storage.location on every node first";
+    if (compacted.segments().length > 0)
+      return "a log that was compacted by key stays on the nodes until that part is deleted";
+  }
+  const willCompact = settings !== undefined && compacts({ ...settings, ...changes });
+  // A segment without records may stay there at the log start.
+  const holdsRecords = state.remote?.segments.some((one) => one.nextOffset > state.logStartOffset);
+  const isRemote = settings?.remoteStorageEnable === true || holdsRecords === true;
+  if (willCompact && isRemote)
+    return (
+      "the remote storage has a part of this log, which cannot be compacted by key: switch " +
+      "remote.storage.enable off, and wait until retention or a trim has deleted that part"
+    );
+  return undefined;
+}

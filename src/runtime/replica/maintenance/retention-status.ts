@@ -1,0 +1,152 @@
+import type { LogIndex } from "../../../common/brand.ts";
+import { compacts, deletes } from "../../../statemachine/settings.ts";
+import type { SegmentStatus } from "../../../storage/types.ts";
+import { ageText, bytesText } from "../../config/quantity.ts";
+import type { SegmentRetention, SegmentSelection, SegmentReason } from "../../node-api.ts";
+import {
+  bytesOf,
+  decideRetention,
+  isSealed,
+  MAX_HELD_BACK_SEGMENTS,
+  newestMs,
+  onlyRemote,
+  retained,
+  type RetentionDecision,
+  type RetentionInput,
+  uncovered,
+} from "./retention.ts";
+
+/** What can keep a segment. */
+export interface RetentionStatusInput extends RetentionInput {
+  /** Transfers under way need the log from this index on. */
+  readonly pinnedFrom: LogIndex | undefined;
+}
+
+type Why = readonly [SegmentReason, string];
+
+/** Explains for every segment, compacted ones first, why it exists and when it will be deleted. */
+export function retentionStatusOf(
+  input: RetentionStatusInput,
+  select: SegmentSelection = (all) => all,
+): readonly SegmentRetention[] {
+  const survey = surveyOf(input);
+  const objects = new Map(input.remote.map(({ firstIndex, file }) => [firstIndex, file]));
+  return select([...input.compacted, ...onlyRemote(input), ...input.segments]).map((segment) => {
+    const [reason, explanation] = why(input, survey, segment);
+    const goesAtWallMs = goesAt(input, segment, reason);
+    return { segment, reason, explanation, goesAtWallMs, object: objects.get(segment.firstIndex) };
+  });
+}
+
+/** What is computed once for all segments: for each of them, it would take quadratic time. */
+interface Survey {
+  readonly decision: RetentionDecision;
+  /** Positions in `decision.expired`. */
+  readonly expiredAt: ReadonlyMap<SegmentStatus, number>;
+  readonly compacted: ReadonlySet<SegmentStatus>;
+  /** Bytes of the retained segments after each of them, and of all. */
+  readonly newerBytes: ReadonlyMap<SegmentStatus, number>;
+  readonly retainedBytes: number;
+  readonly uncoveredBytes: number;
+}
+
+function surveyOf(input: RetentionStatusInput): Survey {
+  const decision = decideRetention(input);
+  const newerBytes = new Map<SegmentStatus, number>();
+  let retainedBytes = 0;
+  for (const segment of retained(input).toReversed()) {
+    newerBytes.set(segment, retainedBytes);
+    retainedBytes += segment.bytes;
+  }
+  return {
+    decision,
+    expiredAt: new Map(decision.expired.map(({ segment }, at) => [segment, at])),
+    compacted: new Set(input.compacted),
+    newerBytes,
+    retainedBytes,
+    uncoveredBytes: bytesOf(uncovered(input)),
+  };
+}
+
+function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
+  const { compactedTo, snapshot, logStartOffset, settings, pinnedFrom } = input;
+  const { lastIndex, nextOffset, bytes } = segment;
+  if (segment.state === "active")
+    return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(settings.segmentBytes)}`];
+  const compacted = survey.compacted.has(segment);
+  const remote = segment.state === "remote";
+  if (!compacted && !remote && !isSealed(input, segment))
+    return ["not sealed yet", "its entries are not committed, applied and sealed here yet"];
+  const behindStart = nextOffset <= logStartOffset;
+  const isUploaded = lastIndex <= (input.remote.at(-1)?.lastIndex ?? 0);
+  if (!remote && isUploaded && !behindStart && lastIndex <= snapshot.index)
+    return ["goes next", "the remote storage has it, and local.retention keeps no copy"];
+  if (!compacted && lastIndex <= snapshot.index && (behindStart || lastIndex <= compactedTo)) {
+    if (pinnedFrom !== undefined && lastIndex >= pinnedFrom)
+      return ["pinned by a transfer", "it is being sent to a follower"];
+    return ["goes next", behindStart ? "it is below the log start" : "it is compacted"];
+  }
+  const { decision, expiredAt } = survey;
+  const at = expiredAt.get(segment) ?? -1;
+  if (at >= 0 && at < decision.goes)
+    return ["goes next", `${decision.expired[at]?.why} no longer keeps it`];
+  if (at >= 0) return heldBack(input, decision);
+  if (compacted) return ["compacted", `holds the newest record of each of its keys`];
+  return stays(input, survey, segment);
+}
+
+function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDecision): Why {
+  const limit = bytesText(MAX_HELD_BACK_SEGMENTS * settings.segmentBytes);
+  return ["held back for a follower", `${heldFor} does not have it yet; ${limit} wait at most`];
+}
+
+function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
+  const { settings, snapshot } = input;
+  if (compacts(settings) && segment.lastIndex <= snapshot.index)
+    return ["waits for compaction", `snapshot ${snapshot.index} covers it`];
+  if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
+  const { retentionBytes, retentionMs } = settings;
+  const reasons: string[] = [];
+  if (retentionBytes !== undefined) {
+    const newer = survey.newerBytes.get(segment) ?? survey.retainedBytes;
+    reasons.push(
+      `retention.bytes keeps ${bytesText(retentionBytes)}, ${bytesText(newer)} are newer`,
+    );
+  }
+  if (retentionMs !== undefined) reasons.push(ageReason(input, segment, retentionMs));
+  if (reasons.length > 0) return ["retained", reasons.join("; ")];
+  return ["retained", "neither retention.ms nor retention.bytes is set"];
+}
+
+function ageReason(
+  input: RetentionStatusInput,
+  segment: SegmentStatus,
+  retentionMs: number,
+): string {
+  const { nowMs } = input;
+  if (nowMs === undefined)
+    return `retention.ms keeps ${ageText(retentionMs)}, but the leader's clock is not trusted`;
+  const age = ageText(Math.max(0, nowMs - newestMs(input, segment)));
+  return `retention.ms keeps ${ageText(retentionMs)}, its newest record is ${age} old`;
+}
+
+function untilSnapshot(input: RetentionStatusInput, { uncoveredBytes }: Survey): string {
+  const { snapshotMaxRecordBytes, snapshotMaxIntervalMs } = input.settings;
+  return (
+    `a snapshot is taken at ${bytesText(snapshotMaxRecordBytes)} or ` +
+    `after ${ageText(snapshotMaxIntervalMs)}; ${bytesText(uncoveredBytes)} since the last one`
+  );
+}
+
+function goesAt(
+  input: RetentionStatusInput,
+  segment: SegmentStatus,
+  reason: SegmentReason,
+): number | undefined {
+  const { settings } = input;
+  const { retentionMs } = settings;
+  if (!deletes(settings) || retentionMs === undefined || segment.state === "active")
+    return undefined;
+  if (reason !== "retained" && reason !== "compacted") return undefined;
+  return newestMs(input, segment) + retentionMs;
+}

@@ -1,0 +1,250 @@
+import { LogIndex, type NodeId, type Offset } from "../../../common/brand.ts";
+import { type TimePeriod, writtenMs } from "../../../common/time-period.ts";
+import type { SnapshotMark } from "../../../statemachine/log-state.ts";
+import { compacts, deletes, type LogSettings } from "../../../statemachine/settings.ts";
+import type { SegmentStatus } from "../../../storage/types.ts";
+
+/** Segments that expired are kept for a live follower that lacks them, up to this many. */
+export const MAX_HELD_BACK_SEGMENTS = 8;
+
+/** One follower, as its leader sees it. */
+export interface FollowerView {
+  readonly peer: NodeId;
+  readonly matchIndex: LogIndex;
+  /** The leader heard from it lately, and keeps what it lacks, up to the limit. */
+  readonly live: boolean;
+}
+
+/** Everything that the decision depends on. */
+export interface RetentionInput {
+  readonly settings: LogSettings;
+  /** Of the log, oldest first; the last one is active. */
+  readonly segments: readonly SegmentStatus[];
+  /** Of the compacted log, oldest first. */
+  readonly compacted: readonly SegmentStatus[];
+  /** The compacted log reaches up to here. */
+  readonly compactedTo: LogIndex;
+  /** Confirmed segments of the remote store, oldest first, whether a copy is here or not. */
+  readonly remote: readonly SegmentStatus[];
+  /** From the newest `control: snapshot` that is applied. */
+  readonly snapshot: SnapshotMark;
+  /** The newest time period; absent: the first. */
+  readonly period: TimePeriod | undefined;
+  readonly logStartOffset: Offset;
+  readonly appliedIndex: LogIndex;
+  /** The log's time; absent while clocks do not confirm it: then nothing expires by age. */
+  readonly nowMs: number | undefined;
+  readonly followers: readonly FollowerView[];
+}
+
+type RollReason = "segment.ms" | "retention.ms" | "snapshot";
+
+/** Why a sealed segment expires. */
+type ExpiryReason = "trimmed" | "retention.bytes" | "retention.ms";
+
+/** The entries to append now; absent ones are not needed. */
+export interface RetentionDecision {
+  readonly roll: RollReason | undefined;
+  readonly snapshot: LogIndex | undefined;
+  readonly trim: Offset | undefined;
+  /** Segments that have expired, oldest first; some may be held back. */
+  readonly expired: readonly { readonly segment: SegmentStatus; readonly why: ExpiryReason }[];
+  /** How many of `expired` may be deleted now: the rest is held back for `heldFor`. */
+  readonly goes: number;
+  readonly heldFor: NodeId | undefined;
+}
+
+/**
+ * Decides which segments expire and what to compact. It has no state of its own, so that the
+ * entries of the leader, the dry run and `segments info` follow from the same decision.
+ */
+export function decideRetention(input: RetentionInput): RetentionDecision {
+  const expired = expiredOf(input);
+  const { goes, heldFor } = heldBack(
+    input,
+    expired.map(({ segment }) => segment),
+  );
+  const last = expired[goes - 1]?.segment;
+  const isInLog = last !== undefined && !isCompacted(input, last) && !isRemote(last);
+  const compaction = snapshotToCompact(input);
+  const snapshot = Math.max(isInLog ? last.lastIndex : 0, compaction.index, localEnd(input));
+  return {
+    roll: rollByAge(input) ?? (compaction.needsRoll ? "snapshot" : undefined),
+    snapshot: snapshot > input.snapshot.index ? LogIndex(snapshot) : undefined,
+    trim:
+      last !== undefined && last.nextOffset > input.logStartOffset ? last.nextOffset : undefined,
+    expired,
+    goes,
+    heldFor,
+  };
+}
+
+/** Sealed and applied: only such segments may be deleted. */
+export function isSealed({ appliedIndex }: RetentionInput, segment: SegmentStatus): boolean {
+  return segment.state === "sealed" && segment.lastIndex <= appliedIndex;
+}
+
+/** The segments that count for `retention.bytes`, oldest first. */
+export function retained(input: RetentionInput): readonly SegmentStatus[] {
+  const { compacted, segments, compactedTo } = input;
+  return [
+    ...compacted,
+    ...onlyRemote(input),
+    ...segments.filter(({ lastIndex }) => lastIndex > compactedTo),
+  ];
+}
+
+/** The remote segments of which this node has no copy, compacted or not. */
+export function onlyRemote({
+  compactedTo,
+  remote,
+  segments,
+}: RetentionInput): readonly SegmentStatus[] {
+  const from = segments[0]?.firstIndex ?? Number.POSITIVE_INFINITY;
+  return remote.filter(({ lastIndex }) => lastIndex > compactedTo && lastIndex < from);
+}
+
+function isRemote({ state }: SegmentStatus): boolean {
+  return state === "remote";
+}
+
+export function bytesOf(files: readonly { readonly bytes: number }[]): number {
+  return files.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+export function hasRecords({ baseOffset, nextOffset }: SegmentStatus): boolean {
+  return nextOffset > baseOffset;
+}
+
+/** Segments after the last snapshot. */
+export function uncovered({ segments, snapshot }: RetentionInput): readonly SegmentStatus[] {
+  return segments.filter(({ firstIndex }) => firstIndex > snapshot.index);
+}
+
+function isCompacted({ compacted }: RetentionInput, segment: SegmentStatus): boolean {
+  return compacted.includes(segment);
+}
+
+/** The oldest segments, up to the first that has not expired. */
+function expiredOf(input: RetentionInput): RetentionDecision["expired"] {
+  const all = retained(input);
+  let bytes = bytesOf(all);
+  const expired: { segment: SegmentStatus; why: ExpiryReason }[] = [];
+  for (const segment of all) {
+    if (!isSealed(input, segment) && !isCompacted(input, segment) && !isRemote(segment)) break;
+    bytes -= segment.bytes;
+    const why = expiry(input, segment, bytes);
+    if (why === undefined) break;
+    expired.push({ segment, why });
+  }
+  return expired;
+}
+
+/** When the newest entry of `segment` counts as written. */
+export function newestMs({ period }: RetentionInput, segment: SegmentStatus): number {
+  return writtenMs(period, segment.lastIndex, segment.lastTimestamp);
+}
+
+/** @param newerBytes bytes of all newer segments */
+function expiry(
+  input: RetentionInput,
+  segment: SegmentStatus,
+  newerBytes: number,
+): ExpiryReason | undefined {
+  const { settings, logStartOffset, nowMs } = input;
+  const { nextOffset } = segment;
+  const { retentionBytes, retentionMs } = settings;
+  if (logStartOffset > 0 && nextOffset <= logStartOffset) return "trimmed";
+  if (!deletes(settings)) return undefined;
+  if (retentionBytes !== undefined && newerBytes >= retentionBytes) return "retention.bytes";
+  const aged = retentionMs !== undefined && nowMs !== undefined;
+  return aged && newestMs(input, segment) + retentionMs <= nowMs ? "retention.ms" : undefined;
+}
+
+/** How many of these, oldest first, may be deleted although live followers may need them. */
+function heldBack(
+  { settings, followers }: RetentionInput,
+  going: readonly SegmentStatus[],
+): { readonly goes: number; readonly heldFor: NodeId | undefined } {
+  const live = followers.filter((follower) => follower.live);
+  const slowest = live.reduce<FollowerView | undefined>(
+    (slow, next) => (slow === undefined || next.matchIndex < slow.matchIndex ? next : slow),
+    undefined,
+  );
+  if (slowest === undefined) return { goes: going.length, heldFor: undefined };
+  const needed = going.findIndex(({ lastIndex }) => lastIndex > slowest.matchIndex);
+  if (needed < 0) return { goes: going.length, heldFor: undefined };
+  const limit = MAX_HELD_BACK_SEGMENTS * settings.segmentBytes;
+  let bytes = bytesOf(going.slice(needed));
+  let goes = needed;
+  for (const segment of going.slice(needed)) {
+    if (bytes <= limit) break;
+    bytes -= segment.bytes;
+    goes++;
+  }
+  return { goes, heldFor: goes < going.length ? slowest.peer : undefined };
+}
+
+/**
+ * The last entry that nodes need not keep: the remote store has its segment, and `local.retention`
+ * no longer keeps a copy. 0: there is none.
+ */
+function localEnd(input: RetentionInput): number {
+  const { nowMs, remote, segments, settings } = input;
+  const { localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
+  if (!remoteStorageEnable) return 0;
+  const uploadedTo = remote.at(-1)?.lastIndex ?? 0;
+  let bytes = bytesOf(segments);
+  const going: SegmentStatus[] = [];
+  for (const segment of segments) {
+    if (!isSealed(input, segment) || segment.lastIndex > uploadedTo) break;
+    bytes -= segment.bytes;
+    const enough = localRetentionBytes !== undefined && bytes >= localRetentionBytes;
+    const aged = localRetentionMs !== undefined && nowMs !== undefined;
+    if (!enough && !(aged && newestMs(input, segment) + localRetentionMs <= nowMs)) break;
+    going.push(segment);
+  }
+  return going[heldBack(input, going).goes - 1]?.lastIndex ?? 0;
+}
+
+/** The last sealed entry, if compaction is on and enough was written or enough time has passed. */
+function snapshotToCompact(input: RetentionInput): {
+  readonly index: number;
+  readonly needsRoll: boolean;
+} {
+  const behind = uncovered(input);
+  if (!compacts(input.settings) || !behind.some(hasRecords) || !isSnapshotDue(input, behind))
+    return { index: 0, needsRoll: false };
+  const sealed = behind.filter((segment) => isSealed(input, segment));
+  if (sealed.length === 0) {
+    const active = behind.at(-1);
+    const needsRoll = behind.length === 1 && active?.state === "active" && hasRecords(active);
+    return { index: 0, needsRoll };
+  }
+  const { goes } = heldBack(input, sealed);
+  return { index: sealed[goes - 1]?.lastIndex ?? 0, needsRoll: false };
+}
+
+function isSnapshotDue(
+  { settings, snapshot, period, nowMs }: RetentionInput,
+  behind: readonly SegmentStatus[],
+): boolean {
+  if (bytesOf(behind) >= settings.snapshotMaxRecordBytes) return true;
+  const snapshotMs = writtenMs(period, snapshot.period?.index ?? LogIndex(0), snapshot.timestamp);
+  const [oldest] = behind;
+  const sinceMs = Math.max(
+    snapshot.index === 0 ? 0 : snapshotMs,
+    oldest === undefined ? 0 : writtenMs(period, oldest.lastIndex, oldest.firstTimestamp),
+  );
+  return nowMs !== undefined && nowMs - sinceMs >= settings.snapshotMaxIntervalMs;
+}
+
+/** Whether the active segment is old enough to end without an append. */
+function rollByAge({ settings, segments, nowMs }: RetentionInput): RollReason | undefined {
+  const active = segments.at(-1);
+  if (active?.state !== "active" || !hasRecords(active) || nowMs === undefined) return undefined;
+  const { segmentMs, retentionMs } = settings;
+  if (segmentMs !== undefined && active.firstTimestamp + segmentMs <= nowMs) return "segment.ms";
+  if (!deletes(settings) || retentionMs === undefined) return undefined;
+  return active.lastTimestamp + retentionMs <= nowMs ? "retention.ms" : undefined;
+}

@@ -1,0 +1,383 @@
+import type { LogIndex, NodeId } from "../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { LogError } from "../../../common/errors.ts";
+import {
+  type Membership,
+  membersOf,
+  promoted,
+  type Promotion,
+} from "../../../common/membership.ts";
+import type { Cancel } from "../../../common/ports.ts";
+import { type Deferred, deferred } from "../../../common/promises.ts";
+import type { PeerProgressStatus } from "../../../raft/progress.ts";
+import { changeTo } from "../../../raft/membership.ts";
+import type { SegmentStatus } from "../../../storage/types.ts";
+import { correctedMembers, describeMembers, voterProblem } from "./member-details.ts";
+import type { LearnerProgress, MembersApi, SnapshotStatus } from "../../node-api.ts";
+import type { ProposalQueue } from "../appends/proposals.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { type LeadershipTransfer, PreferredLeader } from "./transfer.ts";
+
+/** How often a leader looks at its learners, and at the voters that should lead instead. */
+const LOOK_EVERY_MS = 100;
+/** How often otherwise: a member may have told another address for its clients. */
+const CORRECT_EVERY_MS = 1000;
+
+/** How long a member may take to answer at another address. */
+const CONTACT_MS = 1000;
+
+/** A change whose last entry is not applied yet. */
+interface Ending {
+  /** Its first entry. */
+  readonly index: LogIndex;
+  readonly done: Deferred<void>;
+}
+
+/**
+ * Changes the members, on the leader and one change at a time. It also does what the log asks the
+ * leader to do by itself: it makes learners voters when they are close, and hands the leadership to
+ * a preferred voter. And it keeps the disks and client addresses in the log as the members say.
+ */
+export class MemberChanges implements MembersApi {
+  readonly #context: ReplicaContext;
+  readonly #proposals: ProposalQueue;
+  readonly #transfer: LeadershipTransfer;
+  readonly #sending: { transfers(): SnapshotStatus["transfers"] };
+  readonly #learners = new Map<NodeId, CatchUp>();
+  readonly #preference = new PreferredLeader();
+  #ending: Ending | undefined;
+  #isPromoting = false;
+  #cancel: Cancel | undefined;
+
+  constructor(
+    context: ReplicaContext,
+    proposals: ProposalQueue,
+    transfer: LeadershipTransfer,
+    sending: { transfers(): SnapshotStatus["transfers"] },
+  ) {
+    this.#context = context;
+    this.#proposals = proposals;
+    this.#transfer = transfer;
+    this.#sending = sending;
+  }
+
+  present(): Membership {
+    const { core, leader, state } = this.#context;
+    if (!this.#proposals.open) throw leader.refusal();
+    if (state.clusterVersion < SINCE_VERSION.members)
+      throw new LogError("INVALID_ARGUMENT", "this cluster's members cannot change yet", {
+        hint: "run `balsa upgrade` when every node runs this version",
+      });
+    const { commitIndex, configuration } = core.status();
+    const { index, membership } = configuration;
+    if (membership.outgoing !== undefined || index > commitIndex)
+      throw leader.refusal("membersChanging");
+    return membership;
+  }
+
+  async change(wanted: Membership): Promise<void> {
+    const moved = this.#movedAlone(wanted);
+    if (moved !== undefined) await this.#needAddress(moved.logged, moved.configured);
+    const present = this.present();
+    const described = { ...wanted, nodes: describeMembers(this.#context, wanted) };
+    const problem = voterProblem(this.#context, described);
+    if (problem !== undefined)
+      throw new LogError("UNAVAILABLE", problem, {
+        hint: "start it, and wait until it has the log",
+      });
+    const isJoint = changeTo(present, wanted).outgoing !== undefined;
+    try {
+      const { index } = await this.#proposals.changeMembers(described);
+      if (isJoint) await this.#ended(index);
+    } catch (thrown) {
+      const { code, leader, outcome, term } = LogError.from(thrown);
+      if (outcome !== "unknown") throw thrown;
+      const message = "the leadership was lost before the change of the members ended";
+      const hint = "`balsa members list` shows whether it was made";
+      throw new LogError(code, message, { outcome, leader, term, hint, cause: thrown });
+    }
+  }
+
+  /** Both addresses of the only member, if it is to get a peer and the log has another than it. */
+  #movedAlone(
+    wanted: Membership,
+  ): { readonly logged: string; readonly configured: string } | undefined {
+    const { members, nodeId, options } = this.#context;
+    if (members.peers.length > 0 || membersOf(wanted).size === 1) return undefined;
+    const [logged, configured] = [members.node(nodeId)?.peerAddress, options.peerAddress];
+    if (logged === undefined || configured === undefined || logged === configured) return undefined;
+    return { logged, configured };
+  }
+
+  /** @throws LogError INVALID_ARGUMENT where a new member could not call this node back */
+  async #needAddress(logged: string, configured: string): Promise<void> {
+    const { nodeId } = this.#context;
+    if (await this.isAt(nodeId, logged)) return;
+    throw new LogError("INVALID_ARGUMENT", `a new member would not find ${nodeId} at ${logged}`, {
+      hint:
+        `if it has moved, first run \`balsa members update ${nodeId} ${configured}\`; ` +
+        `if not, start it with --advertise-peer ${logged}`,
+    });
+  }
+
+  /** Waits for the last entry of the change that began at `index`. */
+  #ended(index: LogIndex): Promise<void> {
+    const ending = { index, done: deferred<void>() };
+    this.#ending = ending;
+    this.applied();
+    return ending.done.promise;
+  }
+
+  /** Entries were applied: the last one of a change may be among them. */
+  applied(): void {
+    const { configuration } = this.#context.state;
+    if (this.#ending === undefined || configuration === undefined) return;
+    if (configuration.index <= this.#ending.index) return;
+    this.#ending.done.resolve();
+    this.#ending = undefined;
+  }
+
+  /** Called at every change of role, term, leader or readiness. */
+  leaderChanged(): void {
+    const { core, leader } = this.#context;
+    if (leader.role === "leader") return this.look();
+    this.#learners.clear();
+    const ending = this.#ending;
+    this.#ending = undefined;
+    const { commitIndex, configuration } = core.status();
+    // A leader that was removed steps down when the last entry is committed, not yet applied.
+    const hasEnded = configuration.index > (ending?.index ?? 0);
+    if (hasEnded && configuration.index <= commitIndex) ending?.done.resolve();
+    else ending?.done.reject(leader.lost());
+  }
+
+  stop(error: LogError): void {
+    this.#cancel?.();
+    this.#ending?.done.reject(new LogError(error.code, error.message, { outcome: "unknown" }));
+  }
+
+  learners(): readonly LearnerProgress[] {
+    const { clock, core, log, options } = this.#context;
+    const { lastIndex, peers } = core.status();
+    const nowMs = clock.nowMs();
+    return peers.flatMap((peer) => {
+      const catchUp = this.#learners.get(peer.peer);
+      if (catchUp === undefined) return [];
+      return {
+        nodeId: peer.peer,
+        missingEntries: Math.max(0, lastIndex - peer.matchIndex),
+        connected: isConnected(peer, nowMs, options.electionTimeoutMsMax),
+        isClose: this.#isClose(peer),
+        ...catchUp.rates(nowMs, this.#missingBytes(peer), log.segments()),
+      };
+    });
+  }
+
+  #isClose(peer: PeerProgressStatus): boolean {
+    const { clock, options } = this.#context;
+    const nowMs = clock.nowMs();
+    const catchUp = this.#learners.get(peer.peer);
+    if (catchUp === undefined || !isConnected(peer, nowMs, options.electionTimeoutMsMax))
+      return false;
+    return catchUp.isClose(nowMs, options.electionTimeoutMsMin);
+  }
+
+  unavailable(): ReadonlySet<NodeId> {
+    const { clock, core, options } = this.#context;
+    const nowMs = clock.nowMs();
+    const isUp = (peer: PeerProgressStatus) =>
+      peer.admitted && isConnected(peer, nowMs, options.electionTimeoutMsMax);
+    const { peers } = core.status();
+    return new Set(peers.filter((peer) => !isUp(peer)).map(({ peer }) => peer));
+  }
+
+  async isAt(nodeId: NodeId, address: string): Promise<boolean> {
+    const { transport, validation } = this.#context;
+    const ours = validation.meeting(nodeId);
+    const answer = await transport.contact(address, ours, CONTACT_MS).catch(() => undefined);
+    // Another disk is another node.
+    const { diskId = answer?.identity.diskId } = validation.details(nodeId);
+    const { identity } = answer ?? {};
+    return (
+      identity?.nodeId === nodeId &&
+      identity.diskId === diskId &&
+      identity.clusterId === ours.identity.clusterId
+    );
+  }
+
+  /** Does what is due on a leader, and again soon if the members ask for it. */
+  look(): void {
+    const { core, scheduler } = this.#context;
+    this.#cancel?.();
+    if (!this.#proposals.open) return;
+    const { commitIndex, configuration, peers } = core.status();
+    const { learners = [], outgoing, preferred = [], promotions = [] } = configuration.membership;
+    // Before the first change the log names no members: nothing can be due.
+    if (configuration.index === 0) return;
+    const isQuiet = learners.length === 0 && preferred.length === 0;
+    const everyMs = isQuiet ? CORRECT_EVERY_MS : LOOK_EVERY_MS;
+    this.#cancel = scheduler.after(everyMs, () => this.look());
+    this.#observe(learners, peers);
+    if (outgoing !== undefined || configuration.index > commitIndex || this.#isPromoting) return;
+    const corrected = correctedMembers(this.#context);
+    if (corrected !== undefined) return this.#correct(corrected);
+    const due = promotions.find(({ nodeId }) =>
+      peers.some((peer) => peer.peer === nodeId && this.#isClose(peer)),
+    );
+    if (due !== undefined) return this.#promote(due);
+    this.#preferLeader(preferred, peers, commitIndex);
+  }
+
+  #observe(learners: readonly NodeId[], peers: readonly PeerProgressStatus[]): void {
+    const { clock, core } = this.#context;
+    const { lastIndex } = core.status();
+    const nowMs = clock.nowMs();
+    for (const nodeId of this.#learners.keys())
+      if (!learners.includes(nodeId)) this.#learners.delete(nodeId);
+    for (const peer of peers) {
+      if (!learners.includes(peer.peer)) continue;
+      const catchUp = this.#learners.get(peer.peer) ?? new CatchUp(nowMs, lastIndex);
+      this.#learners.set(peer.peer, catchUp);
+      catchUp.observe(nowMs, peer.matchIndex, lastIndex, () => this.#missingBytes(peer));
+    }
+  }
+
+  /** What `peer` lacks of the log, or of the snapshot that it gets first. */
+  #missingBytes({ matchIndex, peer }: PeerProgressStatus): number {
+    const { compacted, log } = this.#context;
+    const missing = bytesAfter(log.segments(), matchIndex);
+    if (matchIndex >= log.start.last.index) return missing;
+    const transfer = this.#sending.transfers().find((one) => one.peer === peer);
+    const snapshotBytes = transfer?.totalBytes || sum(compacted.segments());
+    return missing + snapshotBytes - (transfer?.bytes ?? 0);
+  }
+
+  /** A leader that is replaced hands over first. If it cannot, it steps down when it is removed. */
+  #promote(promotion: Promotion): void {
+    const { fail, leader, nodeId } = this.#context;
+    this.#isPromoting = true;
+    const handOver =
+      promotion.replaces === nodeId ? this.#transfer.request(undefined) : Promise.resolve();
+    handOver
+      .catch(() => undefined)
+      .then(async () => {
+        if (leader.role === "leader") await this.change(promoted(this.present(), promotion));
+      })
+      .catch((thrown: unknown) => {
+        // Refused or lost: the promotion stays in the log, for this leader or the next one.
+        if (!(thrown instanceof LogError)) fail(thrown);
+      })
+      .finally(() => (this.#isPromoting = false));
+  }
+
+  /** One entry like any other change, but nobody begins or ceases to vote by it. */
+  #correct(corrected: Membership): void {
+    this.#proposals.changeMembers(corrected).catch((thrown: unknown) => {
+      // Refused or lost: the next look shows whether it is still needed.
+      if (!(thrown instanceof LogError)) this.#context.fail(thrown);
+    });
+  }
+
+  #preferLeader(
+    preferred: readonly NodeId[],
+    peers: readonly PeerProgressStatus[],
+    commitIndex: LogIndex,
+  ): void {
+    const { clock, nodeId, options } = this.#context;
+    const nowMs = clock.nowMs();
+    const own = preferred.indexOf(nodeId);
+    const better = preferred.slice(0, own < 0 ? preferred.length : own);
+    const connected = peers.filter((peer) =>
+      isConnected(peer, nowMs, options.electionTimeoutMsMin),
+    );
+    const next = this.#preference.choose(nowMs, better, connected, commitIndex);
+    // If it does not take over, it has to be healthy for as long again.
+    if (next !== undefined) this.#transfer.request(next).catch(() => undefined);
+  }
+}
+
+function isConnected(
+  { lastContactMs = Number.NEGATIVE_INFINITY }: PeerProgressStatus,
+  nowMs: number,
+  silentMsMax: number,
+): boolean {
+  return nowMs - lastContactMs <= silentMsMax;
+}
+
+function sum(segments: readonly SegmentStatus[]): number {
+  return segments.reduce((total, { bytes }) => total + bytes, 0);
+}
+
+/** The size of the entries after `index`: nearly, because entries differ in size. */
+function bytesAfter(segments: readonly SegmentStatus[], index: LogIndex): number {
+  return segments.reduce((total, { bytes, firstIndex, lastIndex }) => {
+    const entries = lastIndex - firstIndex + 1;
+    const after = Math.min(entries, Math.max(0, lastIndex - index));
+    return total + (entries > 0 ? Math.round((bytes * after) / entries) : 0);
+  }, 0);
+}
+
+/** The rate is that of the last few seconds. */
+const SAMPLE_EVERY_MS = 1000;
+const SAMPLES = 5;
+
+interface Sample {
+  readonly atMs: number;
+  readonly lastIndex: LogIndex;
+  readonly missingBytes: number;
+}
+
+/**
+ * How far a learner is. It catches up in rounds: each ends when the learner has all that the leader
+ * had at the beginning of the round. A learner whose last round took less than an election timeout
+ * is close: as a voter it cannot delay the cluster for longer than an election does (thesis 4.2.1).
+ */
+export class CatchUp {
+  #round: { readonly sinceMs: number; readonly last: LogIndex };
+  #lastRoundMs = Number.POSITIVE_INFINITY;
+  readonly #samples: Sample[] = [];
+
+  constructor(nowMs: number, lastIndex: LogIndex) {
+    this.#round = { sinceMs: nowMs, last: lastIndex };
+  }
+
+  observe(
+    nowMs: number,
+    matchIndex: LogIndex,
+    lastIndex: LogIndex,
+    missingBytes: () => number,
+  ): void {
+    if (matchIndex >= this.#round.last) {
+      this.#lastRoundMs = nowMs - this.#round.sinceMs;
+      this.#round = { sinceMs: nowMs, last: lastIndex };
+    }
+    const last = this.#samples.at(-1);
+    if (last !== undefined && nowMs - last.atMs < SAMPLE_EVERY_MS) return;
+    this.#samples.push({ atMs: nowMs, lastIndex, missingBytes: missingBytes() });
+    if (this.#samples.length > SAMPLES) this.#samples.shift();
+  }
+
+  isClose(nowMs: number, limitMs: number): boolean {
+    return Math.max(this.#lastRoundMs, nowMs - this.#round.sinceMs) < limitMs;
+  }
+
+  /** What is missing, how fast it arrives, and how long that takes while the log grows as now. */
+  rates(
+    nowMs: number,
+    missingBytes: number,
+    segments: readonly SegmentStatus[],
+  ): Pick<LearnerProgress, "missingBytes" | "bytesPerSecond" | "remainingMs"> {
+    const [first] = this.#samples;
+    const seconds = (nowMs - (first?.atMs ?? nowMs)) / 1000;
+    if (first === undefined || seconds === 0)
+      return { missingBytes, bytesPerSecond: 0, remainingMs: undefined };
+    const caughtUp = first.missingBytes - missingBytes;
+    const received = Math.max(0, caughtUp + bytesAfter(segments, first.lastIndex));
+    return {
+      missingBytes,
+      bytesPerSecond: Math.round(received / seconds),
+      remainingMs:
+        caughtUp > 0 ? Math.round((1000 * missingBytes * seconds) / caughtUp) : undefined,
+    };
+  }
+}

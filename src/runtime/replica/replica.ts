@@ -1,0 +1,525 @@
+import type { LogIndex, NodeId, Term } from "../../common/brand.ts";
+import type { FatalError, LogError } from "../../common/errors.ts";
+import { Raft } from "../../raft/index.ts";
+import { membersOf } from "../../common/membership.ts";
+import type { Configuration, EntryId, LogTerms } from "../../raft/types.ts";
+import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
+import type { LogSettings } from "../../statemachine/settings.ts";
+import { CompactedLog } from "../../storage/compaction/index.ts";
+import {
+  join,
+  LOG_DIRECTORY,
+  REMOTE_CACHE_DIRECTORY,
+  SNAPSHOT_DIRECTORY,
+} from "../../storage/disk/layout.ts";
+import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
+import type { DataDirectory } from "../../storage/data-directory.ts";
+import { BlockCache, DEFAULT_REMOTE_CACHE_BYTES } from "../../storage/remote/block-cache.ts";
+import { missing, RemoteLog } from "../../storage/remote/remote-log.ts";
+import { withDeadlines } from "../../storage/remote/remote-store.ts";
+import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
+import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
+import { Applier } from "./applier.ts";
+import { memberFacts, type NodeContext, termRunsText, type Tracer } from "../context.ts";
+import { CoreLoop, Effects } from "./core-loop.ts";
+import { keysWith, needKeys } from "./encryption.ts";
+import { EntryRepair, Scrubber } from "./entry-repair.ts";
+import type { ReplicaView } from "./gauges.ts";
+import { KeyIndex } from "./reads/key-index.ts";
+import { LeaderView } from "./leader-view.ts";
+import { LogTime } from "./log-time.ts";
+import { originOf, type RestoredState, restoreState } from "./maintenance/checkpoints.ts";
+import { Cleaner, TransferPins } from "./maintenance/cleaner.ts";
+import { LogMaintenance } from "./maintenance/log-maintenance.ts";
+import { RemoteTier } from "./maintenance/remote-tier.ts";
+import { MAX_HELD_BACK_SEGMENTS } from "./maintenance/retention.ts";
+import { MemberChanges } from "./members/member-changes.ts";
+import { Names } from "./appends/names.ts";
+import type { NodeStatus } from "../node-api.ts";
+import { PeerMessages } from "./peer-messages.ts";
+import type { PeerValidation } from "../peers/peer-validation.ts";
+import { ProposalQueue } from "./appends/proposals.ts";
+import { LogReader } from "./reads/reads.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+import { fetchStartCheckpoint, FileRepair } from "./snapshots/file-repair.ts";
+import { FileServer } from "./snapshots/file-server.ts";
+import { SnapshotReceiver } from "./snapshots/receiver.ts";
+import { SnapshotSender } from "./snapshots/sender.ts";
+import { LeadershipTransfer } from "./members/transfer.ts";
+import { Unrepaired } from "./unrepaired.ts";
+
+/**
+ * One replicated log on this node: the consensus core, the log, and everything that connects them
+ * with each other, with clients and with the replicas of the same log on other nodes.
+ */
+export class Replica {
+  readonly core: CoreLoop;
+  readonly leader: LeaderView;
+  readonly messages: PeerMessages;
+  readonly proposals: ProposalQueue;
+  readonly names: Names;
+  readonly transfer: LeadershipTransfer;
+  readonly reader: LogReader;
+  readonly keys: KeyIndex;
+  readonly maintenance: LogMaintenance;
+  readonly members: MemberChanges;
+  readonly snapshotSender: SnapshotSender;
+  readonly snapshotReceiver: SnapshotReceiver;
+  readonly fileRepair: FileRepair;
+  readonly fileServer: FileServer;
+  readonly #context: ReplicaContext;
+  readonly #restored: RestoredState;
+  readonly #cleaner: Cleaner;
+  readonly #applier: Applier;
+  readonly #effects: Effects;
+  readonly #entryRepair: EntryRepair;
+  readonly #scrubber: Scrubber | undefined;
+  /** The settings that were last traced. */
+  #settings: LogSettings | undefined;
+  /** The newest committed one that was followed. */
+  #configuration: Configuration | undefined;
+  #wasMember: boolean;
+  /** The keys that this node has shown to have. */
+  #keys: readonly KeyInForce[] = [];
+  /** The corruption that was last traced as not repaired. */
+  #unrepaired: string | undefined;
+  #started = false;
+  #ended: Promise<void> = Promise.resolve();
+
+  private constructor(context: ReplicaContext, core: CoreLoop, restored: RestoredState) {
+    const { scrubBytesPerSecond } = context.options;
+    this.#context = context;
+    this.#restored = restored;
+    this.#keys = restored.state.keys;
+    this.core = core;
+    this.leader = context.leader;
+    this.reader = new LogReader(context);
+    this.keys = new KeyIndex(context, this.reader, () => this.#cleaner.wake());
+    this.proposals = new ProposalQueue(context, this.reader.gate, this.keys);
+    this.names = new Names(context, this.proposals, this.reader.gate);
+    this.transfer = new LeadershipTransfer(context, this.proposals);
+    this.messages = new PeerMessages(context);
+    const pins = new TransferPins(
+      () => MAX_HELD_BACK_SEGMENTS * this.proposals.settings.segmentBytes,
+    );
+    const tier = new RemoteTier(context, this.proposals, () => this.#cleaner.wake());
+    this.#cleaner = new Cleaner(context, pins, tier, this.keys);
+    this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
+      this.#applied(index, term),
+    );
+    this.#entryRepair = new EntryRepair(context, this.#applier, () => this.#followCorruption());
+    this.#scrubber =
+      scrubBytesPerSecond === undefined ? undefined : new Scrubber(context, scrubBytesPerSecond);
+    this.fileRepair = new FileRepair(context, this.#cleaner);
+    this.fileServer = new FileServer(context);
+    this.snapshotSender = new SnapshotSender(context, pins, this.fileRepair);
+    this.snapshotReceiver = new SnapshotReceiver(context, this.#cleaner, (checkpoint, keepSuffix) =>
+      this.#restore(checkpoint, keepSuffix),
+    );
+    this.maintenance = new LogMaintenance(context, this.proposals, this.#cleaner, tier, [
+      this.snapshotSender,
+      this.snapshotReceiver,
+      this.fileRepair,
+    ]);
+    this.members = new MemberChanges(context, this.proposals, this.transfer, this.snapshotSender);
+    this.#effects = new Effects(context, this, this.#applier);
+    core.attach((effect, payload) => this.#effects.run(effect, payload));
+    this.leader.onChange((led) => this.#leaderChanged(led));
+    this.#wasMember = this.#isMember();
+    this.#applier.recovered(restored.changes);
+  }
+
+  /** Recovers the log. The replica sends nothing before `start`. */
+  static async open(
+    node: NodeContext,
+    directory: DataDirectory,
+    validation: PeerValidation,
+  ): Promise<Replica> {
+    const { members, options, tracer, random } = node;
+    const founding = members.membership;
+    const events = new LogEvents(node);
+    const { log, compacted, restored, notes } = await recoverLog(node, directory, events);
+    traceCorrupt(tracer, log.faulty);
+    const { changes, state } = restored;
+    const remote = remoteLogOf(node, directory, state);
+    needKeys({ ...node, compacted, log, remote }, keysWith(state.keys, changes), changes);
+    const configuration = restored.configurations.at(-1);
+    if (configuration !== undefined) members.changed(configuration);
+    const ignored = members.ignoredVoters;
+    if (ignored !== undefined) tracer.trace("voters.ignored", ignored);
+    // A disk that lost its votes has an id since then that nobody counts before the log names it.
+    const mayVote = validation.ownDiskIsVoter;
+    const config = { ...options, mayVote, membership: founding };
+    const core = new CoreLoop(node, new Raft(config, random));
+    const context: ReplicaContext = {
+      ...node,
+      core,
+      validation,
+      time: new LogTime(node, validation),
+      leader: new LeaderView(node.members),
+      directory,
+      log,
+      compacted,
+      remote,
+      state,
+      unrepaired: new Unrepaired({ ...node, compacted, directory, log, remote, state }),
+    };
+    const replica = new Replica(context, core, restored);
+    events.replica = replica;
+    for (const note of notes) tracer.trace("log.opened", { note });
+    const terms = tracer.detailed ? { terms: termRunsText(log.terms()) } : {};
+    const { index: checkpoint } = restored.committed ?? {};
+    const { index: lastIndex } = log.tail.last;
+    tracer.trace("log.opened", { lastIndex, mayVote, checkpoint, ...terms });
+    if (configuration !== undefined) {
+      const { index, membership } = configuration;
+      tracer.trace("members.changed", { index, ...memberFacts(membership) });
+    }
+    return replica;
+  }
+
+  start(): void {
+    const { core, directory, log, members, tracer } = this.#context;
+    const { currentTerm, votedFor } = directory.hardState.current;
+    const { configurations, unread } = this.#restored;
+    const { last } = log.tail;
+    this.#started = true;
+    core.post({
+      type: "started",
+      hardState: { currentTerm, votedFor },
+      log: { ...log.terms(), configurations, unread },
+      firstFaulty: log.faulty[0]?.index,
+      committed: this.#restored.committed?.index,
+      settled: log.segments().findLast(({ state }) => state === "sealed")?.lastIndex,
+    });
+    this.snapshotReceiver.start();
+    this.keys.applied();
+    this.maintenance.start(this.#restored);
+    for (const peer of members.peers) {
+      const admitted = this.#context.validation.isAdmitted(peer);
+      core.post({ type: "peerAdmitted", peer, admitted });
+    }
+    this.#entryRepair.start();
+    this.fileRepair.look();
+    this.#scrubber?.start();
+    tracer.trace("node.ready", { lastIndex: last.index, term: currentTerm });
+  }
+
+  /** Whether appends succeed here, or this node knows the leader. */
+  get healthy(): boolean {
+    const { role, leaderId, stoppedBy } = this.leader;
+    if (stoppedBy !== undefined) return false;
+    return this.proposals.open || (role === "follower" && leaderId !== undefined);
+  }
+
+  /** Whether this node leads, and `nodeId` is none of the members, which are committed. */
+  hasRemoved(nodeId: NodeId): boolean {
+    const { commitIndex, configuration, ready } = this.core.status();
+    const { index, membership } = configuration;
+    return ready && index > 0 && index <= commitIndex && !membersOf(membership).has(nodeId);
+  }
+
+  /**
+   * Whether a committed entry has named this node. If not, it may have its log from a leader that
+   * lost the entry which added it.
+   */
+  get wasMember(): boolean {
+    return this.#wasMember;
+  }
+
+  /** Answers a peer that asks whether this node has an entry that the peer lacks. */
+  fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer> {
+    this.messages.confirmations.asked(from, request);
+    this.snapshotSender.requested(from, request.index);
+    return this.#entryRepair.answer(request);
+  }
+
+  diskSpaceChanged(low: boolean): void {
+    const { core, fail, remote } = this.#context;
+    core.post({ type: "diskSpaceChanged", low });
+    if (low) remote.freeSpace().catch(fail);
+  }
+
+  /** More of the log is corrupt than before. */
+  corruptionFound(): void {
+    // `start` repairs what was found while the log was recovered.
+    if (this.#started) this.#entryRepair.start();
+  }
+
+  status(): Pick<
+    NodeStatus,
+    "raft" | "corruption" | "voter" | "logStartOffset" | "highWatermark" | "nextOffset"
+  > {
+    const { core, log, state } = this.#context;
+    return {
+      // The core does not wait for every corrupt entry.
+      raft: { ...core.status(), firstFaulty: log.faulty[0]?.index },
+      corruption: this.#context.unrepaired.status(),
+      voter: this.#context.validation.ownDiskIsVoter,
+      logStartOffset: this.reader.logStartOffset,
+      highWatermark: state.highWatermark,
+      nextOffset: log.tail.nextOffset,
+    };
+  }
+
+  segments(): NodeStatus["segments"] {
+    return this.#context.log.segments();
+  }
+
+  terms(): LogTerms {
+    return this.#context.log.terms();
+  }
+
+  /** What the metrics of the replica are computed from. */
+  view(): ReplicaView {
+    const { core, log, state } = this.#context;
+    const { peers, commitIndex, appliedIndex } = core.status();
+    const groups = state.names.all().filter(({ kind }) => kind === "group");
+    const atStart = this.#restored.committed?.index ?? 0;
+    return {
+      log,
+      peers,
+      groups: groups.map(({ id, next }) => ({ id, lag: Math.max(0, state.highWatermark - next) })),
+      pendingProposals: this.proposals.pending,
+      committed: Math.max(0, commitIndex - atStart),
+      applied: Math.max(0, appliedIndex - atStart),
+    };
+  }
+
+  /** Steps and sends nothing from now on; all calls that wait end with `error`. */
+  stop(error: LogError): void {
+    this.core.stop();
+    this.#effects.stop();
+    this.#entryRepair.stop();
+    this.#scrubber?.stop();
+    this.messages.confirmations.stop();
+    this.snapshotSender.abort();
+    this.snapshotReceiver.stop();
+    this.fileRepair.stop();
+    this.fileServer.stop();
+    this.#ended = this.maintenance.stop();
+    this.members.stop(error);
+    this.transfer.stop(error);
+    this.proposals.close(error);
+    this.keys.stop();
+    this.reader.close();
+  }
+
+  /** Waits for disk work, and closes the files. To be called after `stop`. */
+  async close(): Promise<void> {
+    await this.#ended;
+    await this.snapshotReceiver.close();
+    await this.fileRepair.close();
+    await this.#context.remote.close();
+    await this.#context.compacted.close();
+    await this.#context.log.close();
+  }
+
+  #leaderChanged(led: boolean): void {
+    const leads = this.leader.role === "leader";
+    if (led && !leads) {
+      this.#context.metrics.peers.steppedDown();
+      this.#context.transport.closeStreams();
+      this.snapshotSender.abort();
+      this.maintenance.steppedDown();
+    }
+    this.proposals.leaderChanged(led);
+    this.names.leaderChanged(led);
+    this.transfer.leaderChanged();
+    this.members.leaderChanged();
+    if (!led && leads) this.#entryRepair.askAgain();
+  }
+
+  /** All up to `index` is applied. The trace shows the order of what follows. */
+  #applied(index: LogIndex, term: Term | undefined): void {
+    const { core, leader, state, tracer, metrics } = this.#context;
+    tracer.detail("entry.applied", { index, ofTerm: term });
+    metrics.proposals.applied(index);
+    if (state.settings !== this.#settings) {
+      this.#settings = state.settings;
+      tracer.trace("settings.applied", { ...state.settings });
+    }
+    this.#followKeys();
+    this.#followVersion(state.clusterVersion);
+    this.#followMembers(state.configuration);
+    this.proposals.acknowledge(index, term);
+    this.transfer.applied(index);
+    this.reader.applied(term === leader.term);
+    this.keys.applied();
+    core.post({ type: "applied", index });
+    this.maintenance.applied();
+    this.proposals.openSoon();
+  }
+
+  /** Reports corruption that the other nodes could not repair, whenever that changes. */
+  #followCorruption(): void {
+    const { leader, tracer, unrepaired } = this.#context;
+    const { what: reason, fix } = unrepaired.status() ?? {};
+    if (reason !== undefined && reason !== this.#unrepaired)
+      tracer.trace("entry.unrepaired", { reason, fix });
+    this.#unrepaired = reason;
+    const { stopError } = unrepaired;
+    if (stopError?.message === leader.stoppedBy?.message) return;
+    leader.stopped(stopError);
+    if (leader.lostEntry !== undefined) this.reader.gate.refuse(leader.lostEntry);
+  }
+
+  #followVersion(version: number): void {
+    if (version <= this.#context.validation.clusterVersion) return;
+    this.#context.tracer.trace("cluster.upgraded", { version });
+    this.#context.validation.reachedVersion(version).catch(this.#context.fail);
+  }
+
+  #followKeys(): void {
+    const { fail, state, tracer } = this.#context;
+    const { keys } = state;
+    if (keys === this.#keys) return;
+    this.#keys = keys;
+    try {
+      needKeys(this.#context, keys);
+      tracer.trace("key.changed", { ...keys.at(-1) });
+    } catch (thrown) {
+      fail(thrown);
+    }
+  }
+
+  #followMembers(configuration: Configuration | undefined): void {
+    if (configuration === undefined || configuration === this.#configuration) return;
+    this.#configuration = configuration;
+    this.#wasMember ||= this.#isMember();
+    this.members.applied();
+    this.members.look();
+    this.#context.validation.membersCommitted(configuration.membership).catch(this.#context.fail);
+  }
+
+  /** By the entries that are applied; before any names members, those who founded the cluster. */
+  #isMember(): boolean {
+    const { directory, nodeId, state } = this.#context;
+    const founders = directory.identity.current.cluster?.voters ?? [];
+    const { membership = { voters: founders.map((one) => one.nodeId) } } =
+      state.configuration ?? {};
+    return membersOf(membership).has(nodeId);
+  }
+
+  /** A snapshot replaced the whole log or, with `keepSuffix`, all up to its last entry. */
+  #restore({ start, state: image }: Checkpoint, keepSuffix: boolean): void {
+    const { core, state, unrepaired } = this.#context;
+    const { last, nextOffset } = start;
+    if (!keepSuffix || state.appliedIndex < last.index)
+      state.install(decodeStateImage(image), { index: last.index, nextOffset });
+    if (!keepSuffix) this.#applier.reset();
+    this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
+    this.keys.applied();
+    this.maintenance.stateReplaced();
+    this.reader.applied(false);
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
+    if (keepSuffix) this.#applier.compactedLogReplaced(last.index);
+  }
+}
+
+/** What the log reports: traced at once, and passed on to the replica as soon as there is one. */
+class LogEvents implements LogListener {
+  replica: Replica | undefined;
+  readonly #context: NodeContext;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  persisted(last: EntryId): void {
+    this.#context.tracer.detail("disk.synced", { index: last.index, ofTerm: last.term });
+    this.replica?.proposals.traced.synced(last.index);
+    this.replica?.core.post({ type: "entriesPersisted", last });
+    this.replica?.transfer.persisted(last.index);
+  }
+
+  failed(error: FatalError): void {
+    this.#context.fail(error);
+  }
+
+  damaged(entries: readonly FaultyEntry[]): void {
+    traceCorrupt(this.#context.tracer, entries);
+    this.replica?.corruptionFound();
+  }
+
+  segmentRebuilt({ file }: SegmentStatus, what: string): void {
+    this.#context.tracer.trace("segment.rebuilt", { file, what });
+  }
+
+  segmentRolled({ file, firstIndex }: SegmentStatus): void {
+    this.#context.tracer.trace("segment.rolled", { file, firstIndex });
+  }
+
+  segmentSealed(segment: SegmentStatus): void {
+    const { file, lastIndex } = segment;
+    this.#context.tracer.trace("segment.sealed", { file, lastIndex });
+    this.replica?.maintenance.segmentSealed(segment);
+  }
+}
+
+/** Reads through a cache on this node's disk. */
+function remoteLogOf(
+  { fileSystem, options, remoteStore, scheduler }: NodeContext,
+  { space }: DataDirectory,
+  state: LogState,
+): RemoteLog {
+  const segments = () => state.remote?.segments ?? [];
+  if (remoteStore === undefined) return new RemoteLog(segments);
+  const store = withDeadlines(remoteStore, scheduler);
+  const cache = new BlockCache({
+    fileSystem,
+    directory: join(options.dataDirectory, REMOTE_CACHE_DIRECTORY),
+    maxBytes: options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES,
+    hasRoomFor: (bytes) => space.hasRoomFor(bytes),
+    async fetch(object, position, length) {
+      const found = await store.get(object, position, length);
+      if (found === undefined) throw missing(store, object);
+      return found;
+    },
+  });
+  return new RemoteLog(segments, store, cache);
+}
+
+function traceCorrupt(tracer: Tracer, entries: readonly FaultyEntry[]): void {
+  for (const { index, term: ofTerm, file, position } of entries)
+    tracer.trace("entry.damaged", { index, ofTerm, file, position });
+}
+
+/**
+ * Recovers the log, then the compacted log, then the state from the newest intact checkpoint.
+ * @throws FatalError("corruption") naming the place
+ */
+async function recoverLog(
+  context: NodeContext,
+  directory: DataDirectory,
+  events: LogEvents,
+): Promise<{
+  readonly log: WriteAheadLog;
+  readonly compacted: CompactedLog;
+  readonly restored: RestoredState;
+  readonly notes: readonly string[];
+}> {
+  const { options, fileSystem, members } = context;
+  const log = await directory.openLog(events);
+  const notes: string[] = [];
+  const { checkpoints, disks, identity } = directory;
+  // Those that were added later are in the log, which is not read yet; their disks are known.
+  const hasPeers = members.peers.length > 0 || disks.current.marks.size > 0;
+  const offsetAfter = (index: LogIndex) =>
+    index <= log.start.last.index ? log.start.nextOffset : log.offsetAfter(index);
+  const corruptionFound = () => events.replica?.fileRepair.look();
+  const compacted = await CompactedLog.open({
+    fileSystem,
+    directory: join(options.dataDirectory, SNAPSHOT_DIRECTORY),
+    logDirectory: join(options.dataDirectory, LOG_DIRECTORY),
+    hardState: directory.hardState,
+    bytesPerSecond: options.cleanerBytesPerSecond ?? 0,
+    workers: context.compactionWorkers,
+    notes,
+    // Only another node can repair the compacted log.
+    peerRepair: hasPeers ? { offsetAfter, corruptionFound } : undefined,
+  });
+  await fetchStartCheckpoint(context, log, checkpoints);
+  const restored = await restoreState(log, checkpoints, originOf(identity.current));
+  return { log, compacted, restored, notes: [...directory.notes, ...notes] };
+}

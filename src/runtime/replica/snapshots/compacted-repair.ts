@@ -1,0 +1,195 @@
+import type { NodeId, Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { FetchedFiles } from "../../../storage/compaction/compacted-files.ts";
+import {
+  type CompactedFile,
+  decodeManifest,
+  type Manifest,
+} from "../../../storage/compaction/manifest.ts";
+import { join, SNAPSHOT_DIRECTORY } from "../../../storage/disk/layout.ts";
+import type { FilePiece, FileWanted, PeerTransport } from "../../../transport/peer-transport.ts";
+import { bytesOf } from "../maintenance/retention.ts";
+import type { SnapshotStatus } from "../../node-api.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+type Pieces = Pick<PeerTransport, "fetchPiece">;
+
+interface Receiving {
+  readonly peer: NodeId;
+  readonly totalBytes: number;
+  bytes: number;
+}
+
+/**
+ * Repairs the compacted log with another node's files. If the other node has files with the same
+ * records as the corrupt ones, it fetches only those; else it takes over the other node's compacted
+ * log, and fetches all files that differ.
+ */
+export class CompactedRepair {
+  readonly #context: ReplicaContext;
+  readonly #files: FetchedFiles;
+  /** As the node's, and notes a peer that does not answer. */
+  readonly #transport: Pieces;
+  /** Whether the peer of the latest run has answered that it cannot give what is corrupt here. */
+  isRefused = false;
+  #receiving: Receiving | undefined;
+  #stopped = false;
+
+  constructor(context: ReplicaContext) {
+    const { fileSystem, options } = context;
+    this.#context = context;
+    this.#transport = {
+      fetchPiece: (peer, request, timeoutMs) =>
+        context.transport.fetchPiece(peer, request, timeoutMs).catch((thrown: unknown) => {
+          this.isRefused = false;
+          throw thrown;
+        }),
+    };
+    this.#files = new FetchedFiles(fileSystem, join(options.dataDirectory, SNAPSHOT_DIRECTORY));
+  }
+
+  transfers(): SnapshotStatus["transfers"] {
+    return this.#receiving === undefined ? [] : [{ ...this.#receiving, direction: "receiving" }];
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  /**
+   * @returns whether no corruption is known any more
+   * @throws LogError with the reason why nothing was repaired | FatalError("io")
+   */
+  async run(peer: NodeId): Promise<boolean> {
+    const { compacted, tracer } = this.#context;
+    this.isRefused = true;
+    const bytes = await fetchWhole(this.#transport, peer, { kind: "manifest" });
+    const theirs = bytes && decodeManifest(bytes);
+    if (theirs === undefined || typeof theirs === "string") return false;
+    // One of the two nodes has yet to catch up.
+    this.isRefused = this.#fits(theirs);
+    if (!this.isRefused) return false;
+    const target = this.#repairedWith(theirs) ?? theirs;
+    const damaged = new Set(compacted.damage.map(({ file }) => file)).size;
+    const lacking = compacted.lacking(target);
+    if (!(await this.#fetch(peer, lacking))) return false;
+    await compacted.repair(target, this.#files.paths);
+    await this.#files.discard();
+    const sentBytes = bytesOf(lacking);
+    tracer.trace("snapshot.mended", { from: peer, lastIndex: target.index, damaged, sentBytes });
+    return true;
+  }
+
+  /** Deletes fetched files that are not needed: a snapshot may have replaced the corrupt files. */
+  async end(): Promise<void> {
+    if (this.#files.paths.size > 0) await this.#files.discard();
+  }
+
+  /** Whether all its entries are applied here, and this node could compact up to its index. */
+  #fits({ index }: Manifest): boolean {
+    const { upTo } = this.#context.compacted;
+    return (
+      index === upTo.index || (index > upTo.index && index <= this.#context.state.snapshot.index)
+    );
+  }
+
+  /**
+   * This node's manifest, with the other node's files in place of the corrupt ones; absent: the
+   * other node does not have all of them.
+   */
+  #repairedWith(theirs: Manifest): Manifest | undefined {
+    const { compacted } = this.#context;
+    const ours = compacted.manifest;
+    if (ours === undefined) return undefined;
+    const corrupt = new Set(compacted.lacking(ours));
+    const files: CompactedFile[] = [];
+    for (const file of ours.files) {
+      const found = corrupt.has(file) ? findSame(file, ours, theirs) : file;
+      if (found === undefined) return undefined;
+      files.push(found);
+    }
+    // The other node's files may lack the records below its log start.
+    const logStartOffset = Math.min(theirs.logStartOffset, ours.nextOffset) as Offset;
+    return { ...ours, logStartOffset, files };
+  }
+
+  async #fetch(peer: NodeId, lacking: readonly CompactedFile[]): Promise<boolean> {
+    const wanted = lacking.filter(({ sha256 }) => !this.#files.paths.has(sha256));
+    const totalBytes = bytesOf(wanted);
+    const { freeBytes, low } = await this.#context.directory.space.check();
+    if (wanted.length > 0 && (low || freeBytes < totalBytes))
+      throw new LogError("STORAGE_FULL", `no room for ${totalBytes} bytes`);
+    const receiving = { peer, totalBytes, bytes: 0 };
+    this.#receiving = receiving;
+    try {
+      for (const file of wanted) if (!(await this.#fetchFile(receiving, file))) return false;
+      return true;
+    } finally {
+      this.#receiving = undefined;
+    }
+  }
+
+  #fetchFile(receiving: Receiving, file: CompactedFile): Promise<boolean> {
+    const wanted = { kind: "compacted" as const, sha256: file.sha256 };
+    return this.#files.fetch(file, async (position) => {
+      if (this.#stopped) return undefined;
+      const piece = await fetchPiece(this.#transport, receiving.peer, wanted, position);
+      receiving.bytes += piece?.bytes.length ?? 0;
+      return piece?.bytes;
+    });
+  }
+}
+
+/**
+ * The file of `theirs` that has the records of `file`, which is one of `ours`. Encrypted files have
+ * other bytes on each node. There it must cover the same offsets with as many records and bytes, in
+ * a log that was compacted as far: with an equal `cleanTo`, neither node can have dropped a
+ * tombstone whose older records the other one still holds.
+ */
+function findSame(
+  file: CompactedFile,
+  ours: Manifest,
+  theirs: Manifest,
+): CompactedFile | undefined {
+  const isAsFar = theirs.index === ours.index && theirs.cleanTo === ours.cleanTo;
+  const counts = ["baseOffset", "nextOffset", "records", "bytes"] as const;
+  return theirs.files.find(
+    (other) =>
+      other.sha256 === file.sha256 ||
+      (isAsFar && counts.every((count) => other[count] === file[count])),
+  );
+}
+
+/** The first piece has less time: the peer may be down. */
+const FIRST_TIMEOUT_MS = 1000;
+const PIECE_TIMEOUT_MS = 5000;
+/** Largest file that is held in memory: a checkpoint, or a manifest of very many files. */
+const MAX_WHOLE_BYTES = 64 << 20;
+
+/** Fetches the next bytes of a peer's file; absent: it does not have them, or is not reachable. */
+function fetchPiece(
+  transport: Pieces,
+  peer: NodeId,
+  file: FileWanted,
+  position: number,
+): Promise<FilePiece | undefined> {
+  const timeoutMs = position === 0 ? FIRST_TIMEOUT_MS : PIECE_TIMEOUT_MS;
+  return transport.fetchPiece(peer, { file, position }, timeoutMs).catch(() => undefined);
+}
+
+/** Fetches a small file; absent: the peer does not have it, or is not reachable. */
+export async function fetchWhole(
+  transport: Pieces,
+  peer: NodeId,
+  file: FileWanted,
+): Promise<Uint8Array | undefined> {
+  const pieces: Uint8Array[] = [];
+  for (let at = 0; ; ) {
+    const piece = await fetchPiece(transport, peer, file, at);
+    if (piece === undefined || piece.totalBytes > MAX_WHOLE_BYTES) return undefined;
+    pieces.push(piece.bytes);
+    at += piece.bytes.length;
+    if (at === piece.totalBytes) return Buffer.concat(pieces);
+    if (piece.bytes.length === 0 || at > piece.totalBytes) return undefined;
+  }
+}

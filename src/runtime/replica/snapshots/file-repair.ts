@@ -1,0 +1,204 @@
+import type { LogIndex, NodeId } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { deferred } from "../../../common/promises.ts";
+import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
+import { newestInLog } from "../../../storage/recovery/recover-log.ts";
+import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
+import { type CheckpointStore, isIntact } from "../../../storage/snapshots/checkpoints.ts";
+import type { LogStart } from "../../../storage/types.ts";
+import type { NodeContext } from "../../context.ts";
+import type { Cleaner } from "../maintenance/cleaner.ts";
+import type { SnapshotStatus } from "../../node-api.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { CompactedRepair, fetchWhole } from "./compacted-repair.ts";
+
+/** Pause after all peers were asked in vain; it doubles each time, up to the maximum. */
+const RETRY_MS = 1000;
+const RETRY_MS_MAX = 30_000;
+
+/**
+ * Repairs the files at the beginning of the log from other nodes' files: the checkpoint at its
+ * start, and the compacted log. Neither is part of Raft's log (docs/repair.md).
+ */
+export class FileRepair {
+  readonly #context: ReplicaContext;
+  readonly #compactedRepair: CompactedRepair;
+  /** Continues after a repair. */
+  readonly #cleaner: Pick<Cleaner, "wake">;
+  /** What was traced since the repair began: each fact is traced once. */
+  readonly #traced = new Set<string>();
+  #wasRefusedByAll = false;
+  #running = false;
+  #ended: Promise<void> = Promise.resolve();
+  #stopped = false;
+  #endPause: (() => void) | undefined;
+
+  constructor(context: ReplicaContext, cleaner: Pick<Cleaner, "wake">) {
+    this.#context = context;
+    this.#compactedRepair = new CompactedRepair(context);
+    this.#cleaner = cleaner;
+  }
+
+  /** Starts a repair if anything is corrupt. */
+  look(): void {
+    if (this.#stopped) return;
+    for (const { file, position, what } of this.#context.compacted.damage)
+      this.#traceOnce("snapshot.damaged", `byte ${position}: ${what}`, { file });
+    if (this.#running || this.#context.members.peers.length === 0 || !this.#isNeeded()) return;
+    this.#running = true;
+    this.#ended = this.#run().catch(this.#context.fail);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#compactedRepair.stop();
+    this.#endPause?.();
+  }
+
+  /** Resolves when nothing is written any more, after `stop`. */
+  close(): Promise<void> {
+    return this.#ended;
+  }
+
+  transfers(): SnapshotStatus["transfers"] {
+    return this.#compactedRepair.transfers();
+  }
+
+  #isNeeded(): boolean {
+    return (
+      this.#context.compacted.damage.length > 0 ||
+      missingCheckpoint(this.#context.log, this.#context.directory.checkpoints) !== undefined
+    );
+  }
+
+  async #run(): Promise<void> {
+    for (let waitMs = RETRY_MS; !this.#stopped && this.#isNeeded(); ) {
+      const repaired = await this.#askPeers();
+      if (this.#stopped) return;
+      if (repaired) this.#cleaner.wake();
+      else await this.#pause(waitMs);
+      waitMs = repaired ? RETRY_MS : Math.min(2 * waitMs, RETRY_MS_MAX);
+    }
+    this.#noteRefusals(false);
+    await this.#compactedRepair.end();
+    this.#running = false;
+    this.#traced.clear();
+  }
+
+  /** @returns whether anything was repaired */
+  async #askPeers(): Promise<boolean> {
+    const { log, compacted, directory, members } = this.#context;
+    const { checkpoints } = directory;
+    let refusals = 0;
+    for (const peer of members.peers) {
+      try {
+        const index = missingCheckpoint(log, checkpoints);
+        const fetched =
+          index !== undefined &&
+          (await fetchCheckpoint(this.#context, log, checkpoints, peer, index));
+        if (fetched) return true;
+        if (compacted.damage.length === 0) continue;
+        if (await this.#compactedRepair.run(peer)) return true;
+        if (this.#compactedRepair.isRefused) refusals++;
+      } catch (thrown) {
+        if (!(thrown instanceof LogError)) throw thrown;
+        this.#traceOnce("upkeep.delayed", `repair from ${peer} failed: ${thrown.message}`);
+      }
+      if (this.#stopped) return false;
+    }
+    this.#noteRefusals(refusals === members.peers.length);
+    return false;
+  }
+
+  /** One round proves nothing: a peer may be about to finish the same compaction. */
+  #noteRefusals(byAll: boolean): void {
+    this.#context.unrepaired.areFilesLost = byAll && this.#wasRefusedByAll;
+    this.#wasRefusedByAll = byAll;
+  }
+
+  #traceOnce(
+    event: "snapshot.damaged" | "upkeep.delayed",
+    reason: string,
+    facts: { readonly file?: string } = {},
+  ): void {
+    const { size } = this.#traced;
+    if (this.#traced.add(`${facts.file} ${reason}`).size > size)
+      this.#context.tracer.trace(event, { ...facts, reason });
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    const { promise, resolve } = deferred<void>();
+    const cancel = this.#context.scheduler.after(delayMs, () => resolve());
+    this.#endPause = () => {
+      cancel();
+      resolve();
+    };
+    return promise;
+  }
+}
+
+/** How often a start asks all peers for a checkpoint: they may be starting as well. */
+const START_ROUNDS = 10;
+const START_PAUSE_MS = 1000;
+
+/**
+ * Fetches the checkpoint at the start of the log, if the log has no intact one to start from. If no
+ * peer has it, the start then fails and names what is lost.
+ */
+export async function fetchStartCheckpoint(
+  context: NodeContext,
+  log: WriteAheadLog,
+  checkpoints: CheckpointStore,
+): Promise<void> {
+  const { members, scheduler } = context;
+  const { index } = log.start.last;
+  if (members.peers.length === 0 || index === 0) return;
+  if ((await newestInLog(checkpoints, log)) !== undefined) return;
+  for (let round = 1; round <= START_ROUNDS; round++) {
+    for (const peer of members.peers)
+      if (await fetchCheckpoint(context, log, checkpoints, peer, index)) return;
+    if (round < START_ROUNDS)
+      await new Promise<void>((resolve) => void scheduler.after(START_PAUSE_MS, () => resolve()));
+  }
+}
+
+/**
+ * The index at which the log starts, if its checkpoint is absent or corrupt. This node cannot write
+ * it again, because the entries before it are deleted, and sends no snapshot without it.
+ */
+function missingCheckpoint(
+  log: Pick<WriteAheadLog, "start">,
+  checkpoints: Pick<CheckpointStore, "list">,
+): LogIndex | undefined {
+  const { index } = log.start.last;
+  return index === 0 || isIntact(checkpoints, index) ? undefined : index;
+}
+
+/** A checkpoint is a function of the log, so all nodes have the same. @returns whether it came */
+async function fetchCheckpoint(
+  { transport, tracer }: NodeContext,
+  log: Pick<WriteAheadLog, "start">,
+  checkpoints: Pick<CheckpointStore, "save">,
+  peer: NodeId,
+  index: LogIndex,
+): Promise<boolean> {
+  const bytes = await fetchWhole(transport, peer, { kind: "checkpoint", index });
+  const decoded = bytes && decodeCheckpoint(bytes);
+  if (decoded?.kind !== "valid") return false;
+  const { checkpoint } = decoded;
+  // The log may start later by now.
+  if (!isSame(checkpoint.start, log.start)) return false;
+  await checkpoints.save(checkpoint);
+  tracer.trace("snapshot.mended", { from: peer, lastIndex: index });
+  return true;
+}
+
+/** Equal chains mean equal histories. */
+function isSame(one: LogStart, other: LogStart): boolean {
+  return (
+    one.last.index === other.last.index &&
+    one.last.term === other.last.term &&
+    one.nextOffset === other.nextOffset &&
+    one.chain === other.chain
+  );
+}

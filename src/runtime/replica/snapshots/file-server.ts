@@ -1,0 +1,146 @@
+import { LogIndex, type NodeId } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { SNAPSHOT_CHUNK_BYTES } from "../../../common/limits.ts";
+import type { Cancel } from "../../../common/ports.ts";
+import {
+  type CompactedExport,
+  type ExportedFile,
+  fileInMemory,
+} from "../../../storage/compaction/types.ts";
+import { isAbsent, withFile } from "../../../storage/disk/file-system.ts";
+import { readAt, unlessDeleted } from "../../../storage/disk/files.ts";
+import { join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
+import type { FilePiece, FileWanted, PieceRequest } from "../../../transport/peer-transport.ts";
+import type { ImmutableFile } from "../../node-api.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+/** How long exported files stay after a peer's last request. */
+const KEPT_MS = 30_000;
+
+/** Whoever makes a backup reads like a peer. No node has this name. */
+const BACKUP_READER = "(backup)" as NodeId;
+
+/** The compacted files that one peer reads. */
+interface Session {
+  readonly exported: CompactedExport;
+  cancel: Cancel;
+}
+
+/**
+ * Serves pieces of this node's checkpoints and compacted files to peers whose own are corrupt, and
+ * of its sealed segments, too, to backups. It verifies nothing: the reader knows the SHA-256.
+ */
+export class FileServer {
+  readonly #context: ReplicaContext;
+  readonly #sessions = new Map<NodeId, Session>();
+  #stopped = false;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+  }
+
+  /** Absent: this node does not have the file, or knows that it is corrupt. */
+  async piece(from: NodeId, { file, position }: PieceRequest): Promise<FilePiece | undefined> {
+    if (this.#stopped) return undefined;
+    try {
+      const found = await this.#find(from, file, position);
+      if (found === undefined) return undefined;
+      const left = Math.max(0, found.bytes - position);
+      const bytes = new Uint8Array(Math.min(left, SNAPSHOT_CHUNK_BYTES));
+      const filled = bytes.length === 0 ? 0 : await found.read(bytes, position);
+      return { totalBytes: found.bytes, bytes: bytes.subarray(0, filled) };
+    } catch (thrown) {
+      // Mostly corruption, which this node then repairs itself. A file may also be deleted while
+      // it is opened: another backup that asks for the manifest releases the files of this one.
+      if (thrown instanceof LogError || isAbsent(thrown)) return undefined;
+      this.#context.fail(thrown);
+      throw thrown;
+    }
+  }
+
+  /** As {@link piece}, for a backup. */
+  read(file: ImmutableFile, position: number): Promise<FilePiece | undefined> {
+    return file.kind === "segment"
+      ? this.#segmentPiece(file.index, position)
+      : this.piece(BACKUP_READER, { file, position });
+  }
+
+  async #segmentPiece(firstIndex: LogIndex, position: number): Promise<FilePiece | undefined> {
+    const { fileSystem, log, options } = this.#context;
+    const found = log.sealedSegment(firstIndex);
+    if (this.#stopped) return undefined;
+    try {
+      if (found === undefined) return await this.#remotePiece(firstIndex, position);
+      const path = join(join(options.dataDirectory, LOG_DIRECTORY), found.file);
+      return await unlessDeleted(fileSystem, path, () =>
+        withFile(fileSystem, path, "read", async (file) => {
+          const left = Math.max(0, found.bytes - position);
+          const bytes = await readAt(file, position, Math.min(left, SNAPSHOT_CHUNK_BYTES));
+          return { totalBytes: found.bytes, bytes };
+        }),
+      );
+    } catch (thrown) {
+      if (!(thrown instanceof LogError)) this.#context.fail(thrown);
+      return undefined;
+    }
+  }
+
+  /** A piece of a segment that only the remote store has. */
+  async #remotePiece(firstIndex: LogIndex, position: number): Promise<FilePiece | undefined> {
+    const { remote, state } = this.#context;
+    const found = state.remote?.segments.find((segment) => segment.firstIndex === firstIndex);
+    if (found === undefined) return undefined;
+    const bytes = await readAt(remote.fileOf(found), position, SNAPSHOT_CHUNK_BYTES);
+    return { totalBytes: found.bytes, bytes };
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    for (const from of [...this.#sessions.keys()]) this.#release(from);
+  }
+
+  async #find(from: NodeId, file: FileWanted, position: number): Promise<ExportedFile | undefined> {
+    if (file.kind === "checkpoint") {
+      const { directory, remote } = this.#context;
+      if (directory.checkpoints.list().some(({ index }) => index === file.index))
+        return fileInMemory("checkpoint", await directory.checkpoints.readFile(file.index));
+      const stored = await remote.checkpointBefore(LogIndex(file.index + 1));
+      return stored && fileInMemory("checkpoint", stored);
+    }
+    if (file.kind === "manifest" && position === 0 && !(await this.#begin(from))) return undefined;
+    const session = this.#sessions.get(from);
+    if (session === undefined) return undefined;
+    this.#keep(from, session);
+    const [manifest, ...files] = session.exported.files;
+    return file.kind === "manifest"
+      ? manifest
+      : files.find(({ sha256 }) => Buffer.from(sha256).toString("hex") === file.sha256);
+  }
+
+  /** Exports the compacted log for a peer that asks for the manifest. */
+  async #begin(from: NodeId): Promise<boolean> {
+    if (this.#context.compacted.upTo.index === 0) return false;
+    const exported = await this.#context.compacted.exportFiles("intact");
+    this.#release(from);
+    if (this.#stopped) {
+      exported.release().catch(this.#context.fail);
+      return false;
+    }
+    this.#sessions.set(from, { exported, cancel: () => undefined });
+    return true;
+  }
+
+  #keep(from: NodeId, session: Session): void {
+    session.cancel();
+    session.cancel = this.#context.scheduler.after(KEPT_MS, () => {
+      if (this.#sessions.get(from) === session) this.#release(from);
+    });
+  }
+
+  #release(from: NodeId): void {
+    const session = this.#sessions.get(from);
+    this.#sessions.delete(from);
+    session?.cancel();
+    session?.exported.release().catch(this.#context.fail);
+  }
+}

@@ -1,0 +1,345 @@
+import { assert } from "../../../common/assert.ts";
+import type { NodeId } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
+import { Sequencer } from "../../../common/promises.ts";
+import type { EntryId, InstallSnapshot } from "../../../raft/index.ts";
+import { decodeStateImage, type LogState } from "../../../statemachine/log-state.ts";
+import type { StagedFile } from "../../../storage/compaction/types.ts";
+import { join, SNAPSHOT_DIRECTORY } from "../../../storage/disk/layout.ts";
+import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
+import { IncomingSnapshot } from "../../../storage/snapshots/incoming-snapshot.ts";
+import type { Checkpoint } from "../../../storage/types.ts";
+import type {
+  SnapshotOffer,
+  SnapshotSink,
+  StagedSnapshot,
+} from "../../../transport/peer-transport.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { Cleaner } from "../maintenance/cleaner.ts";
+import type { SnapshotStatus } from "../../node-api.ts";
+import { CHECKPOINT_PART } from "./sender.ts";
+
+/** The transfer under way. */
+interface Receiving {
+  readonly from: NodeId;
+  readonly offer: SnapshotOffer;
+  bytes: number;
+}
+
+/** A complete snapshot, which the core installs or discards. */
+interface Verified {
+  readonly checkpoint: Checkpoint;
+  readonly compacted: readonly StagedFile[];
+}
+
+/** Rebuilds what was made of the entries that a snapshot replaced. */
+type Restore = (checkpoint: Checkpoint, keepSuffix: boolean) => void;
+
+/**
+ * Receives snapshots: stages and verifies one at a time, posts it to the core as InstallSnapshot,
+ * and replaces the log by it when the core says so.
+ */
+export class SnapshotReceiver {
+  readonly #context: ReplicaContext;
+  readonly #cleaner: Pick<Cleaner, "suspend" | "resume">;
+  readonly #restore: Restore;
+  /** Everything that touches the staged files, one job after the other. */
+  readonly #jobs = new Sequencer();
+  #incoming: IncomingSnapshot | undefined;
+  #receiving: Receiving | undefined;
+  #verified: Verified | undefined;
+  #installing = false;
+  #stopped = false;
+
+  /**
+   * @param restore called in the moment in which readers see the new log; with `keepSuffix` the
+   *   entries after the checkpoint stay
+   */
+  constructor(
+    context: ReplicaContext,
+    cleaner: Pick<Cleaner, "suspend" | "resume">,
+    restore: Restore,
+  ) {
+    this.#context = context;
+    this.#cleaner = cleaner;
+    this.#restore = restore;
+  }
+
+  /** Deletes what an earlier process staged, if the log has it by now. */
+  start(): void {
+    this.#run(async (incoming) => {
+      const { staged } = incoming;
+      if (staged !== undefined && this.#holds(staged.offer.last)) await incoming.discard();
+    }).catch(() => undefined);
+  }
+
+  /**
+   * What an earlier transfer has staged, so that the next one can continue.
+   * @throws LogError (rejects) with the reason why none may come
+   */
+  async staged(): Promise<StagedSnapshot | undefined> {
+    this.#checkFree();
+    return this.#run(({ staged }) => {
+      return Promise.resolve(staged && { hash: staged.offer.hash, bytes: staged.bytes });
+    });
+  }
+
+  /** Accepts an offer, and ends the transfer before it. @throws LogError (rejects) */
+  async offered(from: NodeId, offer: SnapshotOffer): Promise<SnapshotSink> {
+    this.#checkFree();
+    const { currentTerm } = this.#context.core.status();
+    if (offer.term < currentTerm)
+      throw this.#refused(from, new LogError("ABORTED", `term ${offer.term} is over`));
+    if (this.#holds(offer.last)) return this.#needless(from, offer);
+    // A follower's snapshot, which this node needs as leader, does not end a leader's transfer.
+    if (offer.leaderId !== from && this.#receiving !== undefined)
+      throw this.#refused(from, new LogError("BACKPRESSURE", "another one is on its way"));
+    return this.#run(async (incoming) => {
+      await this.#checkRoom(from, offer);
+      const position = await incoming.begin(offer);
+      const receiving: Receiving = { from, offer, bytes: position };
+      this.#receiving = receiving;
+      return this.#sink(receiving, position);
+    });
+  }
+
+  /** Installs the snapshot that was posted to the core last; posts `snapshotInstalled`. */
+  install({ last, keepSuffix }: { readonly last: EntryId; readonly keepSuffix: boolean }): void {
+    const verified = this.#verified;
+    assert(
+      verified !== undefined && isSame(verified.checkpoint.start.last, last),
+      "the core installs the snapshot that was offered",
+    );
+    this.#installing = true;
+    const quiet = this.#cleaner.suspend();
+    this.#run(async (incoming) => {
+      await (keepSuffix ? this.#replaceStart(verified, quiet) : this.#replaceLog(verified));
+      this.#cleaner.resume();
+      await incoming.discard();
+      this.#verified = undefined;
+      this.#installing = false;
+    }).catch((thrown: unknown) => {
+      // `#run` reports all other errors; a LogError means that staged files could not be placed.
+      if (thrown instanceof LogError && !this.#stopped) this.#context.fail(thrown);
+    });
+  }
+
+  /** Discards the snapshot that was posted to the core last, but no transfer under way. */
+  discard(): void {
+    if (this.#installing) return;
+    this.#verified = undefined;
+    this.#run(async (incoming) => {
+      if (this.#receiving === undefined) await incoming.discard();
+    }).catch(() => undefined);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#receiving = undefined;
+  }
+
+  /** Resolves when nothing touches the disk any more, after `stop`. */
+  async close(): Promise<void> {
+    await this.#jobs.run(async () => this.#incoming?.close());
+  }
+
+  transfers(): SnapshotStatus["transfers"] {
+    if (this.#receiving === undefined) return [];
+    const { from: peer, bytes, offer } = this.#receiving;
+    return [{ peer, direction: "receiving", bytes, totalBytes: offer.totalBytes }];
+  }
+
+  /** Whether this log has all entries up to `index`, committed and intact. */
+  #holds({ index }: EntryId): boolean {
+    const [faulty] = this.#context.log.faulty;
+    const isIntact = faulty === undefined || faulty.index > index;
+    return index <= this.#context.core.status().commitIndex && isIntact;
+  }
+
+  /** Takes no bytes: the core answers with what this log already holds. */
+  #needless(from: NodeId, offer: SnapshotOffer): SnapshotSink {
+    return {
+      position: offer.totalBytes,
+      write: () => Promise.reject(new LogError("INVALID_ARGUMENT", "nothing is missing")),
+      finish: () => Promise.resolve(this.#post(from, offer, { held: true })),
+      abandon: () => undefined,
+    };
+  }
+
+  #sink(receiving: Receiving, position: number): SnapshotSink {
+    const { from } = receiving;
+    const ifCurrent = (work: (incoming: IncomingSnapshot) => Promise<void>) =>
+      this.#run(async (incoming) => {
+        if (this.#receiving !== receiving)
+          throw new LogError("ABORTED", "another transfer took its place");
+        await work(incoming).catch((thrown: unknown) => {
+          this.#receiving = undefined;
+          throw thrown instanceof LogError ? this.#refused(from, thrown) : thrown;
+        });
+      });
+    return {
+      position,
+      write: (at, bytes) =>
+        ifCurrent(async (incoming) => {
+          await incoming.write(at, bytes);
+          receiving.bytes = at + bytes.length;
+        }),
+      finish: () => ifCurrent((incoming) => this.#finish(incoming, receiving)),
+      abandon: () => {
+        if (this.#receiving === receiving) this.#receiving = undefined;
+      },
+    };
+  }
+
+  async #finish(incoming: IncomingSnapshot, { from, offer }: Receiving): Promise<void> {
+    const [first, ...rest] = await incoming.finish();
+    const decoded = first?.name === CHECKPOINT_PART && decodeCheckpoint(await incoming.read(first));
+    const checkpoint = decoded && decoded.kind === "valid" ? decoded.checkpoint : undefined;
+    if (checkpoint === undefined || !isSame(checkpoint.start.last, offer.last))
+      return discardCorrupt(incoming, "the snapshot holds no checkpoint of what was offered");
+    const fault = checkpointFault(this.#context.state, checkpoint);
+    if (fault !== undefined) return discardCorrupt(incoming, fault);
+    // Before the core hears of it: once it decides to install the snapshot, nothing may fail.
+    const compacted = await incoming.extract(rest);
+    if (this.#stopped) return;
+    this.#receiving = undefined;
+    this.#verified = { checkpoint, compacted };
+    const { last, totalBytes } = offer;
+    const facts = { from, lastIndex: last.index, ofTerm: last.term, totalBytes };
+    this.#context.tracer.trace("snapshot.received", facts);
+    const { configuration } = decodeStateImage(checkpoint.state);
+    this.#post(from, offer, { configuration });
+  }
+
+  #post(
+    from: NodeId,
+    { term, leaderId, last }: SnapshotOffer,
+    staged: Pick<InstallSnapshot, "configuration" | "held"> = {},
+  ): void {
+    const message = { type: "InstallSnapshot" as const, term, leaderId, last, ...staged };
+    this.#context.core.post({ type: "received", from, message });
+  }
+
+  /** In the order of docs/log-life.md: a crash in between leaves the old log or the new one. */
+  async #replaceLog({ checkpoint, compacted }: Verified): Promise<void> {
+    const { start } = checkpoint;
+    await this.#context.directory.checkpoints.save(checkpoint);
+    const prepared = await this.#context.compacted.install(compacted);
+    const durable = this.#context.log.reset(start, { compactedTo: prepared.index });
+    // Readers see both new logs in the same moment, so that they find no gap.
+    prepared.show();
+    this.#restore(checkpoint, false);
+    await durable;
+    await prepared.adopt();
+    this.#installed(start.last);
+  }
+
+  /**
+   * Replaces the log up to the checkpoint, and keeps the entries after it, which this node may have
+   * acknowledged. A crash before `replaceCompacted` leaves the log as it is.
+   */
+  async #replaceStart({ checkpoint, compacted }: Verified, quiet: Promise<void>): Promise<void> {
+    const { start } = checkpoint;
+    const { last } = start;
+    await quiet;
+    await this.#context.directory.checkpoints.save(checkpoint);
+    // The log, or the compacted log, may start later than the snapshot by now.
+    const reached = Math.max(
+      this.#context.log.start.last.index,
+      this.#context.compacted.upTo.index,
+    );
+    const prepared =
+      reached >= last.index ? undefined : await this.#context.compacted.install(compacted);
+    const taken = (): void => {
+      prepared?.show();
+      this.#restore(checkpoint, true);
+    };
+    await this.#context.log.replaceCompacted(
+      start,
+      taken,
+      prepared && { compactedTo: prepared.index },
+    );
+    await prepared?.adopt();
+    this.#installed(last, { keepSuffix: true });
+  }
+
+  #installed(last: EntryId, how: { readonly keepSuffix?: true } = {}): void {
+    const facts = { lastIndex: last.index, ofTerm: last.term, ...how };
+    this.#context.tracer.trace("snapshot.installed", facts);
+    if (!this.#stopped) this.#context.core.post({ type: "snapshotInstalled", last });
+  }
+
+  async #checkRoom(from: NodeId, { totalBytes, hash }: SnapshotOffer): Promise<void> {
+    const { freeBytes, low } = await this.#context.directory.space.check();
+    const { staged } = this.#incoming ?? {};
+    const stagedBytes = staged?.offer.hash === hash ? staged.bytes : 0;
+    // Twice the size, because compacted files are copied out of the staged file.
+    if (!low && freeBytes >= 2 * totalBytes - stagedBytes) return;
+    const reason = `no room for a snapshot of ${totalBytes} bytes`;
+    throw this.#refused(from, new LogError("STORAGE_FULL", reason));
+  }
+
+  #checkFree(): void {
+    if (this.#stopped) throw new LogError("CLOSED", "the node is stopping");
+    if (this.#installing)
+      throw new LogError("BACKPRESSURE", "another snapshot is being installed here");
+  }
+
+  #refused(from: NodeId, error: LogError): LogError {
+    this.#context.tracer.trace("snapshot.refused", { from, reason: error.message });
+    return error;
+  }
+
+  /** A LogError ends the transfer; every other error ends the node. */
+  #run<T>(work: (incoming: IncomingSnapshot) => Promise<T>): Promise<T> {
+    return this.#jobs.run(async () => {
+      const { fileSystem, options, fail } = this.#context;
+      if (this.#stopped) throw new LogError("CLOSED", "the node is stopping");
+      try {
+        const directory = join(options.dataDirectory, SNAPSHOT_DIRECTORY);
+        this.#incoming ??= await IncomingSnapshot.open(fileSystem, directory);
+        return await work(this.#incoming);
+      } catch (thrown) {
+        if (!(thrown instanceof LogError)) fail(thrown);
+        throw thrown;
+      }
+    });
+  }
+}
+
+async function discardCorrupt(incoming: IncomingSnapshot, why: string): Promise<never> {
+  await incoming.discard();
+  throw new LogError("CORRUPT", why);
+}
+
+function isSame(one: EntryId, other: EntryId): boolean {
+  return one.index === other.index && one.term === other.term;
+}
+
+/**
+ * Why a received checkpoint cannot belong to the log of `state`; absent: it can. Checked before the
+ * core hears of the snapshot, because there is no way back afterwards.
+ */
+function checkpointFault(
+  { appliedIndex, highWatermark }: LogState,
+  { start, state: image }: Checkpoint,
+): string | undefined {
+  const { last, nextOffset, timestamp } = start;
+  if (nextOffset > MAX_RECEIVED_NUMBER || timestamp > MAX_RECEIVED_NUMBER)
+    return "the checkpoint has a number that is too large";
+  const tooLow = last.index >= appliedIndex && nextOffset < highWatermark;
+  const tooHigh = last.index <= appliedIndex && nextOffset > highWatermark;
+  if (tooLow || tooHigh)
+    return (
+      `offset ${nextOffset} follows entry ${last.index} there, ` +
+      `and ${highWatermark} follows ${appliedIndex} here`
+    );
+  try {
+    const { logStartOffset } = decodeStateImage(image);
+    return logStartOffset > nextOffset ? "the checkpoint's log begins after its end" : undefined;
+  } catch (thrown) {
+    if (thrown instanceof LogError) return thrown.message;
+    throw thrown;
+  }
+}

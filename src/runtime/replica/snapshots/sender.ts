@@ -1,0 +1,220 @@
+import { assert } from "../../../common/assert.ts";
+import type { LogIndex } from "../../../common/brand.ts";
+import { type NodeId, type Term } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import type { EntryId } from "../../../raft/index.ts";
+import { type ExportedFile, fileInMemory } from "../../../storage/compaction/types.ts";
+import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
+import {
+  decodeContents,
+  encodeContents,
+  hashOfContents,
+  type PlacedPart,
+} from "../../../storage/snapshots/snapshot-contents.ts";
+import type { SnapshotOffer, SnapshotSource } from "../../../transport/peer-transport.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { SnapshotStatus } from "../../node-api.ts";
+import type { TransferPins } from "../maintenance/cleaner.ts";
+import type { FileRepair } from "./file-repair.ts";
+
+/** How often the leader must ask for an entry before it gets a snapshot: others may have it. */
+const REQUESTS_BEFORE_SNAPSHOT = 3;
+/** Requested entries that are counted; a leader asks for far fewer at a time. */
+const MAX_COUNTED = 256;
+
+interface Transfer {
+  readonly abort: AbortController;
+  source: ContentSource | undefined;
+}
+
+/**
+ * Sends snapshots of this node's log: to followers that are too far behind, when the core says so,
+ * and to a leader with corrupt entries that this log no longer has (docs/repair.md).
+ */
+export class SnapshotSender {
+  readonly #context: ReplicaContext;
+  readonly #pins: TransferPins;
+  readonly #repair: Pick<FileRepair, "look">;
+  /** By receiver. */
+  readonly #transfers = new Map<NodeId, Transfer>();
+  /** How often `#requestedBy` has asked for each entry. */
+  readonly #requests = new Map<LogIndex, number>();
+  #requestedBy: NodeId | undefined;
+
+  constructor(context: ReplicaContext, pins: TransferPins, repair: Pick<FileRepair, "look">) {
+    this.#context = context;
+    this.#pins = pins;
+    this.#repair = repair;
+  }
+
+  /** Carries out the core's `sendSnapshot`. Posts `snapshotSent` once, also after a failure. */
+  send({ to, term }: { readonly to: NodeId; readonly term: Term }): void {
+    // The core sends one for each follower and term, so one under way is of an older term.
+    this.#transfers.get(to)?.abort.abort();
+    this.#transfer(to, term, this.#context.nodeId).then(
+      (last) => this.#context.core.post({ type: "snapshotSent", to, term, last }),
+      this.#context.fail,
+    );
+  }
+
+  /**
+   * Counts that `from` asked for the entry at `index`, which is corrupt there. If `from` leads and
+   * keeps asking, and this log begins later, it gets a snapshot: where the leader has the longest
+   * log of all nodes that are up, no other node can become leader and send it one.
+   */
+  requested(from: NodeId, index: LogIndex): void {
+    if (index > this.#context.log.start.last.index) return;
+    const { currentTerm: term, leaderId } = this.#context.core.status();
+    if (leaderId !== from) return;
+    if (this.#requestedBy !== from || this.#requests.size >= MAX_COUNTED) this.#requests.clear();
+    this.#requestedBy = from;
+    const times = (this.#requests.get(index) ?? 0) + 1;
+    this.#requests.set(index, times);
+    if (times < REQUESTS_BEFORE_SNAPSHOT) return;
+    this.#requests.clear();
+    if (!this.#transfers.has(from)) this.#transfer(from, term, from).catch(this.#context.fail);
+  }
+
+  /** Ends all transfers: this node no longer leads, or stops. */
+  abort(): void {
+    for (const { abort } of this.#transfers.values()) abort.abort();
+  }
+
+  transfers(): SnapshotStatus["transfers"] {
+    return [...this.#transfers].map(([peer, { source }]) => ({
+      peer,
+      direction: "sending" as const,
+      bytes: source?.sentBytes ?? 0,
+      totalBytes: source?.offer.totalBytes ?? 0,
+    }));
+  }
+
+  /** @returns the last entry of the snapshot; absent: it was not sent */
+  async #transfer(to: NodeId, term: Term, leaderId: NodeId): Promise<EntryId | undefined> {
+    const transfer: Transfer = { abort: new AbortController(), source: undefined };
+    this.#transfers.set(to, transfer);
+    const last = await this.#sendContent(to, term, leaderId, transfer);
+    if (this.#transfers.get(to) === transfer) this.#transfers.delete(to);
+    return last;
+  }
+
+  async #sendContent(
+    to: NodeId,
+    term: Term,
+    leaderId: NodeId,
+    transfer: Transfer,
+  ): Promise<EntryId | undefined> {
+    const { tracer, transport } = this.#context;
+    const unpin = this.#pins.pin(this.#context.log.start.last.index);
+    try {
+      const content = await this.#openContent();
+      try {
+        const source = new ContentSource(leaderId, term, content);
+        transfer.source = source;
+        const { last, totalBytes } = source.offer;
+        const facts = { to, lastIndex: last.index, ofTerm: last.term, totalBytes };
+        tracer.trace("snapshot.sending", facts);
+        await transport.installSnapshot(to, source, transfer.abort.signal);
+        tracer.trace("snapshot.sent", facts);
+        return last;
+      } finally {
+        await content.release();
+      }
+    } catch (thrown) {
+      if (!(thrown instanceof LogError)) throw thrown;
+      tracer.trace("snapshot.refused", { to, reason: thrown.message });
+      return undefined;
+    } finally {
+      unpin();
+    }
+  }
+
+  /**
+   * Opens the checkpoint at the start of the log; or, where the compacted log reaches as far, its
+   * files and the checkpoint at its end.
+   * @throws LogError CORRUPT naming the file | UNAVAILABLE when there is none
+   */
+  async #openContent(): Promise<SnapshotContent> {
+    const { index } = this.#context.log.start.last;
+    try {
+      if (this.#context.compacted.upTo.index < Math.max(1, index))
+        return contentOf(await this.#context.directory.checkpoints.readFile(index), [], () =>
+          Promise.resolve(),
+        );
+      const exported = await this.#context.compacted.exportFiles();
+      try {
+        const checkpoint = await this.#context.directory.checkpoints.readFile(exported.index);
+        return contentOf(checkpoint, exported.files, () => exported.release());
+      } catch (thrown) {
+        await exported.release();
+        throw thrown;
+      }
+    } catch (thrown) {
+      this.#repair.look();
+      throw thrown;
+    }
+  }
+}
+
+/** The files of a snapshot, the checkpoint first. */
+export interface SnapshotContent {
+  /** The last entry that it covers. */
+  readonly last: EntryId;
+  readonly files: readonly ExportedFile[];
+  /** Lets the files be deleted. A second call does nothing. */
+  release(): Promise<void>;
+}
+
+export const CHECKPOINT_PART = "checkpoint";
+
+function contentOf(
+  checkpoint: Uint8Array,
+  files: readonly ExportedFile[],
+  release: () => Promise<void>,
+): SnapshotContent {
+  const decoded = decodeCheckpoint(checkpoint);
+  if (decoded.kind !== "valid") throw new LogError("CORRUPT", "the checkpoint cannot be read");
+  const { last } = decoded.checkpoint.start;
+  return { last, files: [fileInMemory(CHECKPOINT_PART, checkpoint), ...files], release };
+}
+
+/** The files of a snapshot as one sequence of bytes, with a table in front. */
+export class ContentSource implements SnapshotSource {
+  readonly offer: SnapshotOffer;
+  readonly #table: Uint8Array;
+  readonly #parts: readonly PlacedPart[];
+  readonly #files: readonly ExportedFile[];
+  /** The receiver has everything before this position. */
+  sentBytes = 0;
+
+  constructor(leaderId: NodeId, term: Term, { last, files }: SnapshotContent) {
+    this.#table = encodeContents(
+      files.map(({ name, bytes, sha256 }) => {
+        return { name, bytes, sha256: Buffer.from(sha256).toString("hex") };
+      }),
+    );
+    const contents = decodeContents(this.#table);
+    assert(contents !== undefined, "the table of a snapshot can be read back");
+    this.#parts = contents.parts;
+    this.#files = files;
+    const { totalBytes } = contents;
+    this.offer = { term, leaderId, last, totalBytes, hash: hashOfContents(this.#table) };
+  }
+
+  async read(position: number, maxBytes: number): Promise<Uint8Array> {
+    if (position < this.#table.length) return this.#table.subarray(position, position + maxBytes);
+    const at = this.#parts.findIndex((part) => position < part.position + part.bytes);
+    const [part, file] = [this.#parts[at], this.#files[at]];
+    assert(part !== undefined && file !== undefined, "a source is read within its length");
+    const within = position - part.position;
+    const bytes = Buffer.allocUnsafeSlow(Math.min(maxBytes, part.bytes - within));
+    const filled = await file.read(bytes, within);
+    if (filled < bytes.length)
+      throw new LogError("CORRUPT", `${part.name} ends at ${within + filled} of ${part.bytes}`);
+    return bytes;
+  }
+
+  progressed(position: number): void {
+    this.sentBytes = position;
+  }
+}

@@ -1,0 +1,205 @@
+import type { LogIndex, NodeId, Offset } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import { listed } from "../../common/event-text.ts";
+import { majorityOf } from "../../common/membership.ts";
+import type { LogState } from "../../statemachine/log-state.ts";
+import type { CompactedLog } from "../../storage/compaction/index.ts";
+import type { DataDirectory } from "../../storage/data-directory.ts";
+import { LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
+import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
+import type { RemoteLog } from "../../storage/remote/remote-log.ts";
+import type { FaultyEntry, RecordLocation } from "../../storage/types.ts";
+import type { ClusterMembers } from "../cluster-members.ts";
+import type { CorruptionStatus } from "../node-api.ts";
+
+/** The result of a search for a corrupt entry that found no intact copy. */
+export interface FailedSearch {
+  /** The nodes that did not answer, and the remote store if it did not: they may have it. */
+  readonly unanswered: readonly string[];
+  /** The other nodes whose copy is corrupt, too. */
+  readonly corruptAt: readonly NodeId[];
+  readonly records: Pick<RecordLocation, "baseOffset" | "recordCount">;
+}
+
+interface Parts {
+  readonly nodeId: NodeId;
+  readonly members: ClusterMembers;
+  readonly directory: DataDirectory;
+  readonly log: WriteAheadLog;
+  readonly compacted: CompactedLog;
+  readonly remote: RemoteLog;
+  readonly state: LogState;
+}
+
+/**
+ * Corruption for which this node has asked all others in vain, and what follows from it
+ * (docs/repair.md#when-no-node-has-the-entry). Nothing here is final: the node keeps asking.
+ */
+export class Unrepaired {
+  readonly #parts: Parts;
+  readonly #searches = new WeakMap<FaultyEntry, FailedSearch>();
+  /** Every other node has answered that it cannot give the corrupt compacted files. */
+  areFilesLost = false;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Notes the latest search for the entry. Absent: a copy or a snapshot is on its way. */
+  searched(entry: FaultyEntry, search: FailedSearch | undefined): void {
+    if (search === undefined) this.#searches.delete(entry);
+    else this.#searches.set(entry, search);
+  }
+
+  /** The lowest corrupt entry that consensus has to wait for. */
+  get firstFaulty(): FaultyEntry | undefined {
+    return this.#parts.log.faulty.find((entry) => !this.#isSetAside(entry));
+  }
+
+  /** Whether this node can neither commit nor acknowledge, and no repair is under way. */
+  get stopsLog(): boolean {
+    return this.#stopping !== undefined;
+  }
+
+  /** Why the log has stopped on this node: CORRUPT if waiting does not help, else UNAVAILABLE. */
+  get stopError(): LogError | undefined {
+    const entry = this.#stopping;
+    return entry && errorOf(this.#statusOf(entry));
+  }
+
+  /** The most serious corruption; absent: there is none, or its repair is under way. */
+  status(): CorruptionStatus | undefined {
+    const entry = this.#stopping ?? this.#parts.log.faulty.find((one) => this.#searches.has(one));
+    return entry === undefined ? this.#statusOfFiles() : this.#statusOf(entry);
+  }
+
+  /** The error for a read that begins at the corrupt entry `index`. */
+  async entryError(index: LogIndex, cause: LogError): Promise<LogError> {
+    const { log, members, remote } = this.#parts;
+    const entry = log.faulty.find((one) => one.index === index);
+    let search = entry && this.#searches.get(entry);
+    // With nobody to ask, the first reader need not come again.
+    if (entry && !search && members.peers.length === 0 && !remote.holdsEntry(index)) {
+      const records = await log.locateEntry(index);
+      search = records && { unanswered: [], corruptAt: [], records };
+    }
+    if (entry && search) return errorOf(this.#describe(entry, search), cause);
+    return new LogError("UNAVAILABLE", `entry ${index} is corrupt here and being repaired`, {
+      hint: "try again, or read from another node",
+      cause,
+    });
+  }
+
+  /** The error for a read of a corrupt compacted file. */
+  fileError(cause: LogError): LogError {
+    const message = `a compacted segment is corrupt here: ${cause.message}`;
+    if (this.#areFilesLost)
+      return new LogError("CORRUPT", `${message}; no other node has it`, {
+        hint: this.#fixOfFiles(),
+        cause,
+      });
+    return new LogError("UNAVAILABLE", message, {
+      hint: "read from another node, or try again: it is being repaired from the other nodes",
+      cause,
+    });
+  }
+
+  get #stopping(): FaultyEntry | undefined {
+    const entry = this.firstFaulty;
+    return entry !== undefined && this.#searches.has(entry) ? entry : undefined;
+  }
+
+  get #areFilesLost(): boolean {
+    return this.areFilesLost || this.#parts.members.peers.length === 0;
+  }
+
+  /** Whether the log goes on without the entry. */
+  #isSetAside(entry: FaultyEntry): boolean {
+    return this.#searches.has(entry) && this.#isCovered(entry);
+  }
+
+  /**
+   * Whether a checkpoint covers the entry. Then it is committed and no start applies it again, so
+   * only readers and nodes that lack it need its bytes.
+   */
+  #isCovered({ index }: FaultyEntry): boolean {
+    const { directory, state } = this.#parts;
+    return directory.checkpoints
+      .list()
+      .some((one) => one.damage === undefined && one.index >= index && index <= state.appliedIndex);
+  }
+
+  #statusOf(entry: FaultyEntry): CorruptionStatus {
+    const search = this.#searches.get(entry) as FailedSearch;
+    return this.#describe(entry, search);
+  }
+
+  #describe(entry: FaultyEntry, search: FailedSearch): CorruptionStatus {
+    const { index, file, position } = entry;
+    const { unanswered, records } = search;
+    const path = `${LOG_DIRECTORY}/${file}`;
+    const what = `entry ${index}${offsetsText(records)} is corrupt (${path}, byte ${position})`;
+    const stopsLog = !this.#isCovered(entry);
+    if (unanswered.length > 0)
+      return {
+        what: `${what}, and there is no answer from ${listed(unanswered)}`,
+        fix: `make ${listed(unanswered)} reachable: the entry may be intact there`,
+        isLost: false,
+        stopsLog,
+      };
+    if (stopsLog && this.#mayBeCut(entry, search))
+      return {
+        what: `${what}, and no other node has it`,
+        fix: "wait for a leader: it cuts off an entry that was never committed",
+        isLost: false,
+        stopsLog,
+      };
+    const fix = stopsLog
+      ? "the log cannot go on: restore a backup, or end it before the entry with `balsa rescue`"
+      : fixOf(path, records.baseOffset + records.recordCount, this.#endOfSegment(entry));
+    return { what: `${what}, and no other node has it intact`, fix, isLost: true, stopsLog };
+  }
+
+  /** Whether the entry is not known to be committed, and no majority of the voters stored it. */
+  #mayBeCut({ index }: FaultyEntry, { corruptAt }: FailedSearch): boolean {
+    const { members, nodeId, state } = this.#parts;
+    const stored = members.voters.filter((voter) => voter === nodeId || corruptAt.includes(voter));
+    return index > state.appliedIndex && stored.length < majorityOf(members.voters);
+  }
+
+  #endOfSegment({ index }: FaultyEntry): Offset {
+    const { log } = this.#parts;
+    const segment = log.segments().find(({ lastIndex }) => lastIndex >= index);
+    return segment?.nextOffset ?? log.tail.nextOffset;
+  }
+
+  #statusOfFiles(): CorruptionStatus | undefined {
+    const [first] = this.#parts.compacted.damage;
+    if (first === undefined || !this.#areFilesLost) return undefined;
+    const place = `${first.file}, byte ${first.position}`;
+    const what = `the compacted log is corrupt (${place}), and no other node has it intact`;
+    return { what, fix: this.#fixOfFiles(), isLost: true, stopsLog: false };
+  }
+
+  #fixOfFiles(): string {
+    const { nextOffset } = this.#parts.compacted.upTo;
+    return fixOf(`the file in ${SNAPSHOT_DIRECTORY}/`, nextOffset, nextOffset);
+  }
+}
+
+function fixOf(file: string, readFrom: number, trimBefore: Offset): string {
+  return (
+    `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a ` +
+    `backup; or delete all older records: \`balsa segments trim --before-offset ${trimBefore}\``
+  );
+}
+
+function offsetsText({ baseOffset, recordCount }: FailedSearch["records"]): string {
+  if (recordCount === 0) return "";
+  const last = baseOffset + recordCount - 1;
+  return recordCount === 1 ? ` with offset ${last}` : ` with offsets ${baseOffset} to ${last}`;
+}
+
+function errorOf({ what, fix, isLost }: CorruptionStatus, cause?: LogError): LogError {
+  return new LogError(isLost ? "CORRUPT" : "UNAVAILABLE", what, { hint: fix, cause });
+}

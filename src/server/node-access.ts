@@ -1,0 +1,180 @@
+import { stat } from "node:fs/promises";
+import { LogError } from "../common/errors.ts";
+import { systemClock, systemScheduler } from "../common/system-ports.ts";
+import { isPipe } from "../common/system-text-file.ts";
+import type { NodeConfig } from "../runtime/config/config.ts";
+import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import { Access } from "../service/access.ts";
+import type { GrpcPort } from "../wire/grpc-port.ts";
+import { dayOf, expiryOf, TlsCredentials } from "../wire/tls.ts";
+import type { NodeLogger } from "./node-logger.ts";
+
+/** How often the files and open calls are checked again. */
+const REFRESH_MS = 1000;
+const MINUTE_MS = 60_000;
+/** In a minute: strangers must not fill the log. */
+const MAX_WARNINGS = 10;
+const DAY_MS = 86_400_000;
+const WARN_DAYS = 30;
+
+/** The certificates of a running node and the rights of its callers, as their files say now. */
+export class NodeAccess {
+  readonly tls: TlsCredentials | undefined;
+  readonly access: Access;
+  readonly #config: NodeConfig;
+  readonly #logger: NodeLogger;
+  /** What was wrong with the files when they were last read. */
+  #problems: readonly string[] = [];
+  /** Of the files, at the last check; and when they were last read without a problem. */
+  #version = "";
+  #versionInForce = "";
+  /** Those of the last minute. */
+  readonly #warnings = new Set<string>();
+  #minuteMs = 0;
+  #warnedMs = Number.NEGATIVE_INFINITY;
+
+  private constructor(config: NodeConfig, logger: NodeLogger, tls: TlsCredentials | undefined) {
+    this.#config = config;
+    this.#logger = logger;
+    this.tls = tls;
+    this.access = new Access(undefined, {
+      clock: systemClock,
+      log: (action) => {
+        const { identity, address, call, result } = action;
+        logger.say(`${identity} at ${address}: ${call}, ${result}`, action);
+      },
+    });
+  }
+
+  /** @throws LogError INVALID_ARGUMENT naming the file and the mistake in it */
+  static async open(config: NodeConfig, logger: NodeLogger): Promise<NodeAccess> {
+    const owner = `balsa:node:${config.node.nodeId}`;
+    const tls = config.tls && (await TlsCredentials.load(config.tls, owner));
+    const made = new NodeAccess(config, logger, tls);
+    await made.#readRules();
+    made.#warnOfExpiry();
+    return made;
+  }
+
+  addMetrics(metrics: NodeMetrics): void {
+    metrics.gauge(
+      "balsa_certificate_expiry_seconds",
+      "Seconds until this node's certificate expires, and until the newest authority does.",
+      () => this.#expiries().map(({ of, inMs }) => ({ labels: { of }, value: inMs / 1000 })),
+    );
+  }
+
+  /**
+   * Follows the files. Ends calls and connections that are allowed no more. `renewConnections`
+   * makes those to other nodes again after a change: they show the certificates of their handshake
+   * until they end, and would all end at once when the authority of these is removed.
+   */
+  watch(
+    ports: readonly Pick<GrpcPort, "endRefused">[],
+    renewConnections: () => Promise<void>,
+  ): () => void {
+    let reading = false;
+    const check = () => {
+      cancel = systemScheduler.after(REFRESH_MS, check);
+      this.tls?.endInvalid();
+      for (const port of ports) port.endRefused();
+      this.#warnOfExpiry();
+      // A disk that hangs must not keep expired certificates alive.
+      if (reading) return;
+      reading = true;
+      void this.#readFiles(renewConnections).finally(() => (reading = false));
+    };
+    let cancel = systemScheduler.after(REFRESH_MS, check);
+    return () => cancel();
+  }
+
+  /** Never rejects. */
+  async #readFiles(renewConnections: () => Promise<void>): Promise<void> {
+    // While a file is being written it may be empty, which would take all rights away, and files
+    // that are being replaced do not fit together. So they must be the same at two checks.
+    const before = this.#version;
+    this.#version = await this.#versionOfFiles();
+    if (this.#version !== before || this.#version === this.#versionInForce) return;
+    const found = await Promise.all([
+      problemOf(async () => {
+        if (!(await this.tls?.refresh())) return;
+        this.#logger.say("uses the new certificate files");
+        await renewConnections();
+      }),
+      problemOf(() => this.#readRules()),
+    ]);
+    const problems = found.filter((problem) => problem !== undefined);
+    for (const problem of problems)
+      if (!this.#problems.includes(problem))
+        this.#logger.warn(`${problem}; the earlier content stays in force`);
+    this.#problems = problems;
+    if (problems.length === 0) this.#versionInForce = this.#version;
+  }
+
+  /** Changes whenever a file does, or its owner or permissions. */
+  async #versionOfFiles(): Promise<string> {
+    const { tls, accessFile } = this.#config;
+    const paths = [tls?.ca, tls?.cert, tls?.key, accessFile].filter((path) => path !== undefined);
+    const found = paths.map(async (path) => {
+      const stats = await stat(path, { bigint: true }).catch(() => undefined);
+      return `${stats?.ino} ${stats?.size} ${stats?.ctimeNs}`;
+    });
+    return (await Promise.all(found)).join();
+  }
+
+  /** Logs why a connection between nodes failed; each reason once a minute. */
+  warn(message: string): void {
+    const nowMs = systemClock.nowMs();
+    if (nowMs - this.#minuteMs > MINUTE_MS) {
+      this.#minuteMs = nowMs;
+      this.#warnings.clear();
+    }
+    if (this.#warnings.has(message) || this.#warnings.size >= MAX_WARNINGS) return;
+    this.#warnings.add(message);
+    this.#logger.warn(message);
+  }
+
+  async #readRules(): Promise<void> {
+    const { accessFile } = this.#config;
+    if (accessFile === undefined) return;
+    // Read again, a pipe would be an empty file, which revokes nothing and allows nothing.
+    if (this.access.rules !== undefined && (await isPipe(accessFile))) return;
+    // Its schema library is loaded only where there is such a file.
+    const { readAccessFile } = await import("../runtime/config/access-file.ts");
+    const rules = await readAccessFile(accessFile);
+    // It may have changed while it was read. A later check reads it again.
+    if (this.access.rules !== undefined && (await this.#versionOfFiles()) !== this.#version) return;
+    this.access.rules = rules;
+    if (this.tls !== undefined) this.tls.revoked = rules.revoked;
+  }
+
+  #expiries(): readonly { readonly of: string; readonly file: string; readonly inMs: number }[] {
+    const { tls } = this;
+    if (tls?.certificate === undefined) return [];
+    const nowMs = systemClock.wallMs();
+    const authorityMs = Math.max(...tls.authorities.map(expiryOf));
+    return [
+      { of: "node", file: tls.files.cert ?? "", inMs: expiryOf(tls.certificate) - nowMs },
+      { of: "authority", file: tls.files.ca, inMs: authorityMs - nowMs },
+    ];
+  }
+
+  /** Once a day. */
+  #warnOfExpiry(): void {
+    const nowMs = systemClock.wallMs();
+    if (nowMs - this.#warnedMs < DAY_MS) return;
+    this.#warnedMs = nowMs;
+    for (const { file, inMs } of this.#expiries())
+      if (inMs < WARN_DAYS * DAY_MS)
+        this.#logger.warn(`${file} expires on ${dayOf(nowMs + inMs)}: \`balsa certs renew\``);
+  }
+}
+
+async function problemOf(read: () => Promise<void>): Promise<string | undefined> {
+  try {
+    await read();
+    return undefined;
+  } catch (thrown) {
+    return LogError.from(thrown).message;
+  }
+}

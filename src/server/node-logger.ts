@@ -1,0 +1,95 @@
+import { pino } from "pino";
+import { AssertionError } from "../common/assert.ts";
+import type { FatalError } from "../common/errors.ts";
+import type { TraceEvent } from "../common/trace.ts";
+import { EXIT, reportOf } from "../cli/failure.ts";
+import { LineOutput, missingLines } from "./line-output.ts";
+import { clockTime, describeLine, INFO_EVENTS, type LogLine, messageOf } from "./log-line.ts";
+import { say } from "../cli/terminal.ts";
+
+/** The log of a node: JSON lines, or words on a terminal. */
+export interface NodeLogger {
+  trace(event: TraceEvent): void;
+  /** `facts` are for the JSON log; the message has them in words. */
+  say(message: string, facts?: object): void;
+  warn(message: string): void;
+  /** Changes the name of the node in later lines. */
+  rename(nodeId: string): void;
+  /** Logs an unexpected error that ends the process, with its stack. */
+  fatal(error: unknown): void;
+}
+
+export type LogFormat = "auto" | "json" | "human";
+
+export function openNodeLogger(
+  nodeId: string,
+  format: LogFormat,
+  stream: NodeJS.WriteStream & { readonly fd: 1 | 2 } = process.stdout,
+): NodeLogger {
+  const human = format === "human" || (format === "auto" && stream.isTTY === true);
+  return human ? wordsLogger(stream) : jsonLogger(nodeId, stream);
+}
+
+function jsonLogger(nodeId: string, stream: { readonly fd: number }): NodeLogger {
+  let node = nodeId;
+  const output = LineOutput.of(stream, (dropped) => {
+    const line = { level: "warn", time: Date.now(), node, dropped, msg: missingLines(dropped) };
+    return `${JSON.stringify(line)}\n`;
+  });
+  const open = () =>
+    pino({ base: { node }, formatters: { level: (level) => ({ level }) } }, output);
+  let logger = open();
+  return {
+    trace: (event) => {
+      if (!INFO_EVENTS.has(event.event)) return;
+      const line = fieldsOf(event);
+      if (event.event === "node.halted") logger.fatal(line, messageOf(line));
+      else logger.info(line, messageOf(line));
+    },
+    say: (message, facts = {}) => logger.info(facts, message),
+    warn: (message) => logger.warn(message),
+    rename: (newId) => {
+      node = newId;
+      logger = open();
+    },
+    fatal: (error) => logger.fatal({ err: error }, "unexpected error"),
+  };
+}
+
+function wordsLogger(stream: { readonly fd: number }): NodeLogger {
+  const now = () => clockTime(Date.now());
+  const output = LineOutput.of(stream, (dropped) => `${now()} ${missingLines(dropped)}\n`);
+  const write = (line: LogLine) => {
+    const text = describeLine(line);
+    if (text !== undefined) output.write(`${now()} ${text}\n`);
+  };
+  return {
+    trace: (event) => write(fieldsOf(event)),
+    say: (message) => write({ msg: message }),
+    warn: (message) => write({ msg: message }),
+    rename: () => {},
+    fatal: () => {},
+  };
+}
+
+function fieldsOf({ seq, time, term, event, facts }: TraceEvent) {
+  return { seq, atMs: Math.round(time), term, event, ...facts };
+}
+
+/** Ends the process at once, without cleaning up: recovery does that at the next start. */
+export function exitBecause(error: FatalError): never {
+  say(`balsa: ${error.message}`);
+  process.exit(error.exitCode);
+}
+
+/** Ends the process at any exception that nothing catches. */
+export function exitOnUnexpected(logger: NodeLogger): void {
+  const exit = (thrown: unknown) => {
+    logger.fatal(thrown);
+    const { message, exitCode } = reportOf(thrown);
+    say(`balsa: unexpected: ${message}`);
+    if (process.env["BALSA_DEBUG"] && thrown instanceof Error) say(thrown.stack ?? "");
+    process.exit(thrown instanceof AssertionError ? EXIT.invariant : exitCode);
+  };
+  process.on("uncaughtException", exit).on("unhandledRejection", exit);
+}

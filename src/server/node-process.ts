@@ -1,0 +1,186 @@
+import { type AddressInfo, createServer } from "node:net";
+import { hostOf, portOf } from "../common/address.ts";
+import type { FatalError } from "../common/errors.ts";
+import { deferred } from "../common/promises.ts";
+import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
+import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
+import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
+import { addEmbeddedGauges, type EmbeddedState } from "../runtime/replica/embedded-state.ts";
+import { addPortMetrics, type CountedPort } from "../runtime/replica/gauges.ts";
+import { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import { measuredFileSystem } from "../runtime/metrics/node-metrics.ts";
+import { LogNode } from "../runtime/node.ts";
+import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
+import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
+import { startHttp } from "../service/http.ts";
+import { startService } from "../service/server.ts";
+import { nodeFileSystem } from "../storage/node-file-system.ts";
+import { openRemoteStore } from "../storage/node-remote-store.ts";
+import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
+import type { GrpcPort, PortLimits } from "../wire/grpc-port.ts";
+import { EXIT } from "../cli/failure.ts";
+import { NodeAccess } from "./node-access.ts";
+import { loadConfig } from "./node-config.ts";
+import {
+  exitBecause,
+  exitOnUnexpected,
+  type LogFormat,
+  type NodeLogger,
+  openNodeLogger,
+} from "./node-logger.ts";
+import { addProcessMetrics } from "./process-metrics.ts";
+import { packageVersion } from "./package-files.ts";
+
+/** Runs one node until a signal, the end of its supervisor, or a fatal error. */
+export async function startNode(
+  flags: Readonly<Record<string, string>>,
+  logFormat: LogFormat,
+  limits: PortLimits,
+): Promise<void> {
+  const resolved = await loadConfig(flags);
+  const logger = openNodeLogger(resolved.config.node.nodeId, logFormat);
+  exitOnUnexpected(logger);
+  const running = await runNode(resolved, { limits, logger, halt: exitBecause });
+  process.exitCode = await stopRequests();
+  await running.close();
+  // Sockets that peers keep half open would delay the exit by seconds.
+  process.exit();
+}
+
+/** What the process of a node decides. */
+interface ProcessOptions {
+  readonly limits: PortLimits;
+  readonly logger: NodeLogger;
+  /** The node cannot go on. */
+  readonly halt: (error: FatalError) => void;
+  /** Absent: the process builds no state from the log. */
+  readonly embedded?: EmbeddedState;
+}
+
+/** A node of this process that serves clients. */
+interface RunningNode {
+  readonly node: LogNode;
+  /** With the port that was chosen for clients. */
+  readonly config: NodeConfig;
+  /** Hands over the leadership, and closes everything. */
+  close(): Promise<void>;
+}
+
+/** The composition root: connects a node to the clock, files and network of the machine. */
+export async function runNode(
+  { config: configured, notices, settings }: ResolvedConfig,
+  { embedded, halt, limits, logger }: ProcessOptions,
+): Promise<RunningNode> {
+  for (const notice of notices) logger.warn(notice);
+  const config = await withClientPort(configured);
+  const access = await NodeAccess.open(config, logger);
+  const { tls } = access;
+  const { remoteStorage } = config;
+  const time = { clock: systemClock, scheduler: systemScheduler, random: systemRandom };
+  const transport = new GrpcPeerTransport({
+    nodeId: config.node.nodeId,
+    listen: config.listenPeer,
+    limits: limits.peer,
+    tls,
+    warn: (message) => access.warn(message),
+    ...time,
+  });
+  const encryption = config.encryption && (await readEncryptionKeys(config.encryption));
+  const compactionWorkers = new SystemCompactionWorkers(
+    config.node.cleanerThreads ?? 1,
+    encryption?.keys,
+  );
+  const version = packageVersion();
+  const metrics = new NodeMetrics();
+  addSystemMetrics(metrics, version);
+  addProcessMetrics(metrics);
+  access.addMetrics(metrics);
+  const node = await LogNode.start(config.node, {
+    ...time,
+    fileSystem: measuredFileSystem(nodeFileSystem, systemClock, metrics),
+    transport,
+    compactionWorkers,
+    encryption,
+    remoteStore: remoteStorage === undefined ? undefined : await openRemoteStore(remoteStorage),
+    metrics,
+    trace: (event) => logger.trace(event),
+    halt,
+    embedded,
+  });
+  if (embedded !== undefined) addEmbeddedGauges(metrics, embedded, () => node.lifecycle.settings());
+  await addDiskSize(metrics, config.node.dataDirectory);
+  const open: { close(): Promise<void> }[] = [compactionWorkers, node];
+  const close = async () => {
+    await node.resign();
+    for (const part of open.toReversed()) await part.close();
+  };
+  try {
+    const service = await startService({
+      node,
+      listen: config.listenClient,
+      version,
+      configuration: settings,
+      metrics,
+      limits: limits.client,
+      tls,
+      access: access.access,
+    });
+    const guarded: Pick<GrpcPort, "endRefused">[] = [service.port, transport.port];
+    const stopWatching = access.watch(guarded, () => transport.renewConnections());
+    open.push(service, { close: async () => stopWatching() });
+    const ports: Record<string, CountedPort> = { client: service.port, peer: transport.port };
+    addPortMetrics(metrics, ports);
+    logger.say(`serves clients at ${service.address}`);
+    if (config.listenHttp !== undefined) {
+      const options = { limits: limits.http, tls };
+      const http = await startHttp(service.log, config.listenHttp, options);
+      guarded.push(http);
+      ports["http"] = http;
+      open.push(http);
+      logger.say(`serves metrics at ${tls ? "https" : "http"}://${http.address}/metrics`);
+    }
+    return { node, config, close };
+  } catch (thrown) {
+    await close();
+    throw thrown;
+  }
+}
+
+/** Replaces client port 0 by a free port: the node reports its address to others. */
+async function withClientPort(config: NodeConfig): Promise<NodeConfig> {
+  if (portOf(config.listenClient) !== 0) return config;
+  const server = createServer();
+  const host = hostOf(config.listenClient);
+  await new Promise<void>((resolve, reject) => {
+    server.once("error", reject).listen(0, host, resolve);
+  });
+  const { port } = server.address() as AddressInfo;
+  await new Promise((resolve) => server.close(resolve));
+  const listenClient = `${host.includes(":") ? `[${host}]` : host}:${port}`;
+  const { nodeId } = config.node;
+  const clientAddresses = new Map(config.node.clientAddresses);
+  if (portOf(clientAddresses.get(nodeId) ?? ":0") === 0) clientAddresses.set(nodeId, listenClient);
+  return { ...config, listenClient, node: { ...config.node, clientAddresses } };
+}
+
+/**
+ * Resolves to an exit code when the process has to stop; a second signal ends it at once. Called
+ * once the node runs: before that, signals have their default effect, and a start that fails must
+ * not wait for its stdin.
+ */
+function stopRequests(): Promise<number> {
+  const requested = deferred<number>();
+  let count = 0;
+  const request = (exitCode: number) => {
+    if (++count > 1) process.exit(exitCode);
+    requested.resolve(exitCode);
+  };
+  process.on("SIGINT", () => request(EXIT.interrupted));
+  process.on("SIGTERM", () => request(EXIT.terminated));
+  if (process.env["BALSA_SUPERVISED"] !== undefined) {
+    // The supervisor holds the other end and never writes: the end means that it is gone.
+    process.stdin.on("end", () => request(EXIT.terminated)).resume();
+    process.stdin.on("error", () => request(EXIT.terminated));
+  }
+  return requested.promise;
+}

@@ -1,0 +1,168 @@
+import { Worker } from "node:worker_threads";
+import { AssertionError } from "../common/assert.ts";
+import { FatalError, type FatalKind, LogError } from "../common/errors.ts";
+import type {
+  CompactionResult,
+  CompactionTask,
+  CompactionWorkers,
+  CompressionResult,
+  CompressionTask,
+} from "../storage/compaction/index.ts";
+
+/** Seen from `src/runtime/`, and from `dist/runtime/` and `dist/bin/`. */
+const ENTRY = new URL("../../dist/server/system-compaction-worker.js", import.meta.url);
+
+interface Job {
+  readonly work: Work;
+  readonly signal: AbortSignal | undefined;
+  readonly resolve: (result: CompactionResult | CompressionResult) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/**
+ * Compacts and compresses on worker threads: `threads` at most, started when needed. If a thread
+ * dies, only its task fails: new files count only when the hard state names them.
+ */
+export class SystemCompactionWorkers implements CompactionWorkers {
+  readonly #threads: number;
+  readonly #idle: Worker[] = [];
+  readonly #all = new Set<Worker>();
+  readonly #waiting: Job[] = [];
+  readonly #running = new Set<Job>();
+  #closed = false;
+
+  readonly #keys: readonly Uint8Array[];
+
+  /**
+   * @param threads `log.cleaner.threads`
+   * @param keys that the records of this node may be encrypted with
+   */
+  constructor(threads: number, keys: readonly Uint8Array[] = []) {
+    this.#threads = threads;
+    this.#keys = keys;
+  }
+
+  run(task: CompactionTask, signal?: AbortSignal): Promise<CompactionResult> {
+    return this.#done({ kind: "compact", task }, signal) as Promise<CompactionResult>;
+  }
+
+  compress(task: CompressionTask, signal?: AbortSignal): Promise<CompressionResult> {
+    return this.#done({ kind: "compress", task }, signal) as Promise<CompressionResult>;
+  }
+
+  #done(
+    work: Work,
+    signal: AbortSignal | undefined,
+  ): Promise<CompactionResult | CompressionResult> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ work, signal, resolve, reject });
+      this.#next();
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    for (const job of [...this.#running, ...this.#waiting.splice(0)]) job.reject(closed());
+    await Promise.all([...this.#all].map((worker) => worker.terminate()));
+  }
+
+  #next(): void {
+    const job = this.#waiting[0];
+    if (job === undefined) return;
+    if (this.#closed) {
+      for (const waiting of this.#waiting.splice(0)) waiting.reject(closed());
+      return;
+    }
+    const worker = this.#idle.pop() ?? this.#start();
+    if (worker === undefined) return;
+    this.#waiting.shift();
+    this.#carryOut(worker, job);
+  }
+
+  #start(): Worker | undefined {
+    if (this.#all.size >= this.#threads) return undefined;
+    const worker = new Worker(ENTRY, { workerData: this.#keys });
+    // An idle thread does not keep the process running.
+    worker.unref();
+    this.#all.add(worker);
+    worker.on("exit", () => this.#all.delete(worker));
+    return worker;
+  }
+
+  #carryOut(worker: Worker, job: Job): void {
+    const { work, signal } = job;
+    const stop = (): void => worker.postMessage({ kind: "stop" } satisfies ToWorker);
+    const ended = (idle: boolean): void => {
+      this.#running.delete(job);
+      signal?.removeEventListener("abort", stop);
+      worker.removeAllListeners("message");
+      worker.removeAllListeners("error");
+      worker.off("exit", died);
+      if (idle) this.#idle.push(worker);
+      this.#next();
+    };
+    const lost = (cause: unknown): void => {
+      this.#all.delete(worker);
+      job.reject(new LogError("UNAVAILABLE", "the compaction's thread ended early", { cause }));
+      ended(false);
+    };
+    const died = (): void => lost(undefined);
+    this.#running.add(job);
+    worker.on("message", (answer: FromWorker) => {
+      if (answer.kind === "result") job.resolve(answer.result);
+      else job.reject(errorOf(answer.failure));
+      ended(true);
+    });
+    worker.on("error", lost);
+    worker.on("exit", died);
+    worker.postMessage(work satisfies ToWorker);
+    signal?.addEventListener("abort", stop, { once: true });
+    if (signal?.aborted === true) stop();
+  }
+}
+
+function closed(): LogError {
+  return new LogError("CLOSED", "the node is stopping; the compaction was given up");
+}
+
+/** The tasks of a worker thread. */
+export type Work =
+  | { readonly kind: "compact"; readonly task: CompactionTask }
+  | { readonly kind: "compress"; readonly task: CompressionTask };
+
+/** The messages to a worker thread, which carries out one task at a time. */
+export type ToWorker =
+  | Work
+  /** Stop the task under way. */
+  | { readonly kind: "stop" };
+
+/** How a task ended. */
+export type FromWorker =
+  | { readonly kind: "result"; readonly result: CompactionResult | CompressionResult }
+  | { readonly kind: "failed"; readonly failure: Failure };
+
+/** An error as plain data. */
+type Failure =
+  | { readonly type: "fatal"; readonly kind: FatalKind; readonly message: string }
+  | { readonly type: "log"; readonly code: LogError["code"]; readonly message: string }
+  | { readonly type: "assertion"; readonly message: string };
+
+export function failureOf(thrown: unknown): Failure {
+  if (thrown instanceof FatalError)
+    return { type: "fatal", kind: thrown.kind, message: thrown.message };
+  if (thrown instanceof AssertionError) return { type: "assertion", message: thrown.message };
+  const { code, message } = LogError.from(thrown);
+  return { type: "log", code, message };
+}
+
+/** The error that was thrown in the worker, made again. */
+function errorOf(failure: Failure): Error {
+  switch (failure.type) {
+    case "fatal":
+      return new FatalError(failure.kind, failure.message);
+    case "assertion":
+      return new AssertionError(failure.message);
+    case "log":
+      return new LogError(failure.code, failure.message);
+  }
+}

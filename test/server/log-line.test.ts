@@ -1,0 +1,63 @@
+import { describe, expect, it } from "vitest";
+import {
+  describeLine,
+  INFO_EVENTS,
+  isLeaderReady,
+  messageOf,
+  parseLogLine,
+} from "../../src/server/log-line.ts";
+import { TRACE_EVENT_NAMES } from "../../src/common/trace.ts";
+
+describe("a line of a node's log", () => {
+  it("describes an election in words", () => {
+    expect(describeLine({ event: "election.won", term: 3 })).toBe("won the election of term 3");
+    expect(describeLine({ event: "leader.followed", leaderId: "n2", term: 3 })).toBe(
+      "follows n2 in term 3",
+    );
+  });
+
+  it("is not printed for events of single entries", () => {
+    for (const event of ["entry.appended", "entry.committed", "disk.synced", "vote.granted"]) {
+      expect(describeLine({ event })).toBeUndefined();
+      expect(INFO_EVENTS.has(event)).toBe(false);
+    }
+  });
+
+  it("describes corruption, a full disk, and a peer that lost entries", () => {
+    const text = (event: string, facts: object) => describeLine({ event, ...facts });
+    const place = { index: 7, file: "0.log", position: 88 };
+    expect(text("entry.damaged", place)).toContain("CORRUPT: entry 7, 0.log at byte 88");
+    expect(text("entry.repaired", { index: 7, from: "n2" })).toBe("entry 7 is repaired, from n2");
+    expect(text("disk.low", { freeBytes: 12e6 })).toContain("almost full (12.0 MB free)");
+    expect(text("peer.forgot", { peer: "n3", matchIndex: 9 })).toContain("n3 lost entries");
+    expect(text("entry.discarded", { index: 7 })).toContain("gave up corrupt entry 7");
+    for (const event of ["segment.rebuilt", "disk.recovered", "disk.stalled", "leader.repairing"])
+      expect(text(event, {}), event).toBeDefined();
+  });
+
+  it("has a message in the JSON log, also when people do not see it", () => {
+    expect(messageOf({ event: "election.won", term: 3 })).toBe("won the election of term 3");
+    expect(messageOf({ event: "leader.noopApplied" })).toBe("leader noop applied");
+  });
+
+  it("is not printed for the short recovery at a start", () => {
+    const waiting = (reason: string) => describeLine({ event: "cluster.waiting", reason });
+    expect(waiting("recovering the log")).toBeUndefined();
+    expect(waiting("waiting to meet n2")).toBeDefined();
+  });
+
+  it("has a text only for events that exist", () => {
+    const names: readonly string[] = TRACE_EVENT_NAMES;
+    expect([...INFO_EVENTS].filter((event) => !names.includes(event))).toEqual([]);
+  });
+
+  it("tells a leader that takes appends from one that has only committed its no-op", () => {
+    expect(isLeaderReady({ event: "leader.noopApplied", noopIndex: 1 })).toBe(false);
+    expect(isLeaderReady({ event: "leader.ready", highWatermark: 0 })).toBe(true);
+  });
+
+  it("is printed as it is when it is no JSON", () => {
+    expect(describeLine(parseLogLine("(node:1) Warning: odd"))).toBe("(node:1) Warning: odd");
+    expect(describeLine(parseLogLine('{"msg":"serves clients"}'))).toBe("serves clients");
+  });
+});

@@ -1,0 +1,125 @@
+import { execFileSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { validFor } from "../../src/cli/authority.ts";
+import { NodeAccess } from "../../src/server/node-access.ts";
+import type { NodeLogger } from "../../src/server/node-logger.ts";
+import { systemScheduler } from "../../src/common/system-ports.ts";
+import { resolveConfig } from "../../src/runtime/config/config.ts";
+import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
+import { TestAuthority } from "../support/certificates.ts";
+import { eventually } from "../support/until.ts";
+
+let authority: TestAuthority;
+beforeEach(async () => (authority = await TestAuthority.create()));
+afterEach(() => authority[Symbol.dispose]());
+
+/** The access of n1, and the warnings in its log. */
+async function open(days: number, accessFile?: string) {
+  const { ca, cert, key } = await authority.files("balsa:node:n1", { validity: validFor(days) });
+  const tls = { "tls-ca": ca, "tls-cert": cert, "tls-key": key, "access-file": accessFile };
+  const flags = { "data-dir": "d", ...tls };
+  const { config } = resolveConfig({ flags, environment: {}, file: undefined });
+  const warnings: string[] = [];
+  const warn = (message: string) => warnings.push(message.replace(authority.directory, ""));
+  const logger = { warn, say: () => undefined } as unknown as NodeLogger;
+  return { access: await NodeAccess.open(config, logger), warnings };
+}
+
+/** Follows the files, and returns a function that does what the timer does every second. */
+function watch(access: NodeAccess): () => void {
+  let check: (() => void) | undefined;
+  const timer = vi.spyOn(systemScheduler, "after").mockImplementation((_delayMs, run) => {
+    check = run;
+    return () => (check = undefined);
+  });
+  onTestFinished(() => timer.mockRestore());
+  onTestFinished(access.watch([], () => Promise.resolve()));
+  return () => check?.();
+}
+
+function checkUntil(what: string, check: () => void, holds: () => boolean | undefined) {
+  return eventually(what, () => {
+    check();
+    return holds();
+  });
+}
+
+describe("a node's certificate", () => {
+  it("has its expiry as a metric, and a warning in the last 30 days", async () => {
+    const { access, warnings } = await open(29);
+    expect(warnings.filter((warning) => warning.includes("n1.crt"))).toEqual([
+      expect.stringMatching(/^\/n1.crt expires on \d{4}-\d\d-\d\d: `balsa certs renew`$/),
+    ]);
+    const metrics = new NodeMetrics();
+    access.addMetrics(metrics);
+    const [expiry] = metrics.collect();
+    const ofNode = expiry?.samples.find(({ labels }) => labels["of"] === "node");
+    expect(Math.ceil((ofNode?.value ?? 0) / 86_400)).toBe(29);
+  });
+
+  it("is no reason for a warning before", async () => {
+    const { warnings } = await open(31);
+    expect(warnings.filter((warning) => warning.includes("n1.crt"))).toEqual([]);
+  });
+});
+
+describe("an access file with a mistake", () => {
+  it("ends the start of a node, and is reported once while it runs", async () => {
+    const path = join(authority.directory, "access.yaml");
+    writeFileSync(path, "clients: { alice: [reed] }");
+    await expect(open(90, path)).rejects.toThrow("a right is one of read, append, admin");
+    writeFileSync(path, "clients: { alice: [read] }");
+    const { access, warnings } = await open(90, path);
+    const before = warnings.length;
+    const check = watch(access);
+    writeFileSync(path, "clients: { alice: [reed] }");
+    await checkUntil("the warning", check, () => warnings.length > before);
+    expect(warnings.at(-1)).toMatch(/access.yaml:1: .*; the earlier content stays in force$/);
+    writeFileSync(path, "clients: { bob: [append] }");
+    await checkUntil("new rules", check, () => access.access.rules?.clients.has("bob"));
+    expect(warnings.length).toBe(before + 1);
+  });
+});
+
+describe("an access file that is a pipe", () => {
+  it("is read once, and the certificates are still followed", async () => {
+    const path = join(authority.directory, "pipe");
+    execFileSync("mkfifo", [path]);
+    const [{ access }] = await Promise.all([open(90, path), writeFile(path, "revoked: [1A]")]);
+    const check = watch(access);
+    // The second renewal shows that the check after the first did not wait for the pipe.
+    for (const renewal of ["first", "second"]) {
+      const { cert } = await authority.files("balsa:node:n1");
+      const pem = readFileSync(cert, "utf8");
+      await checkUntil(`the ${renewal} renewal`, check, () => access.tls?.options.cert === pem);
+    }
+    expect(access.tls?.revoked).toEqual(new Set(["1A"]));
+  });
+});
+
+describe("an access file that is being written", () => {
+  // A node once read it while it was empty: nobody had a right, and a mistake in the next version
+  // of the file kept it so.
+  it("takes no rights away", async () => {
+    const path = join(authority.directory, "access.yaml");
+    const rules = (name: string) => `clients: { ${name}: [read] }`;
+    writeFileSync(path, rules("alice"));
+    const { access } = await open(90, path);
+    const check = watch(access);
+    const seen = new Set<string>();
+    // Every check finds the file empty.
+    for (let version = 0; version < 10; version++) {
+      writeFileSync(path, "");
+      check();
+      await sleep(30);
+      seen.add([...(access.access.rules?.clients.keys() ?? [])].join());
+      writeFileSync(path, rules(`bob${version}`));
+    }
+    await checkUntil("the last version", check, () => access.access.rules?.clients.has("bob9"));
+    expect([...seen]).toEqual(["alice"]);
+  });
+});

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { LONG_TESTS } from "./long-tests.ts";
 import { blockingFileCalls } from "./support/tidy/blocking.ts";
 import { importCycles } from "./support/tidy/cycles.ts";
-import { brokenLinks, namedButAbsent, unreachedSources } from "./support/tidy/docs.ts";
+import { brokenLinks, namedButAbsent, unnamedFolders } from "./support/tidy/docs.ts";
 import { describeFault, type Fault } from "./support/tidy/fault.ts";
 import { layerFaults } from "./support/tidy/layers.ts";
 import { longFunctions, longLines, packedLiterals } from "./support/tidy/sizes.ts";
@@ -24,7 +24,7 @@ const markdown = everything.filter(({ path }) => path.endsWith(".md"));
 const typeScript = everything.filter(({ path }) => path.endsWith(".ts"));
 /** Tests tell stories as long as they need; their helpers, and what ships, are short. */
 const shortFunctions = typeScript.filter(({ path }) => !path.endsWith(".test.ts"));
-const reading = markdown.find(({ path }) => path === "docs/READING.md");
+const architecture = markdown.find(({ path }) => path === "docs/internals/architecture.md");
 
 const exists = (path: string): boolean => existsSync(`${ROOT}/${path}`);
 
@@ -213,14 +213,11 @@ describe("tests", () => {
 describe("docs", () => {
   it("link to what is there", () => expectNone(brokenLinks(markdown, exists)));
 
-  it("name in READING.md only what is there", () => {
-    expect(reading).toBeDefined();
-    if (reading !== undefined) expectNone(namedButAbsent(reading, exists));
-  });
+  it("name only paths that are there", () => expectNone(namedButAbsent(markdown, exists)));
 
-  it("reach every source file from READING.md", () => {
-    expect(reading).toBeDefined();
-    if (reading !== undefined) expectNone(unreachedSources(reading, src));
+  it("name every folder of src on the architecture page", () => {
+    expect(architecture).toBeDefined();
+    if (architecture !== undefined) expectNone(unnamedFolders(architecture, src));
   });
 
   it("are caught with a dead link or a dead anchor", () => {
@@ -238,21 +235,13 @@ describe("docs", () => {
     ]);
   });
 
-  it("are caught when the walk names what is gone or misses what is new", () => {
-    const walk = file("docs/READING.md", "`src/raft/raft.ts`, then all of `src/wire/`, `npm test`");
+  it("are caught when they name what is gone or miss a new folder", () => {
+    const page = file("docs/a.md", "`src/raft/raft.ts`, then all of `src/wire/`, `npm test`");
     expectOne(
-      namedButAbsent(walk, (path) => path === "src/wire/"),
-      "docs/READING.md:1 src/raft/raft.ts is not there",
+      namedButAbsent([page], (path) => path === "src/wire/"),
+      "docs/a.md:1 src/raft/raft.ts is not there",
     );
-    const sources = [
-      file("src/raft/raft.ts"),
-      file("src/raft/new.ts"),
-      file("src/wire/status.ts"),
-      file("src/wire/deep/x.ts"),
-    ];
-    expect(unreachedSources(walk, sources).map(describeFault)).toEqual([
-      "src/raft/new.ts:1 not reached from docs/READING.md",
-      "src/wire/deep/x.ts:1 not reached from docs/READING.md",
-    ]);
+    const sources = [file("src/index.ts"), file("src/wire/deep/x.ts"), file("src/new/x.ts")];
+    expectOne(unnamedFolders(page, sources), "docs/a.md:1 src/new is not named");
   });
 });

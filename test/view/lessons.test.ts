@@ -135,8 +135,8 @@ describe("lessons", () => {
   });
 });
 
-describe("docs/teaching.md", () => {
-  const text = readFileSync("docs/teaching.md", "utf8");
+describe("docs/guide/teaching.md", () => {
+  const text = readFileSync("docs/guide/teaching.md", "utf8");
 
   it("has every lesson, in its order and with its length", () => {
     const rows = [...text.matchAll(/^\| `(\w+)` \| (\d+) \|/gm)];

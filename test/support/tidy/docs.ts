@@ -5,8 +5,8 @@ import type { SourceFile } from "./source-file.ts";
 const LINK = /\[[^\]]*\]\(([^)\s]+)\)/g;
 const FENCE = /^```/;
 const CODE = /`([^`]+)`/g;
-/** What READING.md may name: something below a folder of the repository. */
-const REPOSITORY_PATH = /^(src|proto|test|scripts|docs|cluster)\/[\w./-]*$/;
+/** Something below a folder of the repository. */
+const REPOSITORY_PATH = /^(src|proto|test|scripts|docs|cluster|deploy|\.ci)\/[\w./-]*$/;
 
 /** The anchor that a heading gets: lower case, words joined by hyphens, punctuation gone. */
 function anchorOf(heading: string): string {
@@ -50,31 +50,31 @@ export function brokenLinks(
   );
 }
 
-function namedPaths(reading: SourceFile): readonly { readonly name: string; line: number }[] {
-  return proseLines(reading.text).flatMap((text, at) =>
+function namedPaths(page: SourceFile): readonly { readonly name: string; line: number }[] {
+  return proseLines(page.text).flatMap((text, at) =>
     [...text.matchAll(CODE)]
       .map(([, name = ""]) => ({ name, line: at + 1 }))
       .filter(({ name }) => REPOSITORY_PATH.test(name)),
   );
 }
 
-/** Paths that the walk names and that are not there. */
+/** Paths of the repository that a page names in backticks and that are not there. */
 export function namedButAbsent(
-  reading: SourceFile,
+  pages: readonly SourceFile[],
   exists: (path: string) => boolean,
 ): readonly Fault[] {
-  return namedPaths(reading)
-    .filter(({ name }) => !exists(name))
-    .map(({ name, line }) => ({ path: reading.path, line, sentence: `${name} is not there` }));
+  return pages.flatMap((page) =>
+    namedPaths(page)
+      .filter(({ name }) => !exists(name))
+      .map(({ name, line }) => ({ path: page.path, line, sentence: `${name} is not there` })),
+  );
 }
 
-/** Source files that the walk reaches neither by name nor by their own folder's name. */
-export function unreachedSources(
-  reading: SourceFile,
-  sources: readonly SourceFile[],
-): readonly Fault[] {
-  const named = new Set(namedPaths(reading).map(({ name }) => name.replace(/\/$/, "")));
-  return sources
-    .filter(({ path }) => !named.has(path) && !named.has(posix.dirname(path)))
-    .map(({ path }) => ({ path, line: 1, sentence: `not reached from ${reading.path}` }));
+/** Folders directly in `src` that the page does not name. */
+export function unnamedFolders(page: SourceFile, sources: readonly SourceFile[]): readonly Fault[] {
+  const named = new Set(namedPaths(page).map(({ name }) => name.replace(/\/$/, "")));
+  const folders = new Set(sources.flatMap(({ path }) => path.match(/^src\/[^/]+(?=\/)/) ?? []));
+  return [...folders]
+    .filter((folder) => !named.has(folder))
+    .map((folder) => ({ path: page.path, line: 1, sentence: `${folder} is not named` }));
 }

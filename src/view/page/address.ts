@@ -11,7 +11,15 @@ export type Shown =
       readonly lesson: string | undefined;
     }
   /** A seed of `balsa sim run`, with its faults. */
-  | { readonly source: "run"; readonly options: RunOptions; readonly atMs: number | undefined }
+  | {
+      readonly source: "run";
+      readonly options: RunOptions;
+      readonly atMs: number | undefined;
+      /** The text of the banner. Absent: the first violation that the checkers find. */
+      readonly rule?: string | undefined;
+      /** The entry that is selected. Absent: that of the first violation. */
+      readonly entry?: { readonly node: string; readonly index: number } | undefined;
+    }
   /** Running nodes, or a file, from the server that serves the page. */
   | { readonly source: "live" | "recording"; readonly atMs: number | undefined };
 
@@ -33,7 +41,9 @@ export function parseAddress(hash: string): Shown {
       faults: fields.get("faults") ?? DEFAULT_RUN.faults,
       skip: parseSkip(fields.get("skip") ?? ""),
     };
-    return { source: "run", options, atMs };
+    const [, node, index] = /^(.+)\.(\d{1,15})$/.exec(fields.get("entry") ?? "") ?? [];
+    const entry = node === undefined ? undefined : { node, index: Number(index) };
+    return { source: "run", options, atMs, rule: fields.get("rule") ?? undefined, entry };
   }
   const nodes = number("nodes") === 5 ? 5 : 3;
   const actions = (fields.get("do") ?? "").split(",").flatMap(parseAction);
@@ -58,6 +68,8 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
     fields.push("run", `seed=${seed}`, `nodes=${nodes}`, `faults=${faults}`);
     fields.push(`duration=${faultsMs}`);
     if (skip.length > 0) fields.push(`skip=${skipText(skip)}`);
+    if (shown.entry !== undefined) fields.push(`entry=${shown.entry.node}.${shown.entry.index}`);
+    if (shown.rule !== undefined) fields.push(`rule=${encodeURIComponent(shown.rule)}`);
   } else if (shown.source === "sandbox") {
     const { seed, nodes, actions, variant } = shown.scenario;
     if (shown.lesson !== undefined) fields.push(`lesson=${shown.lesson}`);
@@ -66,7 +78,7 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
     if (variant !== undefined) fields.push(`variant=${variant}`);
     if (actions.length > 0) fields.push(`do=${actions.map(actionText).join()}`);
   } else fields.push(shown.source);
-  if (atMs !== undefined) fields.push(`at=${Math.round(atMs)}`);
+  if (atMs !== undefined) fields.push(`at=${Math.ceil(atMs)}`);
   return `#${fields.join("&")}`;
 }
 

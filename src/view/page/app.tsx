@@ -25,6 +25,11 @@ export function App({ viewer, state, stage }: AppProps) {
   return (
     <>
       <Header viewer={viewer} state={state} />
+      {viewer.banner !== undefined && (
+        <p role="alert" class={viewer.banner.isBroken ? "banner broken" : "banner"}>
+          {viewer.banner.text}
+        </p>
+      )}
       <main>
         <section id="stage" aria-label="The log of each node">
           <canvas

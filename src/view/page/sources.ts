@@ -1,7 +1,7 @@
 import type { SceneHead, SceneRecord, StructurePicture, Subject } from "../../common/scene.ts";
 import { SANDBOX_VERBS, type SandboxAction, type Scenario } from "../../sim/scenario.ts";
 import type { SceneHistory } from "../history.ts";
-import type { FromWorker, ToWorker } from "../sandbox/messages.ts";
+import type { BrokenRule, FromWorker, ToWorker } from "../sandbox/messages.ts";
 import type { Shown } from "./address.ts";
 
 /** Where the page has its scene from: simulated nodes, running ones, or a file. */
@@ -24,6 +24,8 @@ export interface Listener {
   opened(head: SceneHead): void;
   /** One line for the user, and for an error what to do. */
   failed(message: string): void;
+  /** A replay has ended, with this violation or none. */
+  judged(violation: BrokenRule | undefined): void;
   /** The scenario is another one, because the user acted. */
   forked(scenario: Scenario): void;
 }
@@ -115,14 +117,7 @@ export class SimulatedSource implements Source {
     if (message.type === "records") {
       for (const record of message.records) this.#history.add(record);
       this.#history.add({ kind: "time", timeMs: message.nowMs });
-    } else {
-      const [first] = message.violations;
-      const title =
-        first === undefined
-          ? `${this.head.title}: every checked promise was kept`
-          : `${this.head.title}: ${first.check}: ${first.message}`;
-      this.#listener.opened({ ...this.head, title, startMs: first?.timeMs });
-    }
+    } else this.#listener.judged(message.violation);
     this.#listener.changed();
   }
 }

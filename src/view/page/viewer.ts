@@ -3,6 +3,8 @@ import type { SandboxVerb, Scenario } from "../../sim/scenario.ts";
 import { SceneHistory } from "../history.ts";
 import type { LessonRun } from "../lessons/course.ts";
 import type { Lesson } from "../lessons/lesson.ts";
+import { Moment } from "../moment.ts";
+import type { BrokenRule } from "../sandbox/messages.ts";
 import { type StoryItem, storyOf } from "../story.ts";
 import { addressOf, parseAddress, type Shown } from "./address.ts";
 import type { Selection } from "./selection.ts";
@@ -50,6 +52,8 @@ export class Viewer {
   structures: readonly StructurePicture[] | undefined;
   /** One line about what failed. */
   failure: string | undefined;
+  /** Of a replay: the rule that is broken, or that all were kept. */
+  banner: { readonly text: string; readonly isBroken: boolean } | undefined;
   /** Something has changed since the page was drawn. */
   isDirty = true;
   /** All lessons, once they are loaded: the page appears without them. */
@@ -111,6 +115,9 @@ export class Viewer {
     this.#beginLesson();
     const { shown } = this;
     this.nowMs = shown.atMs ?? (shown.source === "sandbox" ? SANDBOX_START_MS : 0);
+    const { rule, entry } = shown.source === "run" ? shown : {};
+    this.banner = rule === undefined ? undefined : { text: rule, isBroken: true };
+    this.selected = entry && { kind: "entry", ...entry };
     this.#seenMs = this.nowMs;
     this.isPlaying = shown.atMs === undefined && !prefersStill();
     if (shown.source === "sandbox" || shown.source === "run") {
@@ -308,8 +315,20 @@ export class Viewer {
         this.failure = message;
         this.isDirty = true;
       },
+      judged: (violation) => this.#judged(violation),
       forked: (scenario) => this.#forked(scenario),
     };
+  }
+
+  /** What the address says goes before what the checkers found. */
+  #judged(violation: BrokenRule | undefined): void {
+    const text = violation?.text ?? "In this run every checked promise was kept.";
+    this.banner ??= { text, isBroken: violation !== undefined };
+    if (this.shown.atMs !== undefined || violation?.timeMs === undefined) return;
+    this.seek(violation.timeMs);
+    const { index, node = new Moment(this.history, this.nowMs).leader } = violation;
+    if (node === undefined || this.selected !== undefined) return;
+    this.select(index === undefined ? { kind: "node", node } : { kind: "entry", node, index });
   }
 
   #forked(scenario: Scenario): void {

@@ -30,17 +30,18 @@ export type FromWorker =
       readonly records: readonly SceneRecord[];
       readonly nowMs: number;
     }
-  | {
-      readonly type: "judged";
-      readonly run: number;
-      readonly violations: readonly {
-        readonly check: string;
-        readonly message: string;
-        readonly timeMs: number | undefined;
-      }[];
-    }
+  /** The replay has ended. Without `violation` every checked promise was kept. */
+  | { readonly type: "judged"; readonly run: number; readonly violation: BrokenRule | undefined }
   | {
       readonly type: "inspected";
       readonly request: number;
       readonly structures: readonly StructurePicture[];
     };
+
+/** The first violation of a replay, and where to look. */
+export interface BrokenRule {
+  readonly text: string;
+  readonly timeMs: number | undefined;
+  readonly node?: string | undefined;
+  readonly index?: number | undefined;
+}

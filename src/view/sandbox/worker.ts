@@ -1,8 +1,10 @@
 import type { SceneRecord } from "../../common/scene.ts";
+import type { Violation } from "../../sim/checkers/index.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import { Sandbox } from "../../sim/sandbox.ts";
 import { SceneObserver } from "../../sim/scene-observer.ts";
-import type { FromWorker, ToWorker } from "./messages.ts";
+import type { Simulation } from "../../sim/simulation.ts";
+import type { BrokenRule, FromWorker, ToWorker } from "./messages.ts";
 import { Spares } from "./spares.ts";
 
 // Runs the simulated nodes beside the page, so that the page stays quick.
@@ -68,23 +70,30 @@ async function replay(options: RunOptions): Promise<void> {
   const mine = run;
   // Faults and checkers are not needed in the sandbox.
   const { runSimulation } = await import("../../sim/run.ts");
-  const { violations, simulatedMs } = await runSimulation(options, {}, (simulation) => {
+  let simulated: Simulation | undefined;
+  const violation = await runSimulation(options, {}, (simulation) => {
+    simulated = simulation;
     new SceneObserver(simulation, (record) => {
       if (mine !== run) return;
       records.push(record);
       if (records.length >= BATCH) flush(record.timeMs);
     });
-  });
+  }).then(
+    ({ violations: [first] }) => first && brokenRuleOf(first),
+    (thrown: unknown): BrokenRule => {
+      return { text: `The simulation stopped: ${String(thrown)}`, timeMs: simulated?.time.nowMs };
+    },
+  );
   if (mine !== run) return;
-  flush(simulatedMs);
-  answer({
-    type: "judged",
-    run,
-    violations: violations.map(({ check, message, timeMs, operations }) => {
-      const settled = operations?.map(({ settledMs, invokedMs }) => settledMs ?? invokedMs);
-      return { check, message, timeMs: timeMs ?? (settled && Math.min(...settled)) };
-    }),
-  });
+  flush(simulated?.time.nowMs ?? 0);
+  answer({ type: "judged", run, violation });
+}
+
+function brokenRuleOf(violation: Violation): BrokenRule {
+  const { check, message, timeMs, operations, nodes, index } = violation;
+  const settled = operations?.map(({ settledMs, invokedMs }) => settledMs ?? invokedMs);
+  const text = `${check}: ${message}`;
+  return { text, timeMs: timeMs ?? (settled && Math.min(...settled)), node: nodes?.[0], index };
 }
 
 self.onmessage = ({ data }: MessageEvent<ToWorker>): void => {

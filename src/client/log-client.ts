@@ -6,6 +6,7 @@ import { type Admin, createAdmin } from "./admin.ts";
 import type { ProducerOptions } from "./append-buffer.ts";
 import { ClusterBinding } from "./binding.ts";
 import {
+  Backoff,
   callCluster,
   type CallOptions,
   checkCallOptions,
@@ -170,17 +171,33 @@ class LogClient implements Client {
 /** How long the first answer may take. */
 const CONNECT_TIMEOUT_MS = 5000;
 
-/** Asks every endpoint once and waits for the first answer. @throws LogError UNAVAILABLE */
+/** An endpoint that fails later than this was silent: its node may be paused. */
+const SILENT_MS = 2000;
+
+/**
+ * Asks every endpoint and waits for the first answer. Only a silent one is asked again.
+ * @throws LogError UNAVAILABLE
+ */
 async function firstContact(context: ClientContext, options: CallOptions): Promise<void> {
   checkCallOptions(options);
-  const { view, binding, scheduler } = context;
+  const { view, binding, clock, policy, scheduler } = context;
+  const startedMs = clock.nowMs();
   using scope = new Scope()
     .follow(options.signal)
     .limit(scheduler, options.timeoutMs ?? CONNECT_TIMEOUT_MS);
-  const ask = (address: string): Promise<void> =>
-    binding.check(address, scope.signal).catch((thrown: unknown) => {
-      throw binding.failed(address, thrown);
-    });
+  const ask = async (address: string): Promise<void> => {
+    const backoff = new Backoff(policy, context.random);
+    for (;;) {
+      try {
+        return await binding.check(address, scope.signal);
+      } catch (thrown) {
+        const error = binding.failed(address, thrown);
+        const isSilent = error.code === "UNAVAILABLE" && clock.nowMs() - startedMs >= SILENT_MS;
+        if (!isSilent || isRefused(error.message)) throw error;
+        await sleep(scheduler, backoff.next(), scope.signal).catch(() => Promise.reject(error));
+      }
+    }
+  };
   try {
     await Promise.any(view.addresses.map(ask));
   } catch (thrown) {

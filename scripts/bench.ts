@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { withId } from "./bench/benchmarks.ts";
 import {
   BENCH_CASES,
   type BenchCase,
@@ -30,13 +31,13 @@ function profileFlags(profile: string | undefined, name: string): readonly strin
 }
 
 /**
- * P1 to P3, P12 and P13, each on clusters of its own: other loads would leave work behind, and code
- * that was compiled for them.
+ * Each case has clusters of its own: other loads would leave work behind, and code that was
+ * compiled for them.
  */
 async function measureCases(options: BenchOptions): Promise<readonly Measured[]> {
   const measured: Measured[] = [];
-  for (const one of BENCH_CASES.filter(({ id }) => options.ids.has(id))) {
-    const full = measured.find(({ id }) => id === one.atHalfOf)?.rounds;
+  for (const one of BENCH_CASES.filter(({ name }) => options.names.has(name))) {
+    const full = measured.find(({ name }) => name === one.atHalfOf)?.rounds;
     const perSecond = full && median(full.map(({ balsa }) => balsa.recordsPerSecond)) / 2;
     measured.push(await measureSideBySide(one, perSecond, options));
   }
@@ -60,7 +61,7 @@ async function measureSideBySide(
     const run = await (subject === "balsa"
       ? runLoad("balsa-load", balsa, load, profileFlags(profile, "client"))
       : runLoad("ceiling-load", ceiling, load));
-    console.error(`${one.id} ${subject}: ${JSON.stringify(run)}`);
+    console.error(`${one.name} ${subject}: ${JSON.stringify(run)}`);
     return run;
   };
   try {
@@ -74,7 +75,7 @@ async function measureSideBySide(
 }
 
 async function measureAll(options: BenchOptions): Promise<BenchReport> {
-  const { ids, directory, seconds, rounds, profile } = options;
+  const { names, directory, seconds, rounds, profile } = options;
   const machine = describeMachine(directory);
   if (machine.fileSystem === "tmpfs")
     console.error(`${directory} is in memory: its syncs cost nothing. Choose --dir.`);
@@ -83,7 +84,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const cases = await measureCases(options);
   // Each on a cluster of its own: nothing else runs beside it.
   const own = { directory: join(directory, "own") };
-  const kills = ids.has("P5")
+  const kills = names.has("failover")
     ? await withCluster(own, (cluster) => measureFailover(cluster, options.kills))
     : [];
   const scale = await measureScale({
@@ -91,13 +92,15 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     directory: join(directory, "scale"),
     nodeFlags: (nodeId) => profileFlags(profile, nodeId),
   });
-  const commands = ids.has("P10")
+  const commands = names.has("commands")
     ? await withCluster(own, (cluster) => measureCommands(cluster, directory, rounds))
     : [];
-  const idle = ids.has("P11") ? await withCluster(own, measureIdle) : [];
-  const growth = ids.has("P14") ? await measureGrowth(own.directory, seconds) : [];
-  const tls = ids.has("P15") ? await measureTls(own.directory, seconds, rounds) : [];
-  const encryption = ids.has("P16") ? await measureEncryption(own.directory, seconds, rounds) : [];
+  const idle = names.has("idle") ? await withCluster(own, measureIdle) : [];
+  const growth = names.has("growth") ? await measureGrowth(own.directory, seconds) : [];
+  const tls = names.has("tls") ? await measureTls(own.directory, seconds, rounds) : [];
+  const encryption = names.has("encryption")
+    ? await measureEncryption(own.directory, seconds, rounds)
+    : [];
   return {
     machine,
     node: process.version,
@@ -114,7 +117,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       ...tls,
       ...encryption,
     ]),
-    cases,
+    cases: cases.map(withId),
     kills,
     scale,
     peers,

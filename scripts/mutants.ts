@@ -2,13 +2,13 @@ import { Control } from "./mutants/control.ts";
 import { type Hunt, hunt, type Outcome } from "./mutants/hunt.ts";
 import type { Mutant } from "./mutants/mutant.ts";
 import { type MutantsOptions, parseMutantsOptions, USAGE } from "./mutants/options.ts";
-import { asJson, asMarkdown, asText, summaryOf } from "./mutants/report.ts";
+import { asJson, asList, asMarkdown, asText, summaryLine, summaryOf } from "./mutants/report.ts";
 import { Workshop } from "./mutants/workshop.ts";
 
 /** The unchanged source, having run for a while in every kind of simulation that is asked for. */
 async function patrolled(options: MutantsOptions, seedRun: string): Promise<Control> {
   const control = new Control(seedRun, ({ seed, found }) =>
-    console.error(`without any bug, seed ${seed}: ${found[0]?.check}: ${found[0]?.message}`),
+    console.error(`without any bug, seed ${seed}: ${found[0]?.name}: ${found[0]?.message}`),
   );
   const simulations = new Map(
     options.mutants.map(({ simulation }) => [JSON.stringify(simulation), simulation]),
@@ -51,7 +51,7 @@ async function main(options: MutantsOptions): Promise<void> {
     const summary = summaryOf(outcomes);
     if (format === "markdown") console.log(asMarkdown(outcomes));
     if (format === "json") console.log(JSON.stringify(summary));
-    else console.error(JSON.stringify(summary));
+    else console.error(summaryLine(outcomes));
     if (summary.found < summary.total) process.exitCode = 1;
   } finally {
     workshop.close();
@@ -61,6 +61,7 @@ async function main(options: MutantsOptions): Promise<void> {
 try {
   const options = parseMutantsOptions(process.argv.slice(2));
   if (options.help) console.log(USAGE);
+  else if (options.list) console.log(asList(options.mutants));
   else await main(options);
 } catch (thrown) {
   console.error(thrown instanceof Error ? thrown.message : thrown);

@@ -36,7 +36,7 @@ interface SearchResult {
   readonly rareStates: Readonly<Record<string, number>>;
   readonly faults: Readonly<Record<string, number>>;
   readonly neverReached: readonly string[];
-  readonly failures: readonly { readonly check: string; readonly replay: string }[];
+  readonly failures: readonly { readonly name: string; readonly replay: string }[];
 }
 
 async function search(
@@ -90,6 +90,6 @@ const reached = new Set(results.flatMap(({ rareStates }) => Object.keys(rareStat
 console.log(`\nrare states reached: ${reached.size}; never: ${never.join(", ") || "none"}`);
 const unknown = results.reduce((sum, result) => sum + result.unknown, 0);
 if (unknown > 0) console.log(`seeds with nothing to check: ${unknown}`);
-for (const { check, replay } of results.flatMap(({ failures }) => failures))
-  console.log(`${check}: ${replay}`);
+for (const { name, replay } of results.flatMap(({ failures }) => failures))
+  console.log(`${name}: ${replay}`);
 if (results.some(({ violations }) => violations > 0)) process.exitCode = 10;

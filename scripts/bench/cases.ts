@@ -1,3 +1,4 @@
+import type { BenchmarkName } from "./benchmarks.ts";
 import type { Figure } from "./figure.ts";
 import type { Load, Run } from "./load.ts";
 
@@ -5,10 +6,10 @@ type Reading = "recordsPerSecond" | "p50Ms" | "p99Ms" | "p999Ms" | "nodesCpuUs";
 
 /** One load, given in turn to Balsa and to the ceiling, and what is read off it. */
 export interface BenchCase {
-  readonly id: string;
+  readonly name: BenchmarkName;
   readonly load: Omit<Load, "seconds">;
   /** The case whose median throughput, halved, is the rate of this one. */
-  readonly atHalfOf?: string;
+  readonly atHalfOf?: BenchmarkName;
   /** Goals are for the ratio to the ceiling. */
   readonly figures: readonly {
     readonly what: string;
@@ -21,12 +22,12 @@ const SINGLE = { recordsPerAppend: 1, recordBytes: 100 };
 
 export const BENCH_CASES: readonly BenchCase[] = [
   {
-    id: "P1",
+    name: "own-entries",
     load: { ...SINGLE, inFlight: 1024, ownEntry: true },
     figures: [{ what: "1024 in flight, each an entry of its own", reads: "recordsPerSecond" }],
   },
   {
-    id: "P2",
+    name: "single-append",
     // V8 optimises the client's code after some thousand appends.
     load: { ...SINGLE, inFlight: 1, warmUpSeconds: 5 },
     figures: [
@@ -35,23 +36,23 @@ export const BENCH_CASES: readonly BenchCase[] = [
     ],
   },
   {
-    id: "P3",
+    name: "batches",
     load: { inFlight: 16, recordsPerAppend: 1000, recordBytes: 100, ownEntry: true },
     figures: [{ what: "batches of 1000, 16 in flight", reads: "recordsPerSecond", goal: 0.6 }],
   },
   {
-    id: "P12",
+    name: "default-producer",
     load: { ...SINGLE, inFlight: 1024 },
     figures: [{ what: "1024 in flight, default producer", reads: "recordsPerSecond", goal: 0.9 }],
   },
   {
-    id: "P13",
+    name: "half-load",
     load: { ...SINGLE, inFlight: 0 },
-    atHalfOf: "P12",
+    atHalfOf: "default-producer",
     figures: [
-      { what: "half of P12's rate, p50", reads: "p50Ms" },
-      { what: "half of P12's rate, p99", reads: "p99Ms" },
-      { what: "half of P12's rate, p99.9", reads: "p999Ms" },
+      { what: "half of default-producer's rate, p50", reads: "p50Ms" },
+      { what: "half of default-producer's rate, p99", reads: "p99Ms" },
+      { what: "half of default-producer's rate, p99.9", reads: "p999Ms" },
     ],
   },
 ];
@@ -64,14 +65,14 @@ export type Subject = "balsa" | "ceiling";
 
 /** The runs of one case. */
 export interface Measured {
-  readonly id: string;
+  readonly name: BenchmarkName;
   readonly load: BenchCase["load"];
   readonly rounds: readonly Readonly<Record<Subject, Run>>[];
 }
 
 /** Rounds run forwards and backwards in turn, so that a machine that slows down favours nobody. */
 export async function measureCase(
-  { id, load }: BenchCase,
+  { name, load }: BenchCase,
   count: number,
   measure: (subject: Subject) => Promise<Run>,
 ): Promise<Measured> {
@@ -84,7 +85,7 @@ export async function measureCase(
       const balsa = await measure("balsa");
       rounds.push({ balsa, ceiling: await measure("ceiling") });
     }
-  return { id, load, rounds };
+  return { name, load, rounds };
 }
 
 const UNITS = {
@@ -96,16 +97,16 @@ const UNITS = {
 } as const;
 
 /** What a case sends. */
-export function loadOf(id: string): BenchCase["load"] {
-  const found = BENCH_CASES.find((one) => one.id === id);
-  if (found === undefined) throw new Error(`no case ${id}`);
+export function loadOf(name: BenchmarkName): BenchCase["load"] {
+  const found = BENCH_CASES.find((one) => one.name === name);
+  if (found === undefined) throw new Error(`no case ${name}`);
   return found.load;
 }
 
-export function caseFigures({ id, rounds }: Measured): readonly Figure[] {
-  const found = BENCH_CASES.find((one) => one.id === id)?.figures ?? [];
+export function caseFigures({ name, rounds }: Measured): readonly Figure[] {
+  const found = BENCH_CASES.find((one) => one.name === name)?.figures ?? [];
   return found.map(({ what, reads, goal }) => ({
-    id,
+    name,
     what,
     unit: UNITS[reads],
     better: reads === "recordsPerSecond" ? "higher" : "lower",

@@ -13,7 +13,7 @@ const RUNS = 10;
 type Program = () => number | Promise<number>;
 
 /**
- * P10: CPU time of commands that do almost nothing, beside that of the least program that could do
+ * CPU time of commands that do almost nothing, beside that of the least program that could do
  * the same. `balsa start` counts until the node leads a cluster of one and takes appends.
  */
 export async function measureCommands(
@@ -34,7 +34,7 @@ export async function measureCommands(
     for (let round = 0; round < rounds; round++)
       measured.push({ value: await ours(), against: await other() });
     const what = `${command}, CPU`;
-    return { id: "P10", what, unit: "ms", better: "lower", goal, against, rounds: measured };
+    return { name: "commands", what, unit: "ms", better: "lower", goal, against, rounds: measured };
   };
   const help = () => cpuMsOf([BALSA, "--help"]);
   const status = () => cpuMsOf([BALSA, "status", "--endpoints", cluster.endpoints]);

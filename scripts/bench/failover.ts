@@ -20,7 +20,7 @@ export interface Kill {
   readonly elections: number;
 }
 
-/** P5: kills the leader `count` times while a client appends, and starts it again each time. */
+/** Kills the leader `count` times while a client appends, and starts it again each time. */
 export async function measureFailover(
   cluster: LocalCluster,
   count: number,
@@ -34,7 +34,7 @@ export async function measureFailover(
       await load.acknowledged(SETTLED_APPENDS);
       const kill = await killLeader(cluster, client, load);
       kills.push(kill);
-      console.error(`P5 kill ${at + 1} of ${count}: ${JSON.stringify(kill)}`);
+      console.error(`failover kill ${at + 1} of ${count}: ${JSON.stringify(kill)}`);
       cluster.start(kill.killed);
       await cluster.balsa("wait", "--for", "healthy", "--timeout", "60s");
     }
@@ -89,7 +89,7 @@ async function storySince(cluster: LocalCluster, sinceMs: number): Promise<reado
 export function failoverFigures(kills: readonly Kill[]): readonly Figure[] {
   const times = kills.map(({ firstAckMs }) => firstAckMs);
   const figure = (name: string, share: number, goal: number): Figure => ({
-    id: "P5",
+    name: "failover",
     what: `leader killed, no acknowledgement for, ${name}`,
     unit: "ms",
     better: "lower",
@@ -106,7 +106,7 @@ export function failoverLine(kills: readonly Kill[]): string {
     return known.length === 0 ? "?" : percentile(known, 0.5).toFixed(0);
   };
   return (
-    `P5: medians after ${kills.length} kills, milliseconds: ` +
+    `failover: medians after ${kills.length} kills, milliseconds: ` +
     `campaign ${median((kill) => kill.campaignMs)}, won ${median((kill) => kill.wonMs)}, ` +
     `takes appends ${median((kill) => kill.readyMs)}, ` +
     `first acknowledgement ${median((kill) => kill.firstAckMs)}.`

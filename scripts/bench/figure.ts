@@ -1,7 +1,9 @@
+import { type BenchmarkName, withNames } from "./benchmarks.ts";
+
 /** One row of the table that the bench prints: a figure, what it is compared with, and its goal. */
 export interface Figure {
-  readonly id: string;
-  /** Together with `id` it names the figure, also in the file of an earlier run. */
+  readonly name: BenchmarkName;
+  /** Together with `name` it identifies the figure, also in the file of an earlier run. */
   readonly what: string;
   readonly unit: "/s" | "ms" | "us" | "MB/s" | "MiB" | "%" | "reads";
   readonly better: "higher" | "lower";
@@ -11,6 +13,9 @@ export interface Figure {
   readonly against?: string;
   readonly rounds: readonly FigureRound[];
 }
+
+/** A figure in JSON. That of an older version has no name. */
+export type StoredFigure = Figure & { readonly id: string };
 
 /** Both sides of a ratio are measured side by side, in one round. */
 interface FigureRound {
@@ -50,11 +55,11 @@ export function numberText(value: number): string {
 }
 
 function rowOf(figure: Figure): readonly string[] {
-  const { id, what, unit, better, goal, against } = figure;
+  const { name, what, unit, better, goal, against } = figure;
   const round = medianRound(figure);
   const goalText = goal === undefined ? "" : `${better === "higher" ? ">=" : "<="} ${goal}`;
   return [
-    id,
+    name,
     what,
     `${numberText(round.value)} ${unit}`,
     against === undefined ? "" : `${numberText(round.against ?? Number.NaN)} ${against}`,
@@ -111,9 +116,11 @@ export interface Comparison {
 }
 
 /** Compares what both runs measured: ratios, and what does not depend on the machine's speed. */
-export function compareFigures(old: readonly Figure[], now: readonly Figure[]): Comparison {
+export function compareFigures(old: readonly StoredFigure[], now: readonly Figure[]): Comparison {
   const pairs = now.filter(isComparable).flatMap((figure) => {
-    const earlier = old.find(({ id, what }) => id === figure.id && what === figure.what);
+    const earlier = old.find(
+      ({ id, what }) => withNames(id) === figure.name && withNames(what) === figure.what,
+    );
     return earlier === undefined ? [] : [{ earlier, figure, change: changeOf(earlier, figure) }];
   });
   const text = (figure: Figure): string => {
@@ -121,7 +128,7 @@ export function compareFigures(old: readonly Figure[], now: readonly Figure[]): 
     return `${judge(medianRound(figure)).toFixed(2)}${unit}`;
   };
   const rows = pairs.map(({ earlier, figure, change }) => [
-    figure.id,
+    figure.name,
     figure.what,
     text(earlier),
     text(figure),

@@ -19,7 +19,7 @@ interface GrowthPoint extends Run {
   readonly count: number;
 }
 
-/** As P12. Each series changes one thing of it. */
+/** As `default-producer`. Each series changes one thing of it. */
 const BASE = { inFlight: 1024, recordsPerAppend: 1, recordBytes: 100 };
 /** Half of what a producer buffers. */
 const MOST_KB_IN_FLIGHT = 16_000;
@@ -60,7 +60,6 @@ const SERIES: readonly {
 /** The long log has a hundred times the bytes of the short one. */
 const LOG_MB = [40, 4000] as const;
 
-/** P14. */
 export async function measureGrowth(
   directory: string,
   seconds: number,
@@ -71,7 +70,7 @@ export async function measureGrowth(
     load: Partial<Load> = {},
   ): Promise<GrowthPoint> => {
     const run = await runLoad("balsa-load", cluster, { ...BASE, ...load, seconds });
-    console.error(`P14 ${count}: ${JSON.stringify(run)}`);
+    console.error(`growth ${count}: ${JSON.stringify(run)}`);
     return { count, ...run };
   };
   const found: GrowthSeries[] = [];
@@ -115,7 +114,7 @@ export function growthLines(all: readonly GrowthSeries[]): readonly string[] {
       ...(each === undefined ? [] : [numberText(point.nodesCpuUs / point.count)]),
     ]);
     const table = columns([each === undefined ? head : [...head, `for each ${each}`], ...rows]);
-    return ["", `P14  ${what}`, ...table];
+    return ["", `growth  ${what}`, ...table];
   });
 }
 

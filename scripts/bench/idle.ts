@@ -23,16 +23,16 @@ async function shareOfCore(pids: readonly number[]): Promise<number> {
   return (100 * cpuMs) / (performance.now() - beforeMs);
 }
 
-/** P11: three nodes that have nothing to do, without and with a log. */
+/** Three nodes that have nothing to do, without and with a log. */
 export async function measureIdle(cluster: LocalCluster): Promise<readonly Figure[]> {
   const { pids } = cluster;
   const share = await shareOfCore(pids);
   const rssMib = Math.max(...pids.map((pid) => memoryOf(pid).rssMib));
-  await runLoad("balsa-load", cluster, { ...loadOf("P1"), seconds: LOG_SECONDS });
+  await runLoad("balsa-load", cluster, { ...loadOf("own-entries"), seconds: LOG_SECONDS });
   const shareWithLog = await shareOfCore(pids);
   return [
     {
-      id: "P11",
+      name: "idle",
       what: "three idle nodes, share of a core",
       unit: "%",
       better: "lower",
@@ -40,14 +40,14 @@ export async function measureIdle(cluster: LocalCluster): Promise<readonly Figur
       rounds: [{ value: share }],
     },
     {
-      id: "P11",
+      name: "idle",
       what: "the same with a log of small records",
       unit: "%",
       better: "lower",
       rounds: [{ value: shareWithLog }],
     },
     {
-      id: "P11",
+      name: "idle",
       what: "memory of an idle node",
       unit: "MiB",
       better: "lower",

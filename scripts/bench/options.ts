@@ -1,37 +1,42 @@
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { repositoryPath } from "../local-cluster/repository-path.ts";
+import { BENCHMARK_NAMES, type BenchmarkName, BENCHMARKS, findBenchmark } from "./benchmarks.ts";
+import { columns } from "./figure.ts";
 
 export const USAGE = `usage: npm run bench -- [options]
 
 Measures a running cluster of three nodes beside the ceiling: a bare pipeline with the same
 transport and the same syncs that decides nothing.
 
-  --only P1[,P3]    only these figures, of P1 to P16; P5 and P14 run only when they are named
+  --only NAME,NAME  only these benchmarks; failover and growth run only when they are named
   --peers           etcd, NATS and Kafka beside Balsa, where they are installed: docs/bench.md;
-                    of P1 to P16 only what --only names
-  --gigabytes N     long logs of N GB besides those of 1 GB, for P4 and P6 to P9
-  --kills N         leaders killed for P5 (default 10)
+                    of the benchmarks only what --only names
+  --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
+                    and lookup
+  --kills N         leaders killed for failover (default 10)
   --seconds N       measured seconds of each run, after one of warm-up (default 4)
   --rounds N        runs of each figure; the median counts (default 3)
   --dir DIR         where the data goes: a real disk (default data/bench; removed at the end)
   --out FILE        write the figures to FILE as JSON
   --json            print the figures as JSON instead of a table
-  --charts FILE     measure nothing: print charts of P14 from an --out, as Mermaid in Markdown
+  --charts FILE     measure nothing: print charts of growth from an --out, as Mermaid in Markdown
   --compare FILE    compare with an earlier --out; the exit code is 1 if a figure got worse
   --profile DIR     leave a CPU profile of every process of Balsa in DIR and print where time goes
-  --help            print this`;
+  --help            print this
 
-const ALL = Array.from({ length: 16 }, (_, at) => `P${at + 1}`);
+Benchmarks:
+${columns(BENCHMARKS.map(({ name, sentence }) => [`  ${name}`, sentence])).join("\n")}`;
+
 /** They take minutes and answer questions of their own. */
-const WHEN_NAMED = ["P5", "P14"];
+const WHEN_NAMED: readonly BenchmarkName[] = ["failover", "growth"];
 
 export interface BenchOptions {
-  /** What is measured: P1 to P16. */
-  readonly ids: ReadonlySet<string>;
+  /** What is measured. */
+  readonly names: ReadonlySet<BenchmarkName>;
   /** Whether to measure other systems, too. */
   readonly peers: boolean;
-  /** Leaders to kill for P5. */
+  /** Leaders to kill for `failover`. */
   readonly kills: number;
   /** Lengths of the long logs. */
   readonly gigabytes: readonly number[];
@@ -52,12 +57,14 @@ function positive(name: string, text: string): number {
   return value;
 }
 
-function idsNamed(names: string): readonly string[] {
-  const ids = names.split(",").map((name) => name.trim().toUpperCase());
-  const unknown = ids.find((id) => !ALL.includes(id));
-  if (unknown !== undefined) throw new Error(`--only ${unknown}: there is P1 to P${ALL.length}`);
-  // P13 runs at half of the rate that P12 reaches.
-  return ids.includes("P13") ? [...ids, "P12"] : ids;
+function benchmarksIn(list: string): readonly BenchmarkName[] {
+  const names = list.split(",").map((wanted) => {
+    const name = findBenchmark(wanted.trim());
+    if (name !== undefined) return name;
+    throw new Error(`--only ${wanted}: there is ${BENCHMARK_NAMES.join(", ")}`);
+  });
+  // One runs at half of the rate that the other reaches.
+  return names.includes("half-load") ? [...names, "default-producer"] : names;
 }
 
 /** @throws Error with one clear line */
@@ -81,10 +88,10 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
     },
   });
   return {
-    ids: new Set(
+    names: new Set(
       values.only === undefined
-        ? ALL.filter((id) => !values.peers && !WHEN_NAMED.includes(id))
-        : idsNamed(values.only),
+        ? BENCHMARK_NAMES.filter((name) => !values.peers && !WHEN_NAMED.includes(name))
+        : benchmarksIn(values.only),
     ),
     peers: values.peers,
     kills: Math.ceil(positive("kills", values.kills)),

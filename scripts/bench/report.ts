@@ -1,6 +1,7 @@
+import { BENCHMARK_NAMES, withId } from "./benchmarks.ts";
 import { caseFigures, type Measured } from "./cases.ts";
 import { failoverFigures, failoverLine, type Kill } from "./failover.ts";
-import { type Figure, figureTable, median } from "./figure.ts";
+import { type Figure, figureTable, median, type StoredFigure } from "./figure.ts";
 import { growthLines, type GrowthSeries } from "./growth.ts";
 import type { Machine } from "./machine.ts";
 import { etcdFigures, type PeerFigures, peerLines } from "./peers/figures.ts";
@@ -13,41 +14,41 @@ export interface BenchReport {
   readonly node: string;
   readonly settings: Readonly<Record<string, string | number>>;
   /** All that has a goal or is compared with something. */
-  readonly figures: readonly Figure[];
-  /** Each run of P1 to P3, P12 and P13. */
+  readonly figures: readonly StoredFigure[];
+  /** Each run of the cases. */
   readonly cases: readonly Measured[];
-  /** P5. */
   readonly kills: readonly Kill[];
-  /** P4 and P6 to P9. */
+  /** The benchmarks of long logs. */
   readonly scale: ScaleFigures;
-  /** P14. */
   readonly growth: readonly GrowthSeries[];
   /** Balsa, then the other systems. */
   readonly peers: readonly PeerFigures[];
 }
 
-/** All figures, in the order of their numbers. */
+/** All figures, in the order of `BENCHMARKS`. */
 export function allFigures(
   { cases, kills, scale, peers }: Pick<BenchReport, "cases" | "kills" | "scale" | "peers">,
   others: readonly Figure[],
-): readonly Figure[] {
-  const number = ({ id }: Figure): number => Number(id.slice(1));
+): readonly StoredFigure[] {
+  const place = ({ name }: Figure): number => BENCHMARK_NAMES.indexOf(name);
   return [
     ...cases.flatMap(caseFigures),
     ...(kills.length === 0 ? [] : failoverFigures(kills)),
     ...scaleFigures(scale),
     ...etcdFigures(peers),
     ...others,
-  ].toSorted((a, b) => number(a) - number(b));
+  ]
+    .toSorted((a, b) => place(a) - place(b))
+    .map(withId);
 }
 
 /** Without noise from other programs CPU time says more than throughput. */
 function cpuLines(cases: readonly Measured[]): readonly string[] {
-  return cases.map(({ id, rounds }) => {
+  return cases.map(({ name, rounds }) => {
     const us = (subject: "balsa" | "ceiling", key: "clientCpuUs" | "nodesCpuUs"): string =>
       median(rounds.map((round) => round[subject][key])).toFixed(1);
     return [
-      `${id}: CPU for each append, microseconds: client ${us("balsa", "clientCpuUs")},`,
+      `${name}: CPU for each append, microseconds: client ${us("balsa", "clientCpuUs")},`,
       `three nodes ${us("balsa", "nodesCpuUs")};`,
       `ceiling ${us("ceiling", "clientCpuUs")} and ${us("ceiling", "nodesCpuUs")}.`,
     ].join(" ");

@@ -7,14 +7,15 @@ import {
   type LocalClusterOptions,
   runBalsa,
 } from "../local-cluster/local-cluster.ts";
+import type { BenchmarkName } from "./benchmarks.ts";
 import { runLoad } from "./child.ts";
 import type { Figure } from "./figure.ts";
 import type { Load, Run } from "./load.ts";
 
 /** What a cluster has that the one beside it lacks. */
 interface Protection {
-  readonly id: string;
-  readonly name: string;
+  readonly name: BenchmarkName;
+  readonly title: string;
   readonly options: Pick<LocalClusterOptions, "certificates" | "settings">;
   readonly load?: Pick<Load, "tls">;
 }
@@ -48,7 +49,7 @@ const OWN_ENTRIES: Compared = {
   figures: RATE_AND_CPU,
 };
 
-/** P15: a cluster with TLS beside one without. */
+/** A cluster with TLS beside one without. */
 export async function measureTls(
   directory: string,
   seconds: number,
@@ -57,11 +58,16 @@ export async function measureTls(
   const certificates = join(directory, "certs");
   await runBalsa("certs", "create", "n1", "n2", "n3", "--client", "admin", "--dir", certificates);
   const tls = filesOf(certificates, "admin");
-  const protection = { id: "P15", name: "TLS", options: { certificates }, load: { tls } };
+  const protection: Protection = {
+    name: "tls",
+    title: "TLS",
+    options: { certificates },
+    load: { tls },
+  };
   return measure(protection, [SINGLE, MANY], directory, seconds, rounds);
 }
 
-/** P16: a cluster that encrypts its records beside one that does not. */
+/** A cluster that encrypts its records beside one that does not. */
 export async function measureEncryption(
   directory: string,
   seconds: number,
@@ -71,13 +77,13 @@ export async function measureEncryption(
   const file = join(directory, "keys");
   writeFileSync(file, randomBytes(32).toString("hex"));
   const settings = { "encryption.key.file": JSON.stringify(file) };
-  const protection = { id: "P16", name: "encryption", options: { settings } };
+  const protection: Protection = { name: "encryption", title: "encryption", options: { settings } };
   return measure(protection, [SINGLE, MANY, OWN_ENTRIES], directory, seconds, rounds);
 }
 
 /** Both clusters run; one of them has work. */
 async function measure(
-  { id, name, options, load }: Protection,
+  { name, title, options, load }: Protection,
   compared: readonly Compared[],
   directory: string,
   seconds: number,
@@ -102,9 +108,9 @@ async function measure(
   }
   return compared.flatMap((one) =>
     one.figures.map(({ what, key, unit, better }) => ({
-      id,
-      against: `without ${name}`,
-      what: [name, one.what, ...(what === undefined ? [] : [what])].join(", "),
+      name,
+      against: `without ${title}`,
+      what: [title, one.what, ...(what === undefined ? [] : [what])].join(", "),
       unit,
       better,
       rounds: (runs.get(one) ?? []).map((round) => ({

@@ -19,3 +19,8 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...NAME_BUGS,
   ...CLIENT_BUGS,
 ];
+
+/** The bug with this name or id. */
+export function findMutant(wanted: string): Mutant | undefined {
+  return ALL_MUTANTS.find(({ name, id }) => name === wanted || id === wanted);
+}

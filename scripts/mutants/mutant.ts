@@ -32,8 +32,9 @@ export interface FixedSizes {
 
 /** A bug that another system had, as edits to the source. */
 export interface Mutant {
-  /** `m01` is M1 of the list of known bugs; `s01` and so on concern data on the disk. */
-  readonly id: string;
+  readonly name: string;
+  /** A short alias such as `m35`, for `--only` and JSON. A new bug needs none. */
+  readonly id?: string;
   readonly title: string;
   /** The system that had it, or what it represents. */
   readonly source: string;

@@ -1,5 +1,5 @@
 import { parseArgs } from "node:util";
-import { ALL_MUTANTS } from "./all-mutants.ts";
+import { ALL_MUTANTS, findMutant } from "./all-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 
 export const USAGE = `usage: npm run mutants -- [options]
@@ -7,14 +7,15 @@ export const USAGE = `usage: npm run mutants -- [options]
 Plants known bugs, one at a time, into a copy of the source and lets the simulator look for each:
 seed after seed until a check fails, and the same seed without the bug is clean.
 
-  --only m01,s03    only these
+  --only NAME,NAME  only these
+  --list            print the name of each bug and what it does
   --budget N        processor seconds for each (default 600)
   --seed N          the first seed (default 1)
   --control N       processor seconds for the source without a bug in each kind of world; what it
                     is found guilty of is no evidence (default 60, with --only 0)
   --jobs N          how many at a time (default 1)
   --json            one line of JSON each; the last one is {total, found, missed}
-  --markdown        the table as docs/track-record.md has it
+  --markdown        a table in Markdown
   --help            print this
 
 Exit code 1 when one is missed, or does not fit the source any more.`;
@@ -26,6 +27,7 @@ export interface MutantsOptions {
   readonly controlSeconds: number;
   readonly jobs: number;
   readonly format: "table" | "json" | "markdown";
+  readonly list: boolean;
   readonly help: boolean;
 }
 
@@ -37,9 +39,9 @@ function positive(name: string, text: string): number {
 
 function mutantsNamed(names: string): readonly Mutant[] {
   return names.split(",").map((name) => {
-    const found = ALL_MUTANTS.find(({ id }) => id === name.trim().toLowerCase());
+    const found = findMutant(name.trim().toLowerCase());
     if (found !== undefined) return found;
-    throw new Error(`--only ${name}: there is ${ALL_MUTANTS.map(({ id }) => id).join(", ")}`);
+    throw new Error(`--only ${name}: there is no such bug; --list names them`);
   });
 }
 
@@ -55,6 +57,7 @@ export function parseMutantsOptions(argv: readonly string[]): MutantsOptions {
       jobs: { type: "string", default: "1" },
       json: { type: "boolean", default: false },
       markdown: { type: "boolean", default: false },
+      list: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
   });
@@ -65,6 +68,7 @@ export function parseMutantsOptions(argv: readonly string[]): MutantsOptions {
     controlSeconds: Number(values.control ?? (values.only === undefined ? 60 : 0)),
     jobs: Math.ceil(positive("jobs", values.jobs)),
     format: values.json ? "json" : values.markdown ? "markdown" : "table",
+    list: values.list,
     help: values.help,
   };
 }

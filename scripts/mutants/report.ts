@@ -1,16 +1,17 @@
 import type { Outcome } from "./hunt.ts";
+import type { Mutant } from "./mutant.ts";
 
 /** The command that repeats a finding in seconds. */
 export function reproduction(outcome: Outcome): string {
   if (outcome.kind !== "found") return "";
-  return `npm run mutants -- --only ${outcome.mutant.id} --seed ${outcome.report.seed}`;
+  return `npm run mutants -- --only ${outcome.mutant.name} --seed ${outcome.report.seed}`;
 }
 
 /** One mutant as an object for `--json`. */
 export function asJson(outcome: Outcome): Readonly<Record<string, unknown>> {
   const { mutant, kind, cpuSeconds, seeds } = outcome;
-  const { id, title, source } = mutant;
-  const base = { id, title, source, outcome: kind, cpuSeconds: round(cpuSeconds), seeds };
+  const { name, id = name, title, source } = mutant;
+  const base = { id, name, title, source, outcome: kind, cpuSeconds: round(cpuSeconds), seeds };
   if (kind === "stale") return { ...base, reasons: outcome.reasons };
   if (kind === "missed") return base;
   const { seed, found } = outcome.report;
@@ -20,10 +21,9 @@ export function asJson(outcome: Outcome): Readonly<Record<string, unknown>> {
 /** One mutant as text: which check found it, and how to repeat that. */
 export function asText(outcome: Outcome): string {
   const { mutant, cpuSeconds } = outcome;
-  const seconds = `${round(cpuSeconds)} s`.padStart(8);
-  const head = `${mutant.id}  ${seconds}  ${mutant.title} (${mutant.source})`;
+  const head = `${mutant.name}: ${mutant.title} (${mutant.source}), ${round(cpuSeconds)} s`;
   return `${head}\n${details(outcome)
-    .map((line) => `                 ${line}\n`)
+    .map((line) => `  ${line}\n`)
     .join("")}`;
 }
 
@@ -43,10 +43,10 @@ function details(outcome: Outcome): readonly string[] {
   }
 }
 
-/** The table in docs/track-record.md. */
+/** The table of `--markdown`. */
 export function asMarkdown(outcomes: readonly Outcome[]): string {
   return [
-    "| id | bug (source) | found by | seed | processor time |",
+    "| name | bug (source) | found by | seed | processor time |",
     "|---|---|---|---|---|",
     ...outcomes.map(markdownRow),
   ].join("\n");
@@ -56,7 +56,7 @@ function markdownRow(outcome: Outcome): string {
   const { mutant, cpuSeconds } = outcome;
   const found = outcome.kind === "found";
   const cells = [
-    mutant.id,
+    mutant.name,
     `${mutant.title} (${mutant.source})`,
     found ? checksOf(outcome) : outcome.kind,
     found ? String(outcome.report.seed) : "",
@@ -66,28 +66,45 @@ function markdownRow(outcome: Outcome): string {
 }
 
 function checksOf(outcome: Extract<Outcome, { kind: "found" }>): string {
-  return [...new Set(outcome.report.found.map(({ check }) => check))].join(", ");
+  return [...new Set(outcome.report.found.map(({ name }) => name))].join(", ");
 }
 
 /** The result of a whole run. */
 export interface Summary {
   readonly total: number;
   readonly found: number;
+  /** Their ids, or names where they have none. */
   readonly missed: readonly string[];
+  readonly missedNames: readonly string[];
   readonly medianCpuSeconds: number;
   readonly mostCpuSeconds: number;
 }
 
 export function summaryOf(outcomes: readonly Outcome[]): Summary {
   const found = outcomes.filter(({ kind }) => kind === "found");
+  const missed = outcomes.filter(({ kind }) => kind !== "found").map(({ mutant }) => mutant);
   const seconds = found.map(({ cpuSeconds }) => cpuSeconds).sort((a, b) => a - b);
   return {
     total: outcomes.length,
     found: found.length,
-    missed: outcomes.filter(({ kind }) => kind !== "found").map(({ mutant }) => mutant.id),
+    missed: missed.map(({ id, name }) => id ?? name),
+    missedNames: missed.map(({ name }) => name),
     medianCpuSeconds: round(seconds[seconds.length >> 1] ?? 0),
     mostCpuSeconds: round(seconds.at(-1) ?? 0),
   };
+}
+
+export function summaryLine(outcomes: readonly Outcome[]): string {
+  const { found, total, missedNames, medianCpuSeconds, mostCpuSeconds } = summaryOf(outcomes);
+  const times = `median ${medianCpuSeconds} s, at most ${mostCpuSeconds} s`;
+  const missed = missedNames.length === 0 ? "" : `; missed: ${missedNames.join(", ")}`;
+  return `found ${found} of ${total} (${times})${missed}`;
+}
+
+/** The text of `--list`. */
+export function asList(mutants: readonly Mutant[]): string {
+  const width = Math.max(...mutants.map(({ name }) => name.length));
+  return mutants.map(({ name, title }) => `${name.padEnd(width)}  ${title}`).join("\n");
 }
 
 function round(seconds: number): number {

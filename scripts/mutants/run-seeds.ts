@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { SimulationChoice } from "./mutant.ts";
-import type { SeedReport } from "./seed-report.ts";
+import { failedRun, type SeedReport } from "./seed-report.ts";
 
 /** A simulation without output for this long does not end. That is a finding, too. */
 const SILENCE_MS = 120_000;
@@ -70,6 +70,6 @@ function summary(
   if (!silent && complaint === "") return { seeds, cpuSeconds, guilty: undefined };
   if (last === undefined && !silent) throw new Error(`no seed could be run: ${complaint}`);
   const message = silent ? "the world stands still: its run does not end" : complaint;
-  const found = [{ check: "the run itself", message }];
+  const found = [failedRun(message)];
   return { seeds, cpuSeconds, guilty: { seed: firstSeed + seeds, cpuSeconds, found } };
 }

@@ -1,7 +1,7 @@
 import { runSimulation } from "../../src/sim/run.ts";
 import { DEFAULT_RUN, type Planted, type RunOptions } from "../../src/sim/options.ts";
 import type { SimulationChoice } from "./mutant.ts";
-import type { Finding } from "./seed-report.ts";
+import { failedRun, type Finding } from "./seed-report.ts";
 import { watchCores } from "./watch-cores.ts";
 
 /*
@@ -19,9 +19,9 @@ function cpuSeconds(): number {
 async function judgeSeed(options: RunOptions, fixed: Planted): Promise<readonly Finding[]> {
   try {
     const { violations } = await runSimulation(options, fixed);
-    return violations.map(({ check, message }) => ({ check, message }));
+    return violations.map(({ check, name, message }) => ({ check, name, message }));
   } catch (thrown) {
-    return [{ check: "the run itself", message: String(thrown) }];
+    return [failedRun(String(thrown))];
   }
 }
 

@@ -26,7 +26,7 @@ export class Workshop {
   async build(mutant?: Mutant): Promise<Built> {
     const stale = mutant === undefined ? [] : staleEdits(repositoryPath("src"), mutant.edits);
     if (stale.length > 0) return { kind: "stale", reasons: stale };
-    const copy = join(this.#folder, mutant?.id ?? "unchanged");
+    const copy = join(this.#folder, mutant?.name ?? "unchanged");
     this.#copySource(copy);
     if (mutant !== undefined) plant(join(copy, "src"), mutant.edits);
     const output = await compile(copy);
@@ -38,8 +38,8 @@ export class Workshop {
   }
 
   /** Deletes the copy of a mutant. */
-  clear({ id }: Mutant): void {
-    rmSync(join(this.#folder, id), { recursive: true, force: true });
+  clear({ name }: Mutant): void {
+    rmSync(join(this.#folder, name), { recursive: true, force: true });
   }
 
   close(): void {

@@ -20,5 +20,5 @@ const SIMULATIONS = RUNS.flatMap(([faults, seeds]) =>
 it.each(SIMULATIONS)("a simulated cluster with the faults %s, seed %i", async (faults, seed) => {
   const { violations } = await runSimulation({ ...DEFAULT_RUN, faults, seed });
   const [first] = violations;
-  if (first !== undefined) throw new Error(`${first.check}: ${first.message}`);
+  if (first !== undefined) throw new Error(`${first.name}: ${first.message}`);
 });

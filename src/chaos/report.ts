@@ -108,7 +108,7 @@ export function reportText(report: ChaosReport): string {
     ["recovered", report.recoveredMs === null ? "never" : `in ${seconds(report.recoveredMs)}`],
     ...(skipped.length === 0 ? [] : [["not judged", checksOf(skipped)] as const]),
     ...unchecked.map((reason) => ["UNCHECKED", reason] as const),
-    ...violations.map(({ check, message }) => ["VIOLATION", `${check}: ${message}`] as const),
+    ...violations.map(({ name, message }) => ["VIOLATION", `${name}: ${message}`] as const),
     ...(kept === null ? [] : [["kept", kept] as const]),
     ["verdict", VERDICTS[report.verdict]],
   ];
@@ -124,7 +124,7 @@ function appendsOf({ acknowledged, failed, unknown, records }: ChaosReport): str
 }
 
 function checksOf(skipped: Verdict["skipped"]): string {
-  const names = [...new Set(skipped.map(({ check }) => check))];
+  const names = [...new Set(skipped.map(({ name }) => name))];
   return `${names.join(", ")} (--json says why)`;
 }
 
@@ -174,7 +174,7 @@ export async function corruptionIn(
       if (isCorruption(finding)) {
         const at = finding.byte === undefined ? "" : ` at byte ${finding.byte}`;
         const message = `${finding.file}${at}: ${finding.kind}: ${finding.what}`;
-        violations.push({ check: "verify", message, nodes: [nodeId] });
+        violations.push({ check: "verify", name: "verify", message, nodes: [nodeId] });
       }
   return violations;
 }

@@ -177,6 +177,7 @@ function unexplainedExits(cluster: ChaosCluster, { faults = [] }: RunRecord): Vi
     .filter(({ nodeId, atMs }) => !isExplained(nodeId, atMs))
     .map(({ nodeId, atMs, how }) => ({
       check: "process alive",
+      name: "process-alive",
       message: `${nodeId} ended unexpectedly: ${how}`,
       nodes: [nodeId],
       timeMs: atMs,

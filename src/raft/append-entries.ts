@@ -20,11 +20,11 @@ export function recvAppendEntries(state: RaftState, from: NodeId, message: Appen
   // The log that the message is about is being replaced.
   if (state.installing !== undefined) return acknowledge(state, leader);
   const conflict = findConflict(state, message);
-  // A rejected message proves nothing about what is committed here (M12).
+  // A rejected message proves nothing about what is committed here (Figure 2).
   if (conflict !== undefined) return acknowledge(state, leader, conflict);
   const last = larger(storeEntries(state, message), verifiedByCommit(state, message));
   leader.verifiedIndex = larger(leader.verifiedIndex, last);
-  // Only verified entries: the rest of this log may come from another leader (M11).
+  // Only verified entries: the rest of this log may come from another leader (Figure 2).
   const committed = smaller(message.leaderCommit, leader.verifiedIndex);
   if (committed > state.commitIndex) commitTo(state, committed);
   if (message.entries.length === 0 || newRound) acknowledge(state, leader);
@@ -51,7 +51,7 @@ function findConflict(
 
 /**
  * What the match at prevLogIndex verifies. Entries before this log are committed, so the leader has
- * them as well (M16): then the logs agree at least up to the beginning of this one.
+ * them as well: then the logs agree at least up to the beginning of this one.
  */
 function verifiedByCommit({ log }: RaftState, { prevLogIndex }: AppendEntries): LogIndex {
   return larger(prevLogIndex, log.prev.index);
@@ -59,7 +59,7 @@ function verifiedByCommit({ log }: RaftState, { prevLogIndex }: AppendEntries): 
 
 /**
  * Appends the entries that this log does not have. Entries that it has stay, and so do the entries
- * after them: the message may be old or repeated (M14). Only an entry with another term at the same
+ * after them: the message may be old or repeated (Figure 2). Only an entry with another term at the same
  * index is deleted, with all entries that follow it (section 5.3).
  *
  * @returns the last entry of the message; its prevLogIndex if it has none.

@@ -110,7 +110,7 @@ describe("A log that is read back after a run", () => {
 describe("The report of a run", () => {
   const record = { nodes: ["n1"], appends: [], reads: [], logs: [], sealed: [], trace: [] };
   const times = { startedMs: 0, endedMs: 1, kept: undefined };
-  const broken = { check: "K1 lost", message: "gone" };
+  const broken = { check: "K1 lost", name: "lost", message: "gone" };
 
   it.each([
     { violations: [], unchecked: [], verdict: "kept" },

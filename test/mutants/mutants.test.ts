@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ALL_MUTANTS } from "../../scripts/mutants/all-mutants.ts";
+import { ALL_MUTANTS, findMutant } from "../../scripts/mutants/all-mutants.ts";
 import { Control } from "../../scripts/mutants/control.ts";
 import { hunt } from "../../scripts/mutants/hunt.ts";
 import type { Mutant } from "../../scripts/mutants/mutant.ts";
@@ -14,14 +14,14 @@ const SOURCE = fileURLToPath(new URL("../../src", import.meta.url));
 /** Enough for bugs that any simulation shows within its first seeds. */
 const BUDGET_SECONDS = 60;
 
-function named(id: string): Mutant {
-  const found = ALL_MUTANTS.find((mutant) => mutant.id === id);
-  if (found === undefined) throw new Error(`no mutant is called ${id}`);
+function named(name: string): Mutant {
+  const found = findMutant(name);
+  if (found === undefined) throw new Error(`no mutant is called ${name}`);
   return found;
 }
 
 const harmless: Mutant = {
-  id: "harmless",
+  name: "harmless",
   title: "a comment",
   source: "none",
   breaks: "Nothing.",
@@ -36,23 +36,27 @@ const harmless: Mutant = {
 
 const stale: Mutant = {
   ...harmless,
-  id: "stale",
+  name: "stale",
   edits: [{ file: "raft/state.ts", find: "is not there", replace: "nor here" }],
 };
 
 const ill: Mutant = {
   ...harmless,
-  id: "ill",
+  name: "ill",
   edits: [{ file: "common/membership.ts", find: "Math.floor(", replace: "Math.flor(" }],
 };
 
 describe("the list of planted bugs", () => {
-  it.each(ALL_MUTANTS)("fits the source: $id, $title", (mutant) => {
+  it.each(ALL_MUTANTS)("fits the source: $name", (mutant) => {
     expect(staleEdits(SOURCE, mutant.edits)).toEqual([]);
   });
 
-  it("has unique ids, and a sentence about what breaks", () => {
-    expect(new Set(ALL_MUTANTS.map(({ id }) => id)).size).toBe(ALL_MUTANTS.length);
+  it("has unique names and ids, and a sentence about what breaks", () => {
+    for (const mutant of ALL_MUTANTS) {
+      expect(findMutant(mutant.name)).toBe(mutant);
+      expect(findMutant(mutant.id ?? mutant.name)).toBe(mutant);
+    }
+    expect(findMutant("m35")?.name).toBe("transfer-to-lagging-follower");
     for (const { breaks } of ALL_MUTANTS) expect(breaks).toMatch(/^[A-Z].*\.$/);
   });
 
@@ -87,16 +91,16 @@ describe("a hunt", () => {
     hunt(mutant, { workshop, control, firstSeed: 1, budgetSeconds });
 
   it.each([
-    ["m11", /state machine safety/],
-    ["m45", /durability|leader completeness/],
+    ["commit-unverified-entries", /state-machine-safety/],
+    ["sent-counts-as-stored", /durability|leader-completeness/],
     ["import-hole", /imports|aborted/],
-    ["wrong-cluster", /right cluster|lost/],
-    ["starved-heartbeat", /finished work/],
-  ])("finds %s by the right check", async (id, check) => {
-    const outcome = await huntFor(named(id), BUDGET_SECONDS);
+    ["wrong-cluster", /right-cluster|lost/],
+    ["starved-heartbeat", /finished-work/],
+  ])("finds %s by the right check", async (name, check) => {
+    const outcome = await huntFor(named(name), BUDGET_SECONDS);
     expect(outcome.kind).toBe("found");
     if (outcome.kind === "found")
-      expect(outcome.report.found.map((finding) => finding.check).join()).toMatch(check);
+      expect(outcome.report.found.map((finding) => finding.name).join()).toMatch(check);
   });
 
   it("finds nothing where there is no bug", async () => {
@@ -114,14 +118,14 @@ describe("a hunt", () => {
   });
 
   it("ignores a finding that the unchanged source has too", async () => {
-    const bug = await workshop.build(named("m45"));
+    const bug = await workshop.build(named("sent-counts-as-stored"));
     if (bug.kind === "stale") throw new Error(bug.reasons.join("\n"));
     const { guilty: report } = await runSeeds(bug.seedRun, { firstSeed: 1, budgetSeconds: 60 });
-    if (report === undefined) throw new Error("m45 is found in no seed");
+    if (report === undefined) throw new Error("sent-counts-as-stored is found in no seed");
     const failed: SeedReport[] = [];
     const alike = new Control(bug.seedRun, (seed) => failed.push(seed));
     expect(await alike.evidence(report, undefined)).toEqual([]);
     expect(failed.map(({ seed }) => seed)).toEqual([report.seed]);
-    workshop.clear(named("m45"));
+    workshop.clear(named("sent-counts-as-stored"));
   });
 });

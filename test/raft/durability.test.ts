@@ -147,7 +147,7 @@ describe("an AppendEntries with entries that the log has", () => {
 });
 
 describe("an old AppendEntries", () => {
-  it("does not cut off what has been matched after it (M14)", () => {
+  it("does not cut off what has been matched after it", () => {
     const solo = new Solo({ term: 1 });
     const early = append(1, "n2", { terms: [1] });
     solo.receive("n2", append(1, "n2", { terms: [1, 1, 1] }));
@@ -155,13 +155,13 @@ describe("an old AppendEntries", () => {
     expect(solo.status.lastIndex).toBe(3);
   });
 
-  it("does not raise commitIndex beyond what its leader verified (M11)", () => {
+  it("does not raise commitIndex beyond what its leader verified", () => {
     const solo = new Solo({ log: [1, 1, 2] });
     solo.receive("n2", append(3, "n2", { prev: [1, 1], commit: 9 }));
     expect(solo.status.commitIndex).toBe(1);
   });
 
-  it("does not raise commitIndex when it is refused (M12)", () => {
+  it("does not raise commitIndex when it is refused", () => {
     const solo = new Solo({ log: [1, 1] });
     solo.receive("n2", append(3, "n2", { prev: [2, 3], commit: 2 }));
     expect(solo.status.commitIndex).toBe(0);

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ALL_MUTANTS } from "../../scripts/mutants/all-mutants.ts";
+import { findMutant } from "../../scripts/mutants/all-mutants.ts";
 import type { Edit } from "../../scripts/mutants/mutant.ts";
 import {
   anySchedule,
@@ -23,16 +23,16 @@ interface PlantedBug {
 
 /** A bug of `scripts/mutants`, as far as it changes the core. */
 function mutant(wanted: string): PlantedBug {
-  const found = ALL_MUTANTS.find(({ id }) => id === wanted);
+  const found = findMutant(wanted);
   const edits = found?.edits.filter(({ file }) => /^(common|raft)\//.test(file)) ?? [];
   if (found === undefined || edits.length === 0) throw new Error(`${wanted} is no bug of the core`);
   return { title: `${wanted}, ${found.title}`, edits };
 }
 
 const votesBeforeTheyAreStored: PlantedBug = {
-  title: "m02, and a node that counts its own vote before it is on disk",
+  title: "vote-before-sync, and a node that counts its own vote before it is on disk",
   edits: [
-    ...mutant("m02").edits,
+    ...mutant("vote-before-sync").edits,
     {
       file: "raft/outbox.ts",
       find: "    return covers(this.#durable, hardState);\n",
@@ -42,7 +42,7 @@ const votesBeforeTheyAreStored: PlantedBug = {
 };
 
 const dropsWholeLog: PlantedBug = {
-  title: "m22, entries are dropped from the log that no snapshot covers",
+  title: "delete-before-checkpoint, entries are dropped from the log that no snapshot covers",
   edits: [
     {
       file: "raft/raft.ts",
@@ -53,7 +53,7 @@ const dropsWholeLog: PlantedBug = {
 };
 
 const installsOlderSnapshot: PlantedBug = {
-  title: "m19, an older snapshot replaces a newer log",
+  title: "older-snapshot-installed, an older snapshot replaces a newer log",
   edits: [
     {
       file: "raft/snapshots.ts",
@@ -169,37 +169,61 @@ describe("random schedules", () => {
 
   it.each([
     { ...votesBeforeTheyAreStored, finding: /Election Safety|Leader Completeness|Durability/ },
-    { ...mutant("m04"), finding: /Election Safety|only a hard state that was asked for/ },
-    { ...mutant("m05"), finding: /Election Safety|Leader Completeness|own vote is on disk/ },
-    { ...mutant("m11"), finding: /State Machine Safety|Leader Completeness|Durability/ },
-    { ...mutant("m14"), finding: /Durability|Leader Completeness|committed/ },
-    { ...mutant("m25"), finding: /Linearizable Reads/ },
-    { ...mutant("m27"), finding: /Linearizable Reads/ },
-    { ...mutant("m45"), finding: /Durability/ },
+    {
+      ...mutant("step-down-clears-vote"),
+      finding: /Election Safety|only a hard state that was asked for/,
+    },
+    {
+      ...mutant("pre-vote-counts-as-vote"),
+      finding: /Election Safety|Leader Completeness|own vote is on disk/,
+    },
+    {
+      ...mutant("commit-unverified-entries"),
+      finding: /State Machine Safety|Leader Completeness|Durability/,
+    },
+    { ...mutant("stale-append-truncates"), finding: /Durability|Leader Completeness|committed/ },
+    { ...mutant("read-before-first-commit"), finding: /Linearizable Reads/ },
+    { ...mutant("read-without-quorum"), finding: /Linearizable Reads/ },
+    { ...mutant("sent-counts-as-stored"), finding: /Durability/ },
     { ...mutant("c05"), finding: /Election Safety|Durability|Linearizable Reads/ },
   ])("find $title", async ({ edits, finding }) => {
     expect(await findingOf(edits, anySchedule)).toMatch(finding);
   });
 
   it.each([
-    { ...mutant("d02"), finding: /State Machine Safety|Leader Completeness|committed/ },
-    { ...mutant("d03"), finding: /Durability/ },
+    {
+      ...mutant("corrupt-entry-truncated-early"),
+      finding: /State Machine Safety|Leader Completeness|committed/,
+    },
+    { ...mutant("corrupt-entries-count"), finding: /Durability/ },
   ])("with corrupt entries find $title", async ({ edits, finding }) => {
     expect(await findingOf(edits, anyScheduleWithCorruption)).toMatch(finding);
   });
 
-  it("with the invariant checker find d05, a no-op before the repair", async () => {
-    const found = await findingOf(mutant("d05").edits, anyScheduleWithCorruption, {
+  it("with the invariant checker find no-op-before-repair, a no-op before the repair", async () => {
+    const found = await findingOf(mutant("no-op-before-repair").edits, anyScheduleWithCorruption, {
       checked: true,
     });
     expect(found).toMatch(/a leader appends its no-op to a log without corruption/);
   });
 
   it.each([
-    { ...mutant("m16"), finding: /are gone|leaves a gap|is not held|Leader Completeness/ },
-    { ...mutant("m17"), finding: /refuses entry|the cluster comes to rest|is committed every/ },
-    { ...mutant("m18"), finding: /State Machine Safety|Leader Completeness|committed/ },
-    { ...mutant("m21"), finding: /only the snapshot that was asked for is installed/ },
+    {
+      ...mutant("missing-entry-matches"),
+      finding: /are gone|leaves a gap|is not held|Leader Completeness/,
+    },
+    {
+      ...mutant("snapshot-end-missing"),
+      finding: /refuses entry|the cluster comes to rest|is committed every/,
+    },
+    {
+      ...mutant("snapshot-keeps-conflict"),
+      finding: /State Machine Safety|Leader Completeness|committed/,
+    },
+    {
+      ...mutant("two-snapshots-at-once"),
+      finding: /only the snapshot that was asked for is installed/,
+    },
     { ...dropsWholeLog, finding: /are gone|only committed entries|State Machine Safety/ },
   ])("with truncated logs find $title", async ({ edits, finding }) => {
     expect(await findingOf(edits, anyScheduleWithTrims)).toMatch(finding);
@@ -217,11 +241,15 @@ describe("random schedules", () => {
 describe("a scenario", () => {
   it.each([
     {
-      ...mutant("m01"),
+      ...mutant("commit-older-term"),
       scenario: "figure-8.txt",
       finding: "Leader Completeness: n5 leads term 5 without entry 2",
     },
-    { ...mutant("d01"), scenario: "old-denial.txt", finding: "State Machine Safety" },
+    {
+      ...mutant("stale-denial-counts"),
+      scenario: "old-denial.txt",
+      finding: "State Machine Safety",
+    },
     {
       ...installsOlderSnapshot,
       scenario: "snapshot-of-what-is-held.txt",

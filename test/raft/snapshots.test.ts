@@ -62,7 +62,7 @@ describe("a received snapshot", () => {
     expect(solo.status.installing).toBeUndefined();
   });
 
-  it("replaces conflicting entries, also those after its last one (M18)", () => {
+  it("replaces conflicting entries, also those after its last one", () => {
     const solo = follower([1, 1, 1, 1, 1, 1, 1, 1, 1]);
     solo.receive("n2", snapshot(3, "n2", [7, 2]));
     solo.sync();
@@ -76,7 +76,7 @@ describe("a received snapshot", () => {
     expect(solo.status).toMatchObject({ lastIndex: 5, commitIndex: 4 });
   });
 
-  it("truncates nothing of a newer log (M19)", () => {
+  it("truncates nothing of a newer log", () => {
     const solo = follower([1, 1, 2, 2, 2], 3);
     expect(matches(solo.receive("n2", snapshot(3, "n2", [2, 1])))).toEqual([3]);
     expect(asked(solo)).toEqual(["discardSnapshot"]);
@@ -155,7 +155,7 @@ describe("a snapshot of a log with a corrupt entry", () => {
 });
 
 describe("while a snapshot is installed", () => {
-  it("a second one is discarded, and contact is answered (M21)", () => {
+  it("a second one is discarded, and contact is answered", () => {
     const solo = installing();
     expect(matches(solo.receive("n2", snapshot(3, "n2", [9, 3])))).toEqual([0]);
     expect(asked(solo)).toEqual(["discardSnapshot"]);
@@ -228,7 +228,7 @@ describe("while a snapshot is installed", () => {
 });
 
 describe("a log that begins after a snapshot", () => {
-  it("is verified from the entry where the snapshot ends (M17)", () => {
+  it("is verified from the entry where the snapshot ends", () => {
     const solo = follower([2, 2, 2], 3);
     const answer = solo.receive("n2", append(3, "n2", { prev: [3, 2], terms: [3], commit: 4 }));
     expect(answer).toEqual([]);
@@ -237,7 +237,7 @@ describe("a log that begins after a snapshot", () => {
     expect(solo.status).toMatchObject({ lastIndex: 4, commitIndex: 4 });
   });
 
-  it("does not reject a prevLogIndex that it has truncated (M16)", () => {
+  it("does not reject a prevLogIndex that it has truncated", () => {
     const solo = follower([2, 2, 2, 2], 3);
     const from = { prev: [1, 2], terms: [2, 2, 2, 3], commit: 5 } as const;
     solo.receive("n2", append(3, "n2", from));
@@ -254,14 +254,14 @@ describe("a log that begins after a snapshot", () => {
     expect(matches(solo.receive("n2", append(3, "n2", { prev: [1, 2] })))).toEqual([3]);
   });
 
-  it("refuses an entry with term 0 (M16)", () => {
+  it("refuses an entry with term 0", () => {
     const solo = follower([2, 2, 2], 3);
     expect(() => solo.receive("n2", append(3, "n2", { prev: [9, 0], terms: [3] }))).toThrow(
       "no leader of term 3 has an entry 9@0",
     );
   });
 
-  it("is never truncated beyond its commitIndex (M22)", () => {
+  it("is never truncated beyond its commitIndex", () => {
     const solo = follower([1, 1, 1]);
     expect(() => solo.node.step({ type: "prefixTruncated", last: id(2, 1) })).toThrow(
       "only committed entries may be removed",

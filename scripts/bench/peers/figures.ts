@@ -63,7 +63,7 @@ export function etcdFigures(figures: readonly PeerFigures[]): readonly Figure[] 
   return figures
     .filter(({ name }) => name.startsWith("etcd"))
     .map(({ rounds }) => ({
-      id: "P2",
+      name: "single-append",
       what: "one append at a time beside etcd, p50",
       unit: "ms",
       better: "lower",

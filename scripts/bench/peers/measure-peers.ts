@@ -11,6 +11,7 @@ import {
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { freePorts } from "#dist/chaos/free-ports.js";
+import type { BenchmarkName } from "../benchmarks.ts";
 import { LocalCluster } from "../../local-cluster/local-cluster.ts";
 import { repositoryPath } from "../../local-cluster/repository-path.ts";
 import { loadOf } from "../cases.ts";
@@ -108,12 +109,12 @@ async function startPeer(system: FoundSystem, directory: string): Promise<Runnin
 }
 
 async function measureRound({ pids, append }: Running, seconds: number): Promise<PeerRound> {
-  const run = (id: string, forSeconds = seconds): Promise<Run> =>
-    append({ ...loadOf(id), seconds: forSeconds });
-  await run("P12", WARM_UP_SECONDS);
-  const one = await run("P2");
-  const pipelined = await run("P12");
-  const batches = await run("P3");
+  const run = (benchmark: BenchmarkName, forSeconds = seconds): Promise<Run> =>
+    append({ ...loadOf(benchmark), seconds: forSeconds });
+  await run("default-producer", WARM_UP_SECONDS);
+  const one = await run("single-append");
+  const pipelined = await run("default-producer");
+  const batches = await run("batches");
   await sleep(SETTLE_MS);
   const idleUs = cpuTimesUs(pids);
   await sleep(IDLE_MS);

@@ -4,7 +4,7 @@ import type { CatchUpFigures } from "./figures.ts";
 import type { GrownCluster } from "./grown-cluster.ts";
 import { memoryOf, resetPeak } from "./process-figures.ts";
 
-/** P8: wipes a follower, starts it again, and waits until it has what the leader had then. */
+/** Wipes a follower, starts it again, and waits until it has what the leader had then. */
 export async function measureCatchUp(
   grown: GrownCluster,
   gigabytes: number,

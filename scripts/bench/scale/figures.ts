@@ -1,13 +1,13 @@
 import type { Memory } from "./process-figures.ts";
 
-/** P4: one reader at one follower. */
+/** One reader at one follower. */
 export interface TailFigures {
   readonly gigabytes: number;
   readonly coldMbPerSecond: number;
   /** CPU seconds that each GB cost the follower and the reader. */
   readonly nodeCpuSeconds: number;
   readonly readerCpuSeconds: number;
-  /** While P3 runs: what the reader got, and how many records it was behind at its end. */
+  /** While `batches` runs: what the reader got, and how many records it was behind at its end. */
   readonly liveMbPerSecond: number;
   readonly liveLag: number;
   /** The same records, now in the page cache: as raw frames, and decoded by the client library. */
@@ -17,7 +17,7 @@ export interface TailFigures {
   }[];
 }
 
-/** P6: a follower that was killed, on cold files; medians of its starts. */
+/** A follower that was killed, on cold files; medians of its starts. */
 export interface RestartFigures {
   readonly gigabytes: number;
   readonly segments: number;
@@ -29,15 +29,17 @@ export interface RestartFigures {
   readonly memory: Memory;
 }
 
-/** P7: highest RSS in MiB of a node under one load. */
+/** Highest RSS in MiB of a node under one load. */
 export interface MemoryFigures {
   readonly gigabytes: number;
+  /** Id and name of the benchmark that was the load. */
   readonly load: string;
+  readonly name: string;
   readonly leaderPeakMib: number;
   readonly followersPeakMib: readonly number[];
 }
 
-/** P8: a follower that was wiped. */
+/** A follower that was wiped. */
 export interface CatchUpFigures {
   readonly gigabytes: number;
   /** From the start of its process until it has, durably, what the leader had then. */
@@ -50,7 +52,7 @@ export interface CatchUpFigures {
   readonly followerPeakMib: number;
 }
 
-/** P9: reads of the disk for each lookup. */
+/** Reads of the disk for each lookup. */
 export interface LookupFigures {
   readonly gigabytes: number;
   readonly by: "offset" | "time";

@@ -7,7 +7,7 @@ export interface ShapedEntry {
   readonly pauseMs: number;
 }
 
-/** Records of the atomic batches of P3 and P4. */
+/** Records of the atomic batches of `batches` and `tail`. */
 const BATCH_RECORDS = 1000;
 
 function* batches(): Generator<ShapedEntry, never> {

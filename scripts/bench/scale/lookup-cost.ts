@@ -7,7 +7,7 @@ import type { LookupResult, LookupTask } from "./lookups.ts";
 
 const LOOKUPS = 300;
 
-/** P9, in a log of its own, in which offsets and times grow in leaps. */
+/** Lookups, in a log of its own, in which offsets and times grow in leaps. */
 export async function measureLookups(
   directory: string,
   gigabytes: number,

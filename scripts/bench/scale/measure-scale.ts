@@ -1,6 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { BENCH_CASES } from "../cases.ts";
+import type { BenchmarkName } from "../benchmarks.ts";
+import { loadOf } from "../cases.ts";
 import { runLoad } from "../child.ts";
 import { measureCatchUp } from "./catch-up.ts";
 import type {
@@ -17,9 +18,11 @@ import { measurePeaks } from "./memory-peaks.ts";
 import { measureRestarts } from "./restart-time.ts";
 import { measureTail } from "./tail-rate.ts";
 
+const ON_GROWN_LOG: readonly BenchmarkName[] = ["tail", "restart", "memory", "catch-up"];
+
 export interface ScaleOptions {
-  /** Of P4 and P6 to P9; others are measured elsewhere. */
-  readonly ids: ReadonlySet<string>;
+  /** Those that need no long log are measured elsewhere. */
+  readonly names: ReadonlySet<BenchmarkName>;
   /** Lengths of the log, ascending. */
   readonly gigabytes: readonly number[];
   readonly seconds: number;
@@ -32,13 +35,13 @@ export interface ScaleOptions {
 /** Every figure at every length; what is written is removed. */
 export async function measureScale(options: ScaleOptions): Promise<ScaleFigures> {
   const found = new Found();
-  const { ids, gigabytes, directory } = options;
+  const { names, gigabytes, directory } = options;
   mkdirSync(directory, { recursive: true });
-  if (ids.has("P9"))
+  if (names.has("lookup"))
     for (const length of gigabytes)
       for (const one of await measureLookups(join(directory, "lookups"), length))
         found.tell(found.lookups, one);
-  if (!["P4", "P6", "P7", "P8"].some((id) => ids.has(id))) return found;
+  if (!ON_GROWN_LOG.some((name) => names.has(name))) return found;
   const grown = await GrownCluster.start(join(directory, "grown"), options.nodeFlags);
   try {
     for (const length of gigabytes) await measureLength(grown, length, options, found);
@@ -64,25 +67,26 @@ class Found implements ScaleFigures {
 async function measureLength(
   grown: GrownCluster,
   length: number,
-  { ids, seconds, rounds }: ScaleOptions,
+  { names, seconds, rounds }: ScaleOptions,
   found: Found,
 ): Promise<void> {
   await grown.grow(length);
-  if (ids.has("P6")) found.tell(found.restarts, await measureRestarts(grown, length, rounds));
-  if (ids.has("P4") || ids.has("P7")) {
+  if (names.has("restart"))
+    found.tell(found.restarts, await measureRestarts(grown, length, rounds));
+  if (names.has("tail") || names.has("memory")) {
     await grown.restart();
     const tail = () => measureTail(grown, length, seconds, rounds);
-    const { memory, result } = await measurePeaks(grown, length, "P4", tail);
-    if (ids.has("P4")) found.tell(found.tails, result);
-    if (ids.has("P7")) found.tell(found.memory, memory);
+    const { memory, result } = await measurePeaks(grown, length, "tail", tail);
+    if (names.has("tail")) found.tell(found.tails, result);
+    if (names.has("memory")) found.tell(found.memory, memory);
   }
-  if (ids.has("P7"))
-    for (const { id, load } of BENCH_CASES.filter((one) => ["P1", "P3"].includes(one.id))) {
+  if (names.has("memory"))
+    for (const name of ["own-entries", "batches"] as const) {
       await grown.restart();
-      const run = () => runLoad("balsa-load", grown.cluster, { ...load, seconds });
-      found.tell(found.memory, (await measurePeaks(grown, length, id, run)).memory);
+      const run = () => runLoad("balsa-load", grown.cluster, { ...loadOf(name), seconds });
+      found.tell(found.memory, (await measurePeaks(grown, length, name, run)).memory);
     }
-  if (ids.has("P8")) {
+  if (names.has("catch-up")) {
     await grown.restart();
     found.tell(found.catchUps, await measureCatchUp(grown, length));
   }

@@ -1,12 +1,13 @@
+import { type BenchmarkName, idOf } from "../benchmarks.ts";
 import type { MemoryFigures } from "./figures.ts";
 import type { GrownCluster } from "./grown-cluster.ts";
 import { memoryOf, resetPeak } from "./process-figures.ts";
 
-/** P7: runs `load` and answers how much memory each node had at most meanwhile. */
+/** Runs the benchmark `name` and answers how much memory each node had at most meanwhile. */
 export async function measurePeaks<T>(
   grown: GrownCluster,
   gigabytes: number,
-  load: string,
+  name: BenchmarkName,
   run: () => Promise<T>,
 ): Promise<{ readonly memory: MemoryFigures; readonly result: T }> {
   const leader = await grown.leader();
@@ -16,7 +17,8 @@ export async function measurePeaks<T>(
   const peak = (node: typeof leader): number => memoryOf(grown.pidOf(node)).peakMib;
   const memory = {
     gigabytes,
-    load,
+    load: idOf(name),
+    name,
     leaderPeakMib: peak(leader),
     followersPeakMib: followers.map(peak),
   };

@@ -12,7 +12,7 @@ interface Restart {
   readonly memory: Memory;
 }
 
-/** P6: kills a follower and starts it again while the other two go on. */
+/** Kills a follower and starts it again while the other two go on. */
 export async function measureRestarts(
   grown: GrownCluster,
   gigabytes: number,

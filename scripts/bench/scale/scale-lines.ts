@@ -6,7 +6,7 @@ export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
   return [
     ...scale.tails.flatMap(({ gigabytes, coldMbPerSecond, readers }): readonly Figure[] => [
       {
-        id: "P4",
+        name: "tail",
         what: `reader of raw frames from cold files, ${gigabytes} GB`,
         unit: "MB/s",
         better: "higher",
@@ -14,7 +14,7 @@ export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
         rounds: [{ value: coldMbPerSecond }],
       },
       {
-        id: "P4",
+        name: "tail",
         what: `reader of decoded records, ${gigabytes} GB`,
         unit: "MB/s",
         better: "higher",
@@ -28,7 +28,7 @@ export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
     ]),
     ...scale.restarts.map(
       ({ gigabytes, servingMs }): Figure => ({
-        id: "P6",
+        name: "restart",
         what: `killed follower serves again, ${gigabytes} GB`,
         unit: "ms",
         better: "lower",
@@ -37,9 +37,9 @@ export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
       }),
     ),
     ...scale.memory.map(
-      ({ gigabytes, load, leaderPeakMib, followersPeakMib }): Figure => ({
-        id: "P7",
-        what: `memory of a node under ${load}, ${gigabytes} GB`,
+      ({ gigabytes, name, leaderPeakMib, followersPeakMib }): Figure => ({
+        name: "memory",
+        what: `memory of a node under ${name}, ${gigabytes} GB`,
         unit: "MiB",
         better: "lower",
         goal: 130,
@@ -48,7 +48,7 @@ export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
     ),
     ...scale.catchUps.map(
       ({ gigabytes, mbPerSecond }): Figure => ({
-        id: "P8",
+        name: "catch-up",
         what: `wiped follower catches up, ${gigabytes} GB`,
         unit: "MB/s",
         better: "higher",
@@ -58,7 +58,7 @@ export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
     ),
     ...scale.lookups.map(
       ({ gigabytes, by, mostReads }): Figure => ({
-        id: "P9",
+        name: "lookup",
         what: `most disk reads of a lookup by ${by}, ${gigabytes} GB`,
         unit: "reads",
         better: "lower",
@@ -74,25 +74,26 @@ export function scaleLines(scale: ScaleFigures): readonly string[] {
   return [
     ...scale.tails.map((tail) =>
       [
-        `P4: ${tail.gigabytes} GB: CPU seconds for each GB:`,
+        `tail: ${tail.gigabytes} GB: CPU seconds for each GB:`,
         `follower ${tail.nodeCpuSeconds.toFixed(1)},`,
-        `reader ${tail.readerCpuSeconds.toFixed(1)}; beside P3 the reader gets`,
+        `reader ${tail.readerCpuSeconds.toFixed(1)}; beside batches the reader gets`,
         `${tail.liveMbPerSecond.toFixed(0)} MB/s and ends ${tail.liveLag} records behind.`,
       ].join(" "),
     ),
     ...scale.restarts.map(
       ({ gigabytes, segments, cpuMs, readMib, memory }) =>
-        `P6: ${gigabytes} GB, ${segments} segments: ${cpuMs.toFixed(0)} ms of CPU, ` +
+        `restart: ${gigabytes} GB, ${segments} segments: ${cpuMs.toFixed(0)} ms of CPU, ` +
         `${readMib.toFixed(1)} MiB read, RSS ${memory.rssMib} MiB, at most ${memory.peakMib}.`,
     ),
     ...scale.memory.map(
-      ({ gigabytes, load, leaderPeakMib, followersPeakMib }) =>
-        `P7: ${gigabytes} GB, ${load}: at most ${leaderPeakMib} MiB on the leader, ` +
+      ({ gigabytes, name, leaderPeakMib, followersPeakMib }) =>
+        `memory: ${gigabytes} GB, ${name}: at most ${leaderPeakMib} MiB on the leader, ` +
         `${followersPeakMib.join(" and ")} on the followers.`,
     ),
     ...scale.catchUps.map((catchUp) =>
       [
-        `P8: ${catchUp.gigabytes} GB in ${catchUp.seconds.toFixed(1)} s; CPU seconds for each GB:`,
+        `catch-up: ${catchUp.gigabytes} GB in ${catchUp.seconds.toFixed(1)} s;`,
+        "CPU seconds for each GB:",
         `leader ${catchUp.leaderCpuSeconds.toFixed(1)}, follower`,
         `${catchUp.followerCpuSeconds.toFixed(1)}; RSS at most ${catchUp.leaderPeakMib} and`,
         `${catchUp.followerPeakMib} MiB.`,
@@ -100,7 +101,7 @@ export function scaleLines(scale: ScaleFigures): readonly string[] {
     ),
     ...scale.lookups.map(
       ({ gigabytes, by, lookups, meanReads, p50Ms, mostMs }) =>
-        `P9: ${gigabytes} GB, ${lookups} lookups by ${by}: ${meanReads.toFixed(2)} reads on ` +
+        `lookup: ${gigabytes} GB, ${lookups} lookups by ${by}: ${meanReads.toFixed(2)} reads on ` +
         `average, p50 ${p50Ms.toFixed(2)} ms, at most ${mostMs.toFixed(0)} ms.`,
     ),
   ];

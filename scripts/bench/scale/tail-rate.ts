@@ -9,7 +9,7 @@ import type { TailFigures } from "./figures.ts";
 import type { GrownCluster } from "./grown-cluster.ts";
 import type { TailPart, TailTask } from "./tail-reader.ts";
 
-/** P4: reads a follower's log from its first record to its end, and then along with P3. */
+/** Reads a follower's log from its first record to its end, and then along with `batches`. */
 export async function measureTail(
   grown: GrownCluster,
   gigabytes: number,
@@ -27,7 +27,7 @@ export async function measureTail(
   const reader = new Reader("tail-reader", task);
   const cold = await reader.part();
   const nodeCpuSeconds = (cpuTimesUs([pid]) - beforeUs) / 1e6;
-  await runLoad("balsa-load", grown.cluster, { ...loadOf("P3"), seconds });
+  await runLoad("balsa-load", grown.cluster, { ...loadOf("batches"), seconds });
   reader.stop();
   const live = await reader.part();
   const readers: TailFigures["readers"][number][] = [];

@@ -5,7 +5,7 @@ const CLIENTS = { faults: "clients" } as const;
 /** Bugs between the nodes and the user's program. */
 export const CLIENT_BUGS: readonly Mutant[] = [
   {
-    id: "import-hole",
+    name: "import-hole",
     title: "an import sends the batch that waited for room, although an earlier one has failed",
     source: "an earlier version of `balsa append`",
     breaks: "Lines from the middle of the input are missing, and a repetition skips them.",
@@ -30,7 +30,7 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     simulation: CLIENTS,
   },
   {
-    id: "sequence-hole",
+    name: "sequence-hole",
     title: "a named producer accepts higher numbers after an append has failed",
     source: "an earlier version of the client",
     breaks: "A program that starts again continues after a record that was never written.",
@@ -44,7 +44,7 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     simulation: CLIENTS,
   },
   {
-    id: "wrong-cluster",
+    name: "wrong-cluster",
     title: "a client talks to whichever cluster answers at an address",
     source: "an earlier version of the client",
     breaks: "Appends and trims go to another cluster, or leave a hole in a restored one.",
@@ -63,7 +63,7 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     simulation: CLIENTS,
   },
   {
-    id: "starved-heartbeat",
+    name: "starved-heartbeat",
     title: "a loop gets its records through promises alone, and no timer runs meanwhile",
     source: "an earlier version of the client",
     breaks: "A busy member loses its place again and again, and the group never advances.",
@@ -77,7 +77,7 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     simulation: CLIENTS,
   },
   {
-    id: "commit-before-output",
+    name: "commit-before-output",
     title: "a group commits a record that has not left the process",
     source: "an earlier version of `balsa tail --group`",
     breaks: "Records that were in the output's buffer at the end are never printed.",

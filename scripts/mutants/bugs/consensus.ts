@@ -3,6 +3,7 @@ import type { Mutant } from "../mutant.ts";
 /** Usual mistakes in consensus, acknowledgements and reads. */
 export const CONSENSUS_BUGS: readonly Mutant[] = [
   {
+    name: "acknowledge-whole-log",
     id: "c01",
     title: "a follower acknowledges its whole log, whatever its leader has",
     source: "CCF (the early acknowledgement); Raft paper 5.3",
@@ -16,6 +17,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "stamped-append-fails",
     id: "c03",
     title: "an append that was stamped is reported as failed at step-down",
     source: "Redpanda, Kafka: definite errors for undecided writes",
@@ -33,6 +35,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "vote-by-log-length",
     id: "c04",
     title: "voters compare the length of logs, not their last terms",
     source: "Raft paper 5.4.1, a usual beginner's bug",
@@ -46,9 +49,10 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "half-is-quorum",
     id: "c05",
     title: "half of the voters is a quorum",
-    source: "like M8: a wrong majority",
+    source: "a wrong majority",
     breaks: "Two halves decide without each other.",
     edits: [
       {
@@ -59,6 +63,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "acknowledge-before-commit",
     id: "c06",
     title: "an append is acknowledged when its leader has stamped it",
     source: "NATS, Redis: acknowledgement before replication",
@@ -73,6 +78,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "read-uncommitted",
     id: "c07",
     title: "readers see uncommitted records",
     source: "dirty reads: Jepsen on many",
@@ -86,6 +92,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "session-read-behind",
     id: "c08",
     title: "a node answers a session's reads although it is behind what the session has seen",
     source: "read-your-writes lost at a follower: causal sessions of MongoDB and others",

@@ -3,6 +3,7 @@ import type { Mutant } from "../mutant.ts";
 /** Corrupt entries, full disks, and disks that lost entries. */
 export const CORRUPTION_BUGS: readonly Mutant[] = [
   {
+    name: "stale-denial-counts",
     id: "d01",
     title: "a missing entry counts although its voter still followed an older leader",
     source: "a bug of Balsa, fixed by d499ca7",
@@ -17,6 +18,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     simulation: { nodes: 5, faults: "old-denial" },
   },
   {
+    name: "corrupt-entry-truncated-early",
     id: "d02",
     title: "a corrupt entry is truncated although one voter too few lacks it",
     source: 'PAR: "with one fewer dontHave the checker finds loss at once", FAST 2018',
@@ -31,6 +33,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     simulation: { faults: "damage" },
   },
   {
+    name: "corrupt-entries-count",
     id: "d03",
     title: "corrupt entries count as stored",
     source: "PAR, FAST 2018: faulty entries count in elections, never in matches",
@@ -45,6 +48,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     simulation: { faults: "damage" },
   },
   {
+    name: "forgetful-follower-counts",
     id: "d04",
     title: "a follower that lacks what it acknowledged still counts",
     source: 'etcd: "was the raft log corrupted, truncated, or lost?"',
@@ -59,6 +63,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     simulation: { faults: "old-backup" },
   },
   {
+    name: "no-op-before-repair",
     id: "d05",
     title: "a leader appends its no-op before its log is repaired",
     source: "PAR, FAST 2018; design.md 5",
@@ -75,6 +80,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     simulation: { faults: "damage" },
   },
   {
+    name: "follower-disk-filled",
     id: "d06",
     title: "a follower that alone has a low disk is sent entries until the disk is full",
     source: "full disks that end processes: etcd, Kafka and many more",
@@ -89,6 +95,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     simulation: { faults: "full-disk" },
   },
   {
+    name: "answer-before-disk-comparison",
     id: "f01",
     title: "an answer counts before the disks are compared",
     source: "Balsa before cluster version 2; most Raft implementations",
@@ -105,6 +112,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     simulation: { faults: "forgetting" },
   },
   {
+    name: "disk-comparison-unsynced",
     id: "f02",
     title: "a node reports that it has compared its disk before that is synced",
     source: "the two storing steps of the rule in the other order",

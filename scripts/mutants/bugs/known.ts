@@ -1,9 +1,10 @@
 import type { Mutant } from "../mutant.ts";
 import { TRIMMED } from "../worlds.ts";
 
-/** Bugs that other systems had, numbered M1 to M45. */
+/** Bugs that other systems had. */
 export const KNOWN_BUGS: readonly Mutant[] = [
   {
+    name: "commit-older-term",
     id: "m01",
     title: "a leader commits an older term's entry by counting its copies",
     source: "Raft paper 5.4.2, Figure 8; CCF",
@@ -17,6 +18,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "vote-before-sync",
     id: "m02",
     title: "votes and terms are sent before they are on disk",
     source: "nodedb #161",
@@ -30,6 +32,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "term-and-vote-apart",
     id: "m03",
     title: "term and vote are two writes, and the answer waits for the first",
     source: "hashicorp/raft #661",
@@ -62,6 +65,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "same-disks", invariants: true },
   },
   {
+    name: "step-down-clears-vote",
     id: "m04",
     title: "stepping down within a term clears its vote",
     source: "redpanda PR #14/#19, CCF PR #8094",
@@ -75,6 +79,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "pre-vote-counts-as-vote",
     id: "m05",
     title: "a pre-vote is counted as a vote",
     source: "canonical/raft #196",
@@ -91,6 +96,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "own-vote-not-recorded",
     id: "m06",
     title: "a candidate does not record its vote for itself",
     source: "nebula PR #3415",
@@ -105,6 +111,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "same-disks", invariants: true },
   },
   {
+    name: "non-voter-counts",
     id: "m10",
     title: "a node that may not vote counts",
     source: "RedisLabs/raft PR #13",
@@ -134,6 +141,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "life" },
   },
   {
+    name: "commit-unverified-entries",
     id: "m11",
     title: "a follower commits what its leader has not verified",
     source: "scylladb #9965, rabbitmq/ra PR #508, copycat #265",
@@ -147,6 +155,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "rejected-append-commits",
     id: "m12",
     title: "a rejected AppendEntries moves the commit index",
     source: "CCF",
@@ -163,6 +172,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "stale-append-truncates",
     id: "m14",
     title: "an old or repeated AppendEntries truncates the entries after it",
     source: "CCF; Raft paper 5.3",
@@ -178,6 +188,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "missing-entry-matches",
     id: "m16",
     title: "a missing entry has term 0 on both nodes, and 0 equals 0",
     source: "etcd-io/raft #31",
@@ -208,6 +219,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "snapshot-end-missing",
     id: "m17",
     title: "the last entry of a snapshot counts as missing",
     source: "hashicorp/raft #205, jgroups-raft #103",
@@ -223,6 +235,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "snapshot-keeps-conflict",
     id: "m18",
     title: "a snapshot keeps another leader's entry in the place of its last one",
     source: "hashicorp/raft #697, PR #704",
@@ -237,6 +250,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { fixed: TRIMMED },
   },
   {
+    name: "older-snapshot-installed",
     id: "m19",
     title: "a follower installs an older snapshot over a longer log",
     source: "camunda/zeebe #6092",
@@ -265,6 +279,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { fixed: TRIMMED },
   },
   {
+    name: "two-snapshots-at-once",
     id: "m21",
     title: "a snapshot is accepted while another one is being installed",
     source: "etcd #18055 and #7470",
@@ -296,6 +311,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "wipe,absence,snapshot-again", fixed: TRIMMED },
   },
   {
+    name: "delete-before-checkpoint",
     id: "m22",
     title: "segments are deleted before a checkpoint covers them",
     source: 'etcd PR #18459, "need non-empty snapshot"',
@@ -317,6 +333,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { fixed: TRIMMED },
   },
   {
+    name: "read-before-first-commit",
     id: "m25",
     title: "a read is served before the first commit of the term",
     source: "etcd #7331, tikv #6340 and #9239",
@@ -330,6 +347,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "read-dropped-at-step-down",
     id: "m26",
     title: "a read that waits for a round is dropped without an answer at step-down",
     source: "etcd #11483, restate #2950",
@@ -344,6 +362,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "same-disks", invariants: true },
   },
   {
+    name: "read-without-quorum",
     id: "m27",
     title: "a leader answers reads without confirming that it still leads",
     source: "etcd #20418",
@@ -357,6 +376,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "no-check-quorum",
     id: "m27b",
     title: "a leader that no majority answers stays leader",
     source: "etcd #20418",
@@ -370,6 +390,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "no-pre-vote",
     id: "m28",
     title: "a node that cannot win raises the term",
     source: "logcabin #56, hashicorp/raft #524, etcd #9241",
@@ -386,6 +407,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "lasting-cut" },
   },
   {
+    name: "vote-against-live-leader",
     id: "m29",
     title: "followers that hear their leader help another node to lead",
     source: "asymmetric links: decentralizedthoughts 2020",
@@ -400,6 +422,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "pair-cut" },
   },
   {
+    name: "leader-with-stuck-disk",
     id: "m30",
     title: "a leader whose disk hangs stays leader",
     source: "hashicorp/raft #503, #666, PR #683; lavinmq #2151",
@@ -414,6 +437,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "lasting-stuck-disk" },
   },
   {
+    name: "uncommitted-bytes-unlimited",
     id: "m32",
     title: "the cap on uncommitted bytes is ignored",
     source: "etcd #10167, etcd-io/raft #11",
@@ -427,6 +451,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "old-connection-passes-fence",
     id: "m33",
     title: "appends of an older connection pass the fence",
     source: "etcd #18424, ra #145, fluree PR #1839, curvine #676",
@@ -440,6 +465,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "blind-retry",
     id: "m34",
     title: "a client repeats an append without checking the log",
     source: "s2-sdk-typescript #155",
@@ -453,6 +479,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "transfer-to-lagging-follower",
     id: "m35",
     title: "the leadership is transferred to a follower that lags",
     source: "ra #228, openraft #2088, redpanda #2606",
@@ -467,6 +494,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "transfers" },
   },
   {
+    name: "leader-counts-unsynced-copy",
     id: "m37",
     title: "a leader counts its own copy before it is on disk",
     source: "etcd #14370",
@@ -480,6 +508,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "applied-index-ahead",
     id: "m38",
     title: "the applied index moves before the applied state",
     source: "etcd 3.5 postmortem, #13766",
@@ -502,6 +531,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "checkpoint-image-behind",
     id: "m38b",
     title: "a checkpoint's image is taken before the last entries that it covers are applied",
     source: "etcd 3.5 postmortem, #13766",
@@ -520,6 +550,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "segment-directory-unsynced",
     id: "m40",
     title: "a new segment's directory is not synced",
     source: "etcd #6368 and 3.6.15",
@@ -535,6 +566,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "length-before-checksum",
     id: "m41",
     title: "a length is used before the checksum is verified",
     source: "CVE-2020-15106 (etcd)",
@@ -550,6 +582,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "corrupt-checkpoint-ignored",
     id: "m42",
     title: "a corrupt checkpoint counts as missing, and the node begins with an empty state",
     source: "NATS #7556 and #4410",
@@ -564,6 +597,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     simulation: { faults: "checkpoint-rot,missing-snapshot,power-loss,kill", fixed: TRIMMED },
   },
   {
+    name: "zero-checksum-passes",
     id: "m43",
     title: "a checksum of 0 means that nothing is checked",
     source: "rabbitmq/ra `validate_checksum(0, …)`",
@@ -578,6 +612,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "sent-counts-as-stored",
     id: "m45",
     title: "sent entries count as stored by the follower",
     source: "TemporalStore #260",

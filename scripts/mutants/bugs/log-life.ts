@@ -4,6 +4,7 @@ import { COMPACTED, COMPACTED_IN_TIERS, TRIMMED } from "../worlds.ts";
 /** Deleted segments, checkpoints, compaction and timestamps. */
 export const LOG_LIFE_BUGS: readonly Mutant[] = [
   {
+    name: "delete-before-log-start",
     id: "p01",
     title: "segments are deleted before the hard state says that the log begins after them",
     source: "the order of docs/log-life.md",
@@ -28,6 +29,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: TRIMMED },
   },
   {
+    name: "checkpoint-directory-unsynced",
     id: "p02",
     title: "a checkpoint is renamed and its directory is not synced",
     source: "etcd 3.6.15: the directory of snapshots",
@@ -48,6 +50,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: TRIMMED },
   },
   {
+    name: "log-deleted-before-snapshot",
     id: "p03",
     title: "a log is deleted for a snapshot before the hard state says so",
     source: "the order of docs/log-life.md",
@@ -62,6 +65,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: TRIMMED },
   },
   {
+    name: "snapshot-unsynced",
     id: "p04",
     title: "a snapshot counts as installed before it is on the disk",
     source: "the order of docs/log-life.md",
@@ -82,6 +86,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { faults: "absence,power-loss-after-installation", fixed: TRIMMED },
   },
   {
+    name: "trim-before-commit",
     id: "p05",
     title: "a leader moves the log start before the decision is committed",
     source: "the three positions of docs/log-life.md",
@@ -110,6 +115,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "snapshot-hashes-unchecked",
     id: "p06",
     title: "received files are not compared with the offered hashes",
     source: "the transfer of docs/wire.md",
@@ -124,6 +130,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { faults: "incoming-rot,absence,wipe", fixed: COMPACTED },
   },
   {
+    name: "compaction-wrong-offsets",
     id: "p07",
     title: "compaction uses a batch's first offset for all its records",
     source: "a cleaner that does not count within a batch",
@@ -138,6 +145,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: COMPACTED },
   },
   {
+    name: "compacted-files-deleted-early",
     id: "p08",
     title: "compacted files are deleted before the hard state names those that replace them",
     source: "the order of docs/log-life.md",
@@ -158,6 +166,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: COMPACTED },
   },
   {
+    name: "tombstone-deleted-early",
     id: "p09",
     title: "a tombstone is deleted while an uncompacted file has older records of its key",
     source: "Cassandra's zombies; LSM trees that drop deletes above the last level",
@@ -172,6 +181,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: COMPACTED_IN_TIERS },
   },
   {
+    name: "checkpoint-forgets-log-start",
     id: "p10",
     title: "a node that starts from a checkpoint forgets the log start",
     source: "the image of docs/log-life.md",
@@ -185,6 +195,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "non-voter-commits",
     id: "p11",
     title: "a node that does not vote any more counts for commits",
     source: "RedisLabs/raft PR #13, the other half",
@@ -199,6 +210,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { faults: "life" },
   },
   {
+    name: "compaction-manifest-unsynced",
     id: "p12",
     title: "the hard state names a manifest of compacted files that is in the page cache only",
     source: "the order of docs/log-life.md",
@@ -219,6 +231,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: COMPACTED },
   },
   {
+    name: "delete-before-upload",
     id: "p13",
     title: "nodes delete their copies before the remote store has confirmed the object",
     source: "the order of docs/remote-storage.md",
@@ -238,6 +251,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { faults: "remote" },
   },
   {
+    name: "object-deleted-before-commit",
     id: "p14",
     title: "an object is deleted when its trim is proposed, not when that is committed",
     source: "the order of docs/remote-storage.md",
@@ -259,6 +273,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { faults: "remote" },
   },
   {
+    name: "leader-clock-alone",
     id: "t01",
     title: "a leader stamps with its own clock and ignores the other clocks",
     source: "Balsa before time periods; most logs",
@@ -273,6 +288,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { faults: "clocks" },
   },
   {
+    name: "key-read-behind",
     id: "k01",
     title: "a node reads by key before it has read the end of the log",
     source: "tables that lag behind their log: Kafka Streams and others",
@@ -287,6 +303,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: COMPACTED },
   },
   {
+    name: "key-condition-ignores-uncommitted",
     id: "k02",
     title: "a condition on a key is compared with committed records only",
     source: "compare-and-set on a cache of applied state: many services on top of a log",
@@ -301,6 +318,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { fixed: COMPACTED },
   },
   {
+    name: "nonce-reused-by-new-leader",
     id: "e01",
     title: "a nonce is used twice after a change of leader",
     source: "the rule of docs/security.md",
@@ -320,6 +338,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     simulation: { faults: "encrypted" },
   },
   {
+    name: "nonce-reused-by-compaction",
     id: "e02",
     title: "a nonce is used twice by compaction",
     source: "the rule of docs/security.md",

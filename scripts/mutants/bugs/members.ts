@@ -12,6 +12,7 @@ const ASKS_FOR_TWO_CHANGES: Edit = {
 /** The classic bugs of clusters whose members change. */
 export const MEMBER_BUGS: readonly Mutant[] = [
   {
+    name: "one-joint-majority",
     id: "m08",
     title: "one majority of old and new voters together decides during a change",
     source: "CCF",
@@ -34,6 +35,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "configuration-at-commit",
     id: "m09",
     title: "a configuration is used when it is committed, not when it is appended",
     source: "etcd #7625",
@@ -52,6 +54,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "new-voters-decide-alone",
     id: "r01",
     title: "new voters decide alone before the old ones have agreed",
     source: "the Raft paper, section 6",
@@ -66,6 +69,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "learner-counts",
     id: "r02",
     title: "a learner counts",
     source: "the Raft thesis, 4.2.1",
@@ -82,6 +86,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "disk-replaced-in-one-step",
     id: "r03",
     title: "a voter gets another disk in one step",
     source: "the difference between a node and a voter",
@@ -96,6 +101,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: { faults: "lost-hard-state,add-member,promote-member,kill" },
   },
   {
+    name: "removed-node-elected",
     id: "r04",
     title: "a removed node stands for election, and wins",
     source: "the Raft paper, section 6",
@@ -110,6 +116,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "overlapping-changes",
     id: "r05",
     title: "a second change begins before the first one is committed",
     source: "the Raft paper, section 6",
@@ -125,6 +132,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "checkpoint-with-old-members",
     id: "r06",
     title: "a checkpoint has older members than its last entry",
     source: "the Raft paper, section 7",
@@ -139,6 +147,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "learner-promoted-early",
     id: "r07",
     title: "a learner becomes a voter before its log names it",
     source: "Balsa's first weeks with changing members",
@@ -158,6 +167,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "disk-compared-with-too-few",
     id: "r08",
     title: "a voter compares its disk only with those that its own log names",
     source: "a bug of Balsa, found by the mix `members`",
@@ -172,6 +182,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "removed-disk-remembered",
     id: "r09",
     title: "a leader takes the disk that a node had before its removal for the present one",
     source: "a bug of Balsa, found by the mix `members`",
@@ -191,6 +202,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     simulation: MEMBERS,
   },
   {
+    name: "removed-node-asks-too-few",
     id: "r10",
     title: "a removed node asks only the members that its own log names",
     source: "a bug of Balsa, found by the mix `members`",

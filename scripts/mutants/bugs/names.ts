@@ -5,6 +5,7 @@ const NAMES = { faults: "names" } as const;
 /** Bugs of named producers, groups and appends with a condition. */
 export const NAME_BUGS: readonly Mutant[] = [
   {
+    name: "snapshot-forgets-producers",
     id: "n1",
     title: "a snapshot forgets how far named producers are",
     source: "the rules of docs/service.md",
@@ -19,6 +20,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     simulation: NAMES,
   },
   {
+    name: "condition-ignores-uncommitted",
     id: "n2",
     title: "a condition is checked against committed entries only",
     source: "own reasoning",
@@ -33,6 +35,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     simulation: NAMES,
   },
   {
+    name: "condition-before-deduplication",
     id: "n3",
     title: "a condition is checked before a repetition is recognised",
     source: "nats-server #2242",
@@ -48,6 +51,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     simulation: NAMES,
   },
   {
+    name: "group-epoch-reused",
     id: "n4",
     title: "a new member of a group gets the epoch of the one that it replaces",
     source: "own reasoning",
@@ -62,6 +66,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     simulation: NAMES,
   },
   {
+    name: "replaced-member-commits",
     id: "n5",
     title: "the commit of a replaced member is accepted",
     source: "own reasoning",
@@ -81,6 +86,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     simulation: NAMES,
   },
   {
+    name: "deduplication-ignores-uncommitted",
     id: "n6",
     title: "repetitions are compared with committed entries only",
     source: "nats-server #5827",

@@ -3,6 +3,7 @@ import type { Mutant } from "../mutant.ts";
 /** Writes, syncs and recovery of the log in a wrong order. */
 export const STORAGE_BUGS: readonly Mutant[] = [
   {
+    name: "index-before-frames",
     id: "s01",
     title: "index entries are written while their frames are still being synced",
     source: "design.md 5, the order of a group commit",
@@ -26,6 +27,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "frames-unsynced",
     id: "s02",
     title: "frames are acknowledged from the page cache",
     source: "MongoDB, Kafka, Redis: acknowledgement without sync",
@@ -39,6 +41,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "unlink-without-emptying",
     id: "s03",
     title: "a segment is unlinked without being emptied first",
     source: "decision 0006",
@@ -53,6 +56,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     simulation: { faults: "isolate,split,crash-at-place", fixed: { segmentBytes: 512 } },
   },
   {
+    name: "corruption-as-torn-tail",
     id: "s04",
     title: "recovery truncates corruption as if it were a torn tail",
     source: 'etcd, ZooKeeper, LogCabin: "Redundancy does not imply fault tolerance", FAST 2017',
@@ -72,6 +76,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     simulation: { faults: "damage" },
   },
   {
+    name: "recovery-unsynced",
     id: "s05",
     title: "recovery does not sync what it found",
     source: "fsyncgate; raft-wal",
@@ -92,6 +97,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "recovery-trusts-failed-sync",
     id: "s06",
     title: "recovery syncs the pages of a failed sync without writing them again",
     source: "fsyncgate (PostgreSQL 2018)",
@@ -106,6 +112,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     simulation: { faults: "sync-error,power-loss" },
   },
   {
+    name: "truncate-frames-first",
     id: "s07",
     title: "a truncation deletes the frames before their index entries",
     source: "design.md 5, truncateSuffix",
@@ -128,6 +135,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     simulation: { faults: "isolate,split,crash-at-place", fixed: { segmentBytes: 2048 } },
   },
   {
+    name: "manifest-before-directory-sync",
     id: "s08",
     title: "the manifest names a segment before its directory is synced",
     source: "etcd #6368, reversed",
@@ -150,6 +158,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "roll-before-index",
     id: "s09",
     title: "a roll does not wait for the index entries of the segment before",
     source: "design.md 5, a roll",
@@ -164,6 +173,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     simulation: { faults: "late-sync", fixed: { segmentBytes: 2048 } },
   },
   {
+    name: "hard-state-copies-at-once",
     id: "s10",
     title: "both copies of the hard state are written at the same time",
     source: "TigerBeetle's superblock, RAID 1 write hole",
@@ -178,6 +188,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "hard-state-unsynced",
     id: "s11",
     title: "term and vote are written and never synced",
     source: "nodedb #161, at the disk",
@@ -191,6 +202,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "failed-sync-retried",
     id: "s12",
     title: "a failed sync is tried again",
     source: "fsyncgate (PostgreSQL 2018)",
@@ -208,6 +220,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     simulation: { faults: "sync-error,power-loss" },
   },
   {
+    name: "seal-before-commit",
     id: "s13",
     title: "a segment is sealed before the next one's first entry is committed",
     source: "design.md 5, segments",
@@ -221,6 +234,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "commit-index-ahead-of-disk",
     id: "s14",
     title: "an index entry names a commit index that this disk has not reached",
     source: "design.md 5, rows",
@@ -235,6 +249,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    name: "frame-buffer-reused",
     id: "s15",
     title: "the memory of a frame is used again while the frame is still being written",
     source: "buffer pools in general",

@@ -208,7 +208,7 @@ function requireKept(report: ChaosReport): void {
   throw new Failure(
     EXIT.invariant,
     "INVARIANT",
-    `a promise was broken: ${first.check}: ${first.message}${more}`,
+    `a promise was broken: ${first.name}: ${first.message}${more}`,
     `everything is in ${report.kept}`,
   );
 }

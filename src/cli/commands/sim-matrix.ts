@@ -95,6 +95,7 @@ export const matrix = defineCommand({
       if (count.failures[0] !== undefined)
         throw violated({
           check: "storage faults",
+          name: "storage-faults",
           message: count.failures[0],
           replay: `balsa sim matrix ${flags}`,
         });

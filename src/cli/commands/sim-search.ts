@@ -94,7 +94,7 @@ function textOf(summary: Summary, never: readonly string[], cpuSeconds: number):
     ...halts.map(({ seed, node, reason }) => `  halted      seed ${seed}: ${node}: ${reason}`),
     ...unchecked.map(({ seed, reason }) => `  unchecked   seed ${seed}: ${reason}`),
     ...failures.map(
-      ({ check, message, replay }) => `  VIOLATION   ${check}: ${message}\n    ${replay}`,
+      ({ name, message, replay }) => `  VIOLATION   ${name}: ${message}\n    ${replay}`,
     ),
   ].join("\n");
 }

@@ -69,11 +69,11 @@ export function progressReporter(): (message: string) => void {
 }
 
 /** The error of a command that found a broken promise, with the command that shows it again. */
-export function violated({ check, message, replay }: Omit<Found, "seed">): Failure {
+export function violated({ name, message, replay }: Omit<Found, "seed">): Failure {
   return new Failure(
     EXIT.invariant,
     "INVARIANT",
-    `a promise was broken: ${check}: ${message}`,
+    `a promise was broken: ${name}: ${message}`,
     `see it again: ${replay}`,
   );
 }

@@ -57,8 +57,8 @@ function textOf(result: RunResult): string {
     `  faults      ${injected.map(([kind, times]) => `${kind} ${times}`).join(", ") || "none"}`,
     `  rare states ${Object.keys(rareStates).length} of those named`,
     ...halts.map(({ nodeId, kind, reason }) => `  halted      ${nodeId} (${kind}): ${reason}`),
-    ...skipped.map(({ check, reason }) => `  not checked ${check}: ${reason}`),
-    ...violations.map(({ check, message }) => `  VIOLATION   ${check}: ${message}`),
+    ...skipped.map(({ name, reason }) => `  not checked ${name}: ${reason}`),
+    ...violations.map(({ name, message }) => `  VIOLATION   ${name}: ${message}`),
     ...unchecked.map((reason) => `  UNCHECKED   ${reason}`),
   ];
   if (violations.length + unchecked.length === 0) lines.push("  every checked promise was kept");

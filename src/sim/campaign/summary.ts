@@ -1,12 +1,12 @@
+import type { CheckLabel } from "../checkers/check.ts";
 import { outcomeOf } from "../checkers/index.ts";
 import { replayLine } from "../options.ts";
 import { RARE_STATE_NAMES, type RareState } from "../rare-states/names.ts";
 import type { RunResult } from "../run.ts";
 
 /** A run that violated a check, and the command that repeats it. */
-export interface Failure {
+export interface Failure extends CheckLabel {
   readonly seed: number;
-  readonly check: string;
   readonly message: string;
   readonly replay: string;
 }
@@ -76,7 +76,15 @@ export function summaryOf(result: RunResult): Summary {
     failures:
       first === undefined
         ? []
-        : [{ seed, check: first.check, message: first.message, replay: replayLine(options) }],
+        : [
+            {
+              seed,
+              check: first.check,
+              name: first.name,
+              message: first.message,
+              replay: replayLine(options),
+            },
+          ],
     halts: halts.map(({ nodeId, kind, reason }) => ({ seed, node: nodeId, kind, reason })),
     unchecked: unknown ? [{ seed, reason: unchecked.join("; ") }] : [],
   };

@@ -12,12 +12,12 @@ import {
 } from "./final-log.ts";
 
 /**
- * An acknowledged record may be missing only below a log start that an applied trim has moved. K21
- * checks records that compaction has deleted.
+ * An acknowledged record may be missing only below a log start that an applied trim has moved.
+ * `compaction` checks records that compaction has deleted.
  */
 export const lost = defineCheck({
-  id: "K1",
   name: "lost",
+  id: "K1 lost",
   sentence: "An acknowledged record is at its offset.",
   skips: (record) => [
     ...withoutFinalLog(record),
@@ -64,8 +64,8 @@ function trimmedOffset({ trace }: RunRecord): number {
 }
 
 export const phantom = defineCheck({
-  id: "K2",
   name: "phantom",
+  id: "K2 phantom",
   sentence: "Every record in the log was appended by a client, before anybody read it.",
   skips: withoutFinalLog,
   check(record, found) {
@@ -99,8 +99,8 @@ function readTooEarly({ reads, appends }: RunRecord, log: FinalLog, found: Findi
 
 /** After `failed` a client may send the batch again, so it must never be in the log. */
 export const aborted = defineCheck({
-  id: "K3",
   name: "aborted",
+  id: "K3 aborted",
   sentence: "A record whose append failed is not in the log and was never read.",
   skips: withoutFinalLog,
   check(record, found) {
@@ -144,8 +144,8 @@ function appendOf(record: RunRecord, value: string): AppendOperation | undefined
 }
 
 export const duplicate = defineCheck({
-  id: "K4",
   name: "duplicate",
+  id: "K4 duplicate",
   sentence: "No record is in the log twice, however often it was sent.",
   skips: withoutFinalLog,
   check(record, found) {
@@ -171,8 +171,8 @@ export const duplicate = defineCheck({
 });
 
 export const gap = defineCheck({
-  id: "K8",
   name: "gap",
+  id: "K8 gap",
   sentence:
     "Indexes and offsets have no gaps after the end of the snapshot, and reads skip nothing.",
   skips: ({ logs, reads }) => [
@@ -246,8 +246,8 @@ function checkRead(read: ReadOperation, found: Findings): void {
 }
 
 export const dirtyRead = defineCheck({
-  id: "K9",
-  name: "dirty read",
+  name: "dirty-read",
+  id: "K9 dirty read",
   sentence: "Only committed records are read, and they stay in the log at their offset.",
   skips: (record) => [
     ...withoutFinalLog(record),

@@ -4,8 +4,8 @@ import { defineCheck, type Findings } from "./check.ts";
 import { leaderships } from "./leaders.ts";
 
 export const bounds = defineCheck({
-  id: "K18",
   name: "bounds",
+  id: "K18 bounds",
   sentence:
     "No node ever holds more than its limits allow, no process ends unprovoked, no member says " +
     "what cannot be true, no entry is found corrupt on a disk that no fault has corrupted, and a " +
@@ -72,7 +72,7 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
   for (const { event, node, time, facts } of trace) {
     if (!UNPROVOKED.has(event)) continue;
     const { kind, reason, index } = facts;
-    // K24 judges whether the node was removed.
+    // `members` judges whether the node was removed.
     if (kind === "removed") continue;
     const explains = ({ kind: fault, atMs, mayHalt }: Fault): boolean =>
       atMs <= time &&
@@ -123,8 +123,8 @@ function checkLowDisks({ appends, trace }: RunRecord, found: Findings): void {
 }
 
 export const retention = defineCheck({
-  id: "K20",
   name: "retention",
+  id: "K20 retention",
   sentence:
     "The log start moves only as far as an operator or the policy says, and what the policy " +
     "no longer keeps is deleted from every disk when nothing prevents it, and never before.",

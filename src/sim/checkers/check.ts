@@ -3,9 +3,10 @@ import type { AppendOperation, ReadOperation, RunRecord } from "../history.ts";
 
 /** A promise that must hold in every run. */
 export interface Check {
-  /** `F1` to `F5` are the properties of the paper's Figure 3, `K1` to `K34` are others. */
-  readonly id: string;
+  /** What people see: `dirty-read`. */
   readonly name: string;
+  /** What programs find under `check` in JSON: `K9 dirty read`. It never changes. */
+  readonly id: string;
   /** What must hold, as a sentence. */
   readonly sentence: string;
   /** What cannot be checked in this record, one line each. It has not passed. */
@@ -25,7 +26,7 @@ export function defineCheck({ id, name, sentence, skips, check }: CheckDefinitio
   const skipped = (record: RunRecord): readonly string[] =>
     skips(record).filter((skip) => skip !== false);
   const violations = (record: RunRecord): readonly Violation[] => {
-    const found = new Findings(`${id} ${name}`);
+    const found = new Findings({ check: id, name });
     check(record, found);
     return found.all;
   };
@@ -43,9 +44,15 @@ export interface ViolationFacts {
   readonly nodes?: readonly NodeId[];
 }
 
-export interface Violation extends ViolationFacts {
-  /** Id and name of the check: `K1 lost`. */
+/** Which check a result comes from. */
+export interface CheckLabel {
+  /** `Check.id`, for programs. */
   readonly check: string;
+  /** `Check.name`, for people. */
+  readonly name: string;
+}
+
+export interface Violation extends CheckLabel, ViolationFacts {
   readonly message: string;
 }
 
@@ -54,21 +61,21 @@ const MAX_KEPT = 20;
 
 /** The violations that one check has found. */
 export class Findings {
-  readonly #check: string;
+  readonly #label: CheckLabel;
   readonly #kept: Violation[] = [];
   #others = 0;
 
-  constructor(check: string) {
-    this.#check = check;
+  constructor(label: CheckLabel) {
+    this.#label = label;
   }
 
   add(message: string, facts: ViolationFacts = {}): void {
-    if (this.#kept.length < MAX_KEPT) this.#kept.push({ check: this.#check, message, ...facts });
+    if (this.#kept.length < MAX_KEPT) this.#kept.push({ ...this.#label, message, ...facts });
     else this.#others++;
   }
 
   get all(): readonly Violation[] {
     if (this.#others === 0) return this.#kept;
-    return [...this.#kept, { check: this.#check, message: `and ${this.#others} more` }];
+    return [...this.#kept, { ...this.#label, message: `and ${this.#others} more` }];
   }
 }

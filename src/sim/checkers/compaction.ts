@@ -10,8 +10,8 @@ import { endOfRead, forEachValue } from "./final-log.ts";
  * the reads during the run.
  */
 export const compaction = defineCheck({
-  id: "K21",
   name: "compaction",
+  id: "K21 compaction",
   sentence: "Compaction deletes only records with a newer one of their key, or old deletions.",
   skips: (record) =>
     isCompacted(record) ? [] : ["no log is compacted, and no read met a compacted one"],

@@ -7,8 +7,8 @@ import { isMajority, MemberLogs, type SeenMembers } from "./members.ts";
 
 /** Finds every acknowledgement that came too early, even if no power loss followed. */
 export const durability = defineCheck({
-  id: "K15",
   name: "durability",
+  id: "K15 durability",
   sentence:
     "Nothing is acknowledged before a majority has synced it, no follower lacks what it " +
     "acknowledged, and one that does is not counted any more.",

@@ -5,8 +5,8 @@ import { type FinalLog, finalLog, forEachValue, withoutFinalLog } from "./final-
 import { inOrder } from "./sessions.ts";
 
 export const divergence = defineCheck({
-  id: "K7",
   name: "divergence",
+  id: "K7 divergence",
   sentence: "An offset has one record in all logs, answers and reads.",
   skips: (record) => [
     ...withoutFinalLog(record),
@@ -51,7 +51,7 @@ function checkAcknowledgements({ appends }: RunRecord, found: Findings): void {
   }
 }
 
-/** K9 finds reads that differ from the log; this finds reads that differ from each other. */
+/** `dirty-read` compares reads with the log; this compares them with each other. */
 function checkReads({ reads }: RunRecord, log: FinalLog, found: Findings): void {
   const strange = new Map<number, Set<string>>();
   for (const read of reads)
@@ -66,8 +66,8 @@ function checkReads({ reads }: RunRecord, log: FinalLog, found: Findings): void 
 }
 
 export const prefix = defineCheck({
-  id: "K12",
   name: "prefix",
+  id: "K12 prefix",
   sentence: "Of two logs one begins as the other does; sealed segments and checkpoints are equal.",
   skips: ({ logs, sealed }) => [
     logs.length < 2 && "fewer than two nodes' logs were read",
@@ -105,8 +105,8 @@ function checkSealed({ sealed }: RunRecord, found: Findings): void {
 
 /** Equal chain values at one (index, term) mean equal logs up to there. */
 export const chain = defineCheck({
-  id: "K13",
   name: "chain",
+  id: "K13 chain",
   sentence: "The same entry has the same chain on every node, when written and when read.",
   skips: (record) => [
     ...withoutLogTrace(record),

@@ -13,8 +13,8 @@ import {
 import { LEADERSHIP_ENDS } from "./leaders.ts";
 
 export const electionSafety = defineCheck({
-  id: "F1",
-  name: "election safety",
+  name: "election-safety",
+  id: "F1 election safety",
   sentence: "At most one node wins a term (Figure 3).",
   skips: ({ trace }) =>
     trace.some(({ event }) => event === "election.won") ? [] : ["no election is in the trace"],
@@ -35,8 +35,8 @@ export const electionSafety = defineCheck({
 });
 
 export const leaderAppendOnly = defineCheck({
-  id: "F2",
-  name: "leader append-only",
+  name: "leader-append-only",
+  id: "F2 leader append-only",
   sentence: "A leader never overwrites or deletes entries of its log; it only appends (Figure 3).",
   skips: withoutLogTrace,
   check({ trace }, found) {
@@ -76,7 +76,7 @@ interface Elected {
   readonly log: NodeLog;
 }
 
-/** The last entry that was known to be committed in a term; those before it follow from F3. */
+/** The last entry known to be committed in a term; those before follow from `log-matching`. */
 interface Committed {
   readonly index: number;
   readonly ofTerm: number;
@@ -87,8 +87,8 @@ interface Committed {
  * majority had its entry when the newer one was elected.
  */
 export const leaderCompleteness = defineCheck({
-  id: "F4",
-  name: "leader completeness",
+  name: "leader-completeness",
+  id: "F4 leader completeness",
   sentence: "An entry committed in a term is in the log of every later term's leader (Figure 3).",
   skips: (record) => [
     ...withoutLogTrace(record),
@@ -144,8 +144,8 @@ function historyOf({ trace }: RunRecord): {
  * term) means equal logs up to there, and costs one comparison for each run of a term.
  */
 export const logMatching = defineCheck({
-  id: "F3",
-  name: "log matching",
+  name: "log-matching",
+  id: "F3 log matching",
   sentence: "Two logs with an entry of one index and term are identical up to there (Figure 3).",
   skips: withoutLogTrace,
   check(record, found) {
@@ -210,8 +210,8 @@ function compare(
 }
 
 export const stateMachineSafety = defineCheck({
-  id: "F5",
-  name: "state machine safety",
+  name: "state-machine-safety",
+  id: "F5 state machine safety",
   sentence: "No two nodes ever apply different entries at one index (Figure 3).",
   skips: (record) => [
     ...withoutLogTrace(record),

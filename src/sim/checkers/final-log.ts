@@ -7,7 +7,7 @@ export const NOBODY = -1;
 /** A log whose offsets jump further is wrong anyway, and is not laid out in full. */
 const MAX_GAP = 1024;
 
-/** The longest of the nodes' logs, by offset. K7 and K12 compare the other logs with it. */
+/** The longest of the nodes' logs, by offset. The other logs are compared with it. */
 export class FinalLog {
   readonly nodeId: NodeId;
   /** Offset of the first record, or the log start where that record may be compacted. */

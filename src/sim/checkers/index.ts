@@ -1,7 +1,7 @@
 import type { RunRecord } from "../history.ts";
 import { aborted, dirtyRead, duplicate, gap, lost, phantom } from "./appends.ts";
 import { bounds, retention } from "./bounds.ts";
-import { type Check, defineCheck, type Violation } from "./check.ts";
+import { type Check, type CheckLabel, defineCheck, type Violation } from "./check.ts";
 import { compaction } from "./compaction.ts";
 import { durability } from "./durability.ts";
 import { chain, divergence, prefix } from "./equal-logs.ts";
@@ -23,8 +23,8 @@ import { liveness, promptness, refusals, stability } from "./stability.ts";
 import { stamps } from "./stamps.ts";
 
 const notEmpty = defineCheck({
-  id: "K17",
-  name: "not empty",
+  name: "not-empty",
+  id: "K17 not empty",
   sentence: "An append was acknowledged: without one, a run proves nothing.",
   skips: () => [],
   check(record, found) {
@@ -38,8 +38,8 @@ function hasAcknowledged({ appends }: RunRecord): boolean {
 }
 
 const nonces = defineCheck({
-  id: "K25",
   name: "nonces",
+  id: "K25 nonces",
   sentence: "No two records are encrypted with the same key and nonce.",
   skips: ({ repeatedNonces }) =>
     repeatedNonces === undefined ? ["the run did not record nonces"] : [],
@@ -118,9 +118,7 @@ export const ALL_CHECKS: readonly Check[] = [
 ];
 
 /** Something that could not be checked. */
-export interface Skipped {
-  /** Id and name: `K11 stale bound`. */
-  readonly check: string;
+export interface Skipped extends CheckLabel {
   readonly reason: string;
 }
 
@@ -135,7 +133,7 @@ export function judge(record: RunRecord, checks: readonly Check[] = ALL_CHECKS):
   return {
     violations: checks.flatMap((check) => check.violations(record)),
     skipped: checks.flatMap((check) =>
-      check.skips(record).map((reason) => ({ check: `${check.id} ${check.name}`, reason })),
+      check.skips(record).map((reason) => ({ check: check.id, name: check.name, reason })),
     ),
   };
 }

@@ -5,8 +5,8 @@ import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
 
 export const oneLeader = defineCheck({
-  id: "K14",
-  name: "one leader",
+  name: "one-leader",
+  id: "K14 one leader",
   sentence:
     "All followers of a term follow the leader that won it; the term, commit index and applied " +
     "index of a process never go back.",
@@ -46,7 +46,7 @@ function checkLeader(traced: TraceEvent, leaders: Map<number, Leader>, found: Fi
   if (typeof leader !== "string") return;
   const known = leaders.get(term);
   if (known === undefined) leaders.set(term, { leader, reportedBy: node });
-  // F1 reports two winners.
+  // `election-safety` reports two winners.
   else if (known.leader !== leader && !(won && known.leader === known.reportedBy))
     found.add(
       `${node} says that ${leader} leads term ${term}; ${known.reportedBy} says ${known.leader}`,

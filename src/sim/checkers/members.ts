@@ -98,8 +98,8 @@ export function isMajority(
 }
 
 export const members = defineCheck({
-  id: "K24",
   name: "members",
+  id: "K24 members",
   sentence:
     "Members change one after another, successive majorities have a common voter on the same " +
     "disk, no removed node wins an election, and only removed nodes end because of it.",

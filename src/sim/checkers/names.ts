@@ -4,8 +4,8 @@ import { defineCheck, type Findings } from "./check.ts";
 import { type FinalLog, finalLog, withoutFinalLog } from "./final-log.ts";
 
 export const conditions = defineCheck({
-  id: "K27",
   name: "conditions",
+  id: "K27 conditions",
   sentence: "An append with a condition is in the log only where it expected to be.",
   skips: withoutFinalLog,
   check(record, found) {
@@ -22,10 +22,10 @@ export const conditions = defineCheck({
   },
 });
 
-/** K4 finds what is in the log twice, and K5 what is in another order. */
+/** `duplicate` finds what is in the log twice, and `session-order` what is in another order. */
 export const names = defineCheck({
-  id: "K26",
   name: "names",
+  id: "K26 names",
   sentence:
     "What a named producer or a group has passed is in the log, and all nodes know how far it is.",
   skips: (record) => [

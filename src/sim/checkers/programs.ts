@@ -14,8 +14,8 @@ function logStartOf({ logs }: RunRecord): number {
 }
 
 export const delivery = defineCheck({
-  id: "K30",
   name: "delivery",
+  id: "K30 delivery",
   sentence:
     "A tail's loop gets every record once and in order, and learns how many were deleted before.",
   skips: (record) => [...withoutFinalLog(record), ...withoutPrograms(record)],
@@ -57,8 +57,8 @@ function firstRecord(log: FinalLog, from: number, to: number): number | undefine
 }
 
 export const imports = defineCheck({
-  id: "K31",
   name: "imports",
+  id: "K31 imports",
   sentence: "What an import has written is the beginning of its input, without a hole.",
   skips: (record) => [...withoutFinalLog(record), ...withoutPrograms(record)],
   check(record, found) {
@@ -80,8 +80,8 @@ export const imports = defineCheck({
 });
 
 export const finishedWork = defineCheck({
-  id: "K32",
-  name: "finished work",
+  name: "finished-work",
+  id: "K32 finished work",
   sentence:
     "A group has passed only what its members have finished, and without a fault each record is " +
     "handled once, however long that takes.",
@@ -122,8 +122,8 @@ function checkBacklog({ backlog, trace }: RunRecord, found: Findings): void {
 }
 
 export const rightCluster = defineCheck({
-  id: "K33",
-  name: "right cluster",
+  name: "right-cluster",
+  id: "K33 right cluster",
   sentence: "No call of a client is served by another cluster than the one that it met first.",
   skips: ({ misdirected }) => [misdirected === undefined && "no other cluster could answer"],
   check({ misdirected = [] }, found) {
@@ -133,8 +133,8 @@ export const rightCluster = defineCheck({
 });
 
 export const surprises = defineCheck({
-  id: "K34",
   name: "errors",
+  id: "K34 errors",
   sentence: "A correct program gets no exception, and no error that blames its arguments.",
   skips: withoutPrograms,
   check({ programs }, found) {

@@ -11,8 +11,8 @@ import { finalLog, withoutFinalLog } from "./final-log.ts";
  * (docs/checkers.md).
  */
 export const realTime = defineCheck({
-  id: "K6",
-  name: "real time",
+  name: "real-time",
+  id: "K6 real time",
   sentence: "An operation that began after another was answered comes later in the log.",
   skips: (record) => [
     ...withoutFinalLog(record),
@@ -109,8 +109,8 @@ function nameOf(operation: AppendOperation | ReadOperation): string {
 }
 
 export const newestOfKey = defineCheck({
-  id: "K28",
-  name: "newest of a key",
+  name: "newest-of-key",
+  id: "K28 newest of a key",
   sentence:
     "A read of a key returns the newest record that was acknowledged before, or a newer one, " +
     "and an append with a condition on a key follows the record that it names.",

@@ -5,8 +5,8 @@ import { defineCheck, type Findings } from "./check.ts";
 import { appendedValues, type FinalLog, finalLog, NOBODY, withoutFinalLog } from "./final-log.ts";
 
 export const sessionOrder = defineCheck({
-  id: "K5",
-  name: "session order",
+  name: "session-order",
+  id: "K5 session order",
   sentence: "A session's records are in the order of their sequence, and batches are complete.",
   skips: (record) => [
     ...withoutFinalLog(record),
@@ -74,8 +74,8 @@ function checkSessions(record: RunRecord, log: FinalLog, found: Findings): void 
  * A local read is compared only with earlier ones from the same process.
  */
 export const monotone = defineCheck({
-  id: "K10",
   name: "monotone",
+  id: "K10 monotone",
   sentence: "For a client, neither the high watermark nor the log's start ever goes back.",
   skips: ({ reads, trace }) => {
     if (reads.length === 0) return ["there are no reads"];
@@ -165,8 +165,8 @@ function processAt(begun: readonly number[], atMs: number): number {
 }
 
 export const staleBound = defineCheck({
-  id: "K11",
-  name: "stale bound",
+  name: "stale-bound",
+  id: "K11 stale bound",
   sentence: "A read with a session sees the records that were acknowledged to its client before.",
   skips: ({ reads }) =>
     reads.some(({ session }) => session === true) ? [] : ["no read asked for its session"],

@@ -16,8 +16,8 @@ const HEARD_TIMEOUTS = 3;
 const SETTLE_TIMEOUTS = 10;
 
 export const stability = defineCheck({
-  id: "K19",
   name: "stability",
+  id: "K19 stability",
   sentence:
     "A leader without a quorum or a working disk steps down within two election timeouts, a " +
     "fault causes few elections, none begins while a majority hears the leader, and a lasting " +
@@ -189,8 +189,8 @@ function hasMajority(nodes: readonly NodeId[], stretch: Stretch): boolean {
 const LEADER_DUE_TIMEOUTS = 3;
 
 export const liveness = defineCheck({
-  id: "K16",
   name: "liveness",
+  id: "K16 liveness",
   sentence:
     "After the faults the cluster elects a leader, acknowledges appends and agrees in time, and " +
     "every read that reached a running node was answered.",
@@ -252,8 +252,8 @@ const EXPECTED: Readonly<Record<Refusal["cause"], Expected>> = {
 };
 
 export const refusals = defineCheck({
-  id: "K29",
   name: "refusals",
+  id: "K29 refusals",
   sentence:
     "After faults that the cluster cannot survive, each node refuses what it cannot do with the " +
     "documented error, does the rest, and reports its health truthfully.",
@@ -274,8 +274,8 @@ export const refusals = defineCheck({
 const PROMPT_SHARE = 1 / 4;
 
 export const promptness = defineCheck({
-  id: "K23",
   name: "promptness",
+  id: "K23 promptness",
   sentence:
     "When nothing is wrong, appends, linearizable reads and the news of a commit do not wait for " +
     "a heartbeat.",

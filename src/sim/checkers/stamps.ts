@@ -5,8 +5,8 @@ import { defineCheck, type Findings } from "./check.ts";
 const NEAR_MS = 125_000;
 
 export const stamps = defineCheck({
-  id: "K22",
   name: "stamps",
+  id: "K22 stamps",
   sentence:
     "Timestamps never fall within a time period, and are near what the clocks of a majority show.",
   skips: ({ clocks }) => (clocks === undefined ? ["the run did not record the clocks"] : []),

@@ -90,9 +90,9 @@ async function replay(options: RunOptions): Promise<void> {
 }
 
 function brokenRuleOf(violation: Violation): BrokenRule {
-  const { check, message, timeMs, operations, nodes, index } = violation;
+  const { name, message, timeMs, operations, nodes, index } = violation;
   const settled = operations?.map(({ settledMs, invokedMs }) => settledMs ?? invokedMs);
-  const text = `${check}: ${message}`;
+  const text = `${name}: ${message}`;
   return { text, timeMs: timeMs ?? (settled && Math.min(...settled)), node: nodes?.[0], index };
 }
 

@@ -12,12 +12,13 @@ import {
   figureTable,
   isReached,
 } from "../../../scripts/bench/figure.ts";
+import { BENCHMARK_NAMES, withId } from "../../../scripts/bench/benchmarks.ts";
 import { LoadMeter, type Run } from "../../../scripts/bench/load.ts";
 import { parseBenchOptions } from "../../../scripts/bench/options.ts";
 
-function caseOf(id: string): BenchCase {
-  const found = BENCH_CASES.find((one) => one.id === id);
-  if (found === undefined) throw new Error(`no case ${id}`);
+function caseOf(name: string): BenchCase {
+  const found = BENCH_CASES.find((one) => one.name === name);
+  if (found === undefined) throw new Error(`no case ${name}`);
   return found;
 }
 
@@ -36,7 +37,7 @@ function run(value: number): Run {
 describe("a case of the bench", () => {
   it("runs forwards and backwards in turn", async () => {
     const order: Subject[] = [];
-    await measureCase(caseOf("P3"), 2, (subject) => {
+    await measureCase(caseOf("batches"), 2, (subject) => {
       order.push(subject);
       return Promise.resolve(run(1));
     });
@@ -47,23 +48,23 @@ describe("a case of the bench", () => {
     // Half speed in the second round, a fifth in the third: the ratio is one half in each.
     const speeds = [1, 0.5, 0.2];
     let calls = 0;
-    const measured = await measureCase(caseOf("P3"), 3, (subject) => {
+    const measured = await measureCase(caseOf("batches"), 3, (subject) => {
       const speed = speeds[Math.floor(calls++ / 2)] ?? Number.NaN;
       return Promise.resolve(run((subject === "balsa" ? 500 : 1000) * speed));
     });
     expect(figureTable(caseFigures(measured))).toEqual([
-      "    WHAT                           BALSA   AGAINST      RATIO  GOAL",
-      "P3  batches of 1000, 16 in flight  250 /s  500 ceiling  0.50   >= 0.6  not yet",
+      "         WHAT                           BALSA   AGAINST      RATIO  GOAL",
+      "batches  batches of 1000, 16 in flight  250 /s  500 ceiling  0.50   >= 0.6  not yet",
     ]);
   });
 
   it.each([
-    ["P2", 1.3, [true, true]],
-    ["P2", 1.4, [false, true]],
-    ["P2", 1.6, [false, false]],
-    ["P3", 0.6, [true]],
-    ["P3", 0.5, [false]],
-    ["P1", 0.1, [undefined]],
+    ["single-append", 1.3, [true, true]],
+    ["single-append", 1.4, [false, true]],
+    ["single-append", 1.6, [false, false]],
+    ["batches", 0.6, [true]],
+    ["batches", 0.5, [false]],
+    ["own-entries", 0.1, [undefined]],
   ])("knows for %s at %s whether the goals are reached: %j", async (id, ratio, reached) => {
     const measured = await measureCase(caseOf(id), 1, (subject) =>
       Promise.resolve(run(subject === "balsa" ? ratio : 1)),
@@ -100,7 +101,7 @@ describe("an open loop", () => {
 describe("a comparison with an earlier run", () => {
   function figure(ratios: readonly number[], what = "batches"): Figure {
     const rounds = ratios.map((ratio) => ({ value: ratio * 1000, against: 1000 }));
-    return { id: "P3", what, unit: "/s", better: "higher", against: "ceiling", rounds };
+    return { name: "batches", what, unit: "/s", better: "higher", against: "ceiling", rounds };
   }
 
   it.each([
@@ -111,46 +112,61 @@ describe("a comparison with an earlier run", () => {
     ["", [0.5], [0.4, 0.4, 0.4], 0],
     ["worse", [0.5], [0.35], 1],
   ])("calls it %j when %j became %j", (change, old, now, regressions) => {
-    const compared = compareFigures([figure(old)], [figure(now)]);
+    const compared = compareFigures([withId(figure(old))], [figure(now)]);
     expect(compared.regressions).toBe(regressions);
     expect(compared.lines[1]).toMatch(new RegExp(`${change}$`));
     expect(/worse|better/.test(compared.lines[1] ?? "")).toBe(change !== "");
   });
 
+  it("understands a report that has only ids", () => {
+    const { name: _, ...old } = { ...figure([1], "beside P12"), id: "P3" };
+    expect(compareFigures([old], [figure([0.5], "beside default-producer")]).regressions).toBe(1);
+  });
+
   it("calls more milliseconds, CPU or memory worse", () => {
     const memory = (mib: number): Figure => ({
-      id: "P11",
+      name: "idle",
       what: "memory",
       unit: "MiB",
       better: "lower",
       rounds: [{ value: mib }],
     });
-    expect(compareFigures([memory(80)], [memory(110)]).regressions).toBe(1);
-    expect(compareFigures([memory(110)], [memory(80)]).regressions).toBe(0);
+    expect(compareFigures([withId(memory(80))], [memory(110)]).regressions).toBe(1);
+    expect(compareFigures([withId(memory(110))], [memory(80)]).regressions).toBe(0);
   });
 
   it("leaves out absolute times, and what only one of the runs measured", () => {
     const kill: Figure = {
-      id: "P5",
+      name: "failover",
       what: "kill",
       unit: "ms",
       better: "lower",
       rounds: [{ value: 1 }],
     };
-    const { lines } = compareFigures([kill, figure([1])], [kill, figure([1]), figure([1], "new")]);
+    const { lines } = compareFigures([kill, figure([1])].map(withId), [
+      kill,
+      figure([1]),
+      figure([1], "new"),
+    ]);
     expect(lines).toHaveLength(2);
   });
 });
 
 describe("the options of the bench", () => {
-  it("measure everything but failover and growth, unless figures are named in any case", () => {
-    const all = [1, 2, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 15, 16].map((number) => `P${number}`);
-    expect([...parseBenchOptions([]).ids]).toEqual(all);
-    expect([...parseBenchOptions(["--only", "p1,P5"]).ids]).toEqual(["P1", "P5"]);
+  it("measure everything but failover and growth, unless benchmarks are named, by name or id", () => {
+    const all = BENCHMARK_NAMES.filter((name) => name !== "failover" && name !== "growth");
+    expect([...parseBenchOptions([]).names]).toEqual(all);
+    expect([...parseBenchOptions(["--only", "p1,Failover"]).names]).toEqual([
+      "own-entries",
+      "failover",
+    ]);
   });
 
   it("measure the highest throughput with the latency at half of it", () => {
-    expect([...parseBenchOptions(["--only", "P13"]).ids]).toEqual(["P13", "P12"]);
+    expect([...parseBenchOptions(["--only", "half-load"]).names]).toEqual([
+      "half-load",
+      "default-producer",
+    ]);
   });
 
   it("add a log of 1 GB to longer ones", () => {
@@ -159,7 +175,7 @@ describe("the options of the bench", () => {
   });
 
   it.each([
-    [["--only", "P17"], "--only P17: there is P1 to P16"],
+    [["--only", "P17"], "--only P17: there is own-entries, single-append,"],
     [["--gigabytes", "0"], "--gigabytes 0: not a number"],
     [["--seconds", "soon"], "--seconds soon: not a number"],
     [["--rounds", "0"], "--rounds 0: not a number"],

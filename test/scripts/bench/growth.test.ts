@@ -18,12 +18,12 @@ describe("the growth of cost", () => {
   it("is shown for each append, and for each tail where it is in proportion", () => {
     expect(growthLines([tails, log])).toEqual([
       "",
-      "P14  tails",
+      "growth  tails",
       "       appends/s  p50 ms  CPU us: client  all nodes  for each tail",
       "1      500        1       5               2,000      2,000",
       "1,000  20         1       5               70,000     70",
       "",
-      "P14  MB in the log",
+      "growth  MB in the log",
       "    appends/s  p50 ms  CPU us: client  all nodes",
       "40  130,000    1       5               8",
     ]);

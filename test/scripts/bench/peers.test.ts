@@ -71,7 +71,9 @@ describe("other systems beside Balsa", () => {
   });
 
   it("are measured alone unless other figures are named", () => {
-    expect(parseBenchOptions(["--peers"]).ids).toEqual(new Set());
-    expect(parseBenchOptions(["--peers", "--only", "P2"]).ids).toEqual(new Set(["P2"]));
+    expect(parseBenchOptions(["--peers"]).names).toEqual(new Set());
+    expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(
+      new Set(["single-append"]),
+    );
   });
 });

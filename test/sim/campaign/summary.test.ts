@@ -12,7 +12,15 @@ const found = (seed: number): Summary => ({
   seeds: 1,
   violations: 1,
   rareStates: { "log.truncated": seed },
-  failures: [{ seed, check: "K1 lost", message: "gone", replay: `balsa sim run --seed ${seed}` }],
+  failures: [
+    {
+      seed,
+      check: "K1 lost",
+      name: "lost",
+      message: "gone",
+      replay: `balsa sim run --seed ${seed}`,
+    },
+  ],
 });
 
 describe("a summary of many runs", () => {

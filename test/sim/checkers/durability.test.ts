@@ -21,7 +21,7 @@ function acknowledged(trace: TraceBuilder, upTo: number, ofTerm: number): TraceB
   return trace.add(99, "n1", ofTerm, "append.acknowledged", { upTo, ofTerm });
 }
 
-describe("K15 durability", () => {
+describe("durability", () => {
   it("counts a majority without the leader", () => {
     const trace = new TraceBuilder();
     for (const node of NODES) trace.append(1, node, 1, 1, 5);
@@ -90,7 +90,7 @@ describe("K15 durability", () => {
     expect(changing(["n1", "n2", "n4"])).toBe(0);
   });
 
-  // p04 of scripts/mutants: a snapshot that was confirmed before it was on the disk.
+  // A snapshot that was confirmed before it was on the disk.
   it("reports a node that starts without entries that it had synced", () => {
     const restarted = (faults: readonly Fault[]) => {
       const trace = new TraceBuilder().append(1, "n2", 1, 1, 3).sync(2, "n2", 1, 3);

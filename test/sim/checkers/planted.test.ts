@@ -20,25 +20,21 @@ describe("the checks", () => {
 
   it("have a planted violation each", () => {
     const planted = new Set(PLANTED.map(({ check }) => check));
-    expect([...planted].sort()).toEqual(ALL_CHECKS.map(({ id }) => id).sort());
+    expect([...planted].sort()).toEqual(ALL_CHECKS.map(({ name }) => name).sort());
   });
 
   it.each(PLANTED)("$check alone finds that $title", ({ check, plant, message }) => {
     const { violations } = judge(plant());
-    expect([...new Set(violations.map((violation) => violation.check.split(" ")[0]))]).toEqual([
-      check,
-    ]);
+    expect([...new Set(violations.map((violation) => violation.name))]).toEqual([check]);
     expect(violations.map((violation) => violation.message).join("\n")).toContain(message);
   });
 
   it("report what they skip when nothing was recorded", () => {
     const nothing = { nodes: ["n1"], appends: [], reads: [], logs: [], sealed: [], trace: [] };
     const { violations, skipped } = judge(nothing);
-    expect(violations.map(({ check }) => check)).toEqual(["K17 not empty"]);
-    const silent = ALL_CHECKS.filter(
-      ({ id, name }) => !skipped.some(({ check }) => check === `${id} ${name}`),
-    );
-    expect(silent.map(({ id }) => id)).toEqual(["K17"]);
+    expect(violations).toMatchObject([{ check: "K17 not empty", name: "not-empty" }]);
+    const silent = ALL_CHECKS.filter(({ id }) => !skipped.some(({ check }) => check === id));
+    expect(silent.map(({ name }) => name)).toEqual(["not-empty"]);
   });
 
   it("call a run unknown when its logs were not read or nothing was acknowledged", () => {

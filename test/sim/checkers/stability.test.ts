@@ -21,7 +21,7 @@ function messages(record: RunRecord): readonly string[] {
   return stability.violations(record).map(({ message }) => message);
 }
 
-describe("K19 stability", () => {
+describe("stability", () => {
   it("counts a node as unreachable when one direction of its link is cut", () => {
     expect(messages(leads([{ kind: "cut", atMs: 1000, untilMs: 1201, cut: ALONE }]))).toEqual([
       "n1 leads term 1 for more than 200 ms without reaching a quorum",

@@ -42,7 +42,7 @@ describe("the nemesis", () => {
     expect(rareStates).toMatchObject({ "snapshot.refused": expect.any(Number) });
   });
 
-  /** If the new leader counted the old answer, acknowledged records would be lost (bug d01). */
+  /** If the new leader counted the old answer, acknowledged records would be lost. */
   it("moves leadership while an old answer is on its way, and no entry is discarded", async () => {
     const options = { ...DEFAULT_RUN, nodes: 5, seed: 3, faultsMs: 12_000, faults: "old-denial" };
     const { faults, rareStates, violations } = await runSimulation(options);

@@ -63,7 +63,7 @@ function compacted(change: (run: BreakableRun) => void): () => RunRecord {
 /** Lies about logs whose segments come and go. */
 export const LIFE: readonly Planted[] = [
   {
-    check: "K20",
+    check: "retention",
     title: "an object is deleted before its trim is committed",
     plant: () => {
       const early = [{ nodeId: "n1", timeMs: 900, object: "c1/0-a" }];
@@ -72,7 +72,7 @@ export const LIFE: readonly Planted[] = [
     message: "n1 deletes c1/0-a, which its log still names",
   },
   {
-    check: "K1",
+    check: "lost",
     title: "a log begins after an acknowledged record without a trim",
     plant: broken((run) => {
       for (const log of run.logs) {
@@ -83,7 +83,7 @@ export const LIFE: readonly Planted[] = [
     message: "a was acknowledged at 0, where nothing is: the log begins at 3, and was trimmed to 0",
   },
   {
-    check: "K8",
+    check: "gap",
     title: "a gap ends after the compacted log",
     plant: broken((run) => {
       const answer = run.reads[5]?.answer;
@@ -92,7 +92,7 @@ export const LIFE: readonly Planted[] = [
     message: "a read from 0 returned 1 where 0 comes",
   },
   {
-    check: "K8",
+    check: "gap",
     title: "a compacted log shows a record twice",
     plant: compacted((run) => {
       const [batch] = run.logs[1]?.entries ?? [];
@@ -101,7 +101,7 @@ export const LIFE: readonly Planted[] = [
     message: "n2: its compacted log, up to 4, has [1, 3) where 3 may come",
   },
   {
-    check: "K14",
+    check: "one-leader",
     title: "a node begins again, and its disk was not wiped",
     plant: withTrace((trace) =>
       trace
@@ -111,7 +111,7 @@ export const LIFE: readonly Planted[] = [
     message: "n3: its incarnation goes back from 1 to 1",
   },
   {
-    check: "K15",
+    check: "durability",
     title: "non-voters count for an acknowledgement",
     plant: broken((run) => {
       run.faults.push({ kind: "wipe", atMs: 4000, wiped: ["n1", "n3"] });
@@ -119,13 +119,13 @@ export const LIFE: readonly Planted[] = [
     message: "n2 acknowledges up to entry 6 of term 2, which is synced on n2 only",
   },
   {
-    check: "K18",
+    check: "bounds",
     title: "a leader accepts an append on a disk that is nearly full",
     plant: withTrace((trace) => trace.add(4000, "n2", 2, "disk.low")),
     message: "n2 accepts an append although its disk is nearly full since 4000 ms",
   },
   {
-    check: "K18",
+    check: "bounds",
     title: "a node takes a torn checkpoint for a corrupt one after a crash",
     plant: withTrace((trace) =>
       trace.add(END, "n3", 2, "snapshot.damaged", { file: "5.checkpoint", reason: "torn" }),
@@ -133,7 +133,7 @@ export const LIFE: readonly Planted[] = [
     message: "n3 finds 5.checkpoint corrupt, and no fault has corrupted its disk",
   },
   {
-    check: "K18",
+    check: "bounds",
     title: "a node ignores a failed sync and later finds corruption",
     plant: broken((run) => {
       run.faults.push({ kind: "sync-error", atMs: 4000, mayHalt: ["n3"] });
@@ -142,55 +142,55 @@ export const LIFE: readonly Planted[] = [
     message: "n3 finds entry 2 corrupt, and no fault has corrupted its disk",
   },
   {
-    check: "K20",
+    check: "retention",
     title: "retention trims records that the policy keeps",
     plant: trimmed({}),
     message: "n2 trims to 3 without a reason: 400 bytes are left",
   },
   {
-    check: "K20",
+    check: "retention",
     title: "a trim goes further than the operator requested",
     plant: trimmed({ retentionBytes: undefined, retentionMs: undefined }, [2]),
     message: "n2 trims to 3 without a reason",
   },
   {
-    check: "K20",
+    check: "retention",
     title: "a node never deletes a segment",
     plant: kept({ bytes: 1600 }),
     message: "n3 keeps 1600 bytes; without the oldest 600 there would still be more",
   },
   {
-    check: "K20",
+    check: "retention",
     title: "a node never compacts",
     plant: kept({ waiting: 2 }),
     message: "n3 does not compact 2 segments that a snapshot covers",
   },
   {
-    check: "K20",
+    check: "retention",
     title: "a clock that was ahead lets new records expire",
     plant: trimmed({ retentionMs: 86_400_000, wallMs: 90_000_000 }),
     message: "n2 trims to 3 without a reason",
   },
   {
-    check: "K25",
+    check: "nonces",
     title: "a leader encrypts with a nonce of the one before",
     plant: () => ({ ...goodRun(), repeatedNonces: [{ nodeId: "n2", offset: 3 }] }),
     message: "n2 encrypts offset 3 with a nonce that was used before",
   },
   {
-    check: "K26",
+    check: "names",
     title: "a named producer has passed an input that is not in the log",
     plant: () => ({ ...goodRun(), names: [known("n1", 5)] }),
     message: "c1 has passed x, which is not in the log",
   },
   {
-    check: "K26",
+    check: "names",
     title: "two nodes disagree on how far a named producer is",
     plant: () => ({ ...goodRun(), names: [known("n1", 3), known("n2", 1)] }),
     message: "n1 knows producer c1: 3, and n2 producer c1: 1",
   },
   {
-    check: "K26",
+    check: "names",
     title: "a group has passed a record without a result",
     plant: broken((run) => {
       run.appends.push({
@@ -210,25 +210,25 @@ export const LIFE: readonly Planted[] = [
     message: "the group has passed a1-1-0 at 5, and there is no result",
   },
   {
-    check: "K27",
+    check: "conditions",
     title: "a leader checks a condition against an old end of the log",
     plant: broken((run) => change(run.appends, 1, { expectedOffset: 0 })),
     message: "b expected offset 0 and is at 1",
   },
   {
-    check: "K28",
+    check: "newest-of-key",
     title: "a node answers a read by key before it has read the end of the log",
     plant: keyAnswer({ offset: 0, value: "a@k" }),
     message: "k1's read of k at n3 returned the record at 0; 3 was acknowledged before",
   },
   {
-    check: "K28",
+    check: "newest-of-key",
     title: "a leader compares a condition on a key with old records",
     plant: broken((run) => change(run.appends, 3, { lastKeyOffset: null })),
     message: "d at 3 did not expect the change of its key at 0",
   },
   {
-    check: "K28",
+    check: "newest-of-key",
     title: "a leader misses a change of the key that was never acknowledged",
     plant: broken((run) => {
       const unknown = { outcome: "unknown", offset: undefined, settledMs: undefined } as const;
@@ -238,31 +238,31 @@ export const LIFE: readonly Planted[] = [
     message: "d at 3 did not expect the change of its key at 2",
   },
   {
-    check: "K28",
+    check: "newest-of-key",
     title: "a node forgets a key",
     plant: keyAnswer(null),
     message: "k1's read of k at n3 returned none; 3 was acknowledged before",
   },
   {
-    check: "K28",
+    check: "newest-of-key",
     title: "a node mistakes one key for another",
     plant: keyAnswer({ offset: 4, value: "e@j" }),
     message: "k1's read of k at n3 returned e@j",
   },
   {
-    check: "K22",
+    check: "stamps",
     title: "a leader uses a clock that no majority agrees with",
     plant: stamped({ timestamp: 700_000, shownMs: [1000, 2000] }),
     message: "n1 stamps entry 3 698000 ms off all that a majority's clocks have shown",
   },
   {
-    check: "K22",
+    check: "stamps",
     title: "the log never follows clocks that were corrected",
     plant: stamped({}, 600_000),
     message: "long after the faults the log's time is 600000 ms off a majority's clocks",
   },
   {
-    check: "K22",
+    check: "stamps",
     title: "timestamps fall within a time period",
     plant: broken((run) => {
       for (const log of run.logs)
@@ -271,7 +271,7 @@ export const LIFE: readonly Planted[] = [
     message: "n1: entry 2 is stamped 1 ms too early",
   },
   {
-    check: "K21",
+    check: "compaction",
     title: "compaction deletes a record without a key",
     plant: compacted((run) => {
       const [, batch] = run.appends;
@@ -280,7 +280,7 @@ export const LIFE: readonly Planted[] = [
     message: "n3 has not b, acknowledged at 1, and no newer record of its key below 4",
   },
   {
-    check: "K21",
+    check: "compaction",
     title: "compaction deletes the newest record of a key",
     plant: compacted((run) => {
       for (const log of run.logs) log.entries.splice(1, 1);
@@ -288,13 +288,13 @@ export const LIFE: readonly Planted[] = [
     message: "n1 has not d, acknowledged at 3, and no newer record of its key below 4",
   },
   {
-    check: "K21",
+    check: "compaction",
     title: "a read of a compacted log skips the newest record of a key",
     plant: broken((run) => change(run.appends, 3, { keys: ["other"] })),
     message: "c5's read of n3 from 0 has not a, acknowledged at 0",
   },
   {
-    check: "K21",
+    check: "compaction",
     title: "a deletion is gone, and a record that it deleted is not",
     plant: compacted((run) => {
       change(run.appends, 3, { deletes: [true] });
@@ -305,7 +305,7 @@ export const LIFE: readonly Planted[] = [
     message: "n1 has a at 0, and not d, which deletes it",
   },
   {
-    check: "K21",
+    check: "compaction",
     title: "two nodes compacted equally far have different records",
     plant: broken((run) => {
       change(run.appends, 2, { keys: ["y"] });

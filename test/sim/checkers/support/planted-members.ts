@@ -9,7 +9,7 @@ function members(index: number, voters: string, others: TraceFacts = {}) {
 /** Wrong changes of the members. */
 export const MEMBERS: readonly Planted[] = [
   {
-    check: "K24",
+    check: "members",
     title: "a leader begins a change before the last one is committed",
     plant: withTrace((trace) =>
       trace.add(...members(7, "n1, n2, n3")).add(...members(8, "n1, n2, n3")),
@@ -17,13 +17,13 @@ export const MEMBERS: readonly Planted[] = [
     message: "n2 changes the members with entry 8, and entry 7, which changed them before, is not",
   },
   {
-    check: "K24",
+    check: "members",
     title: "new voters replace the old ones in one step",
     plant: withTrace((trace) => trace.add(...members(7, "n2, n4, n5"))),
     message: "n2 replaces the voters n1, n2, n3 by n2, n4, n5 with entry 7",
   },
   {
-    check: "K24",
+    check: "members",
     title: "a voter gets another disk without being removed",
     plant: withTrace((trace) =>
       trace
@@ -34,7 +34,7 @@ export const MEMBERS: readonly Planted[] = [
     message: "n2 exchanges the disk of n3 with entry 8",
   },
   {
-    check: "K24",
+    check: "members",
     title: "a removed node wins an election",
     plant: withTrace((trace) =>
       trace
@@ -44,7 +44,7 @@ export const MEMBERS: readonly Planted[] = [
     message: "n3 wins term 3, and entry 6, which is committed, removed it",
   },
   {
-    check: "K24",
+    check: "members",
     title: "a member ends because it takes itself for removed",
     plant: withTrace((trace) => trace.add(END, "n3", 2, "node.halted", { kind: "removed" })),
     message: "n3 ends because it was removed, and it was not",

@@ -16,43 +16,43 @@ function delivered(offsets: readonly number[], changes: Partial<Delivery> = {}) 
 /** One run for each way in which a program can be misled. */
 export const PLANTED_PROGRAMS = [
   {
-    check: "K30",
+    check: "delivery",
     title: "a tail leaves out a record",
     plant: delivered([0, 2], { skipped: 1 }),
     message: "t1 never got b",
   },
   {
-    check: "K30",
+    check: "delivery",
     title: "a tail repeats a record",
     plant: delivered([0, 1, 1]),
     message: "t1 got 1 after 1",
   },
   {
-    check: "K30",
+    check: "delivery",
     title: "a tail delivers another value",
     plant: delivered([], { records: [{ offset: 0, value: "x" }] }),
     message: "t1 got x at 0",
   },
   {
-    check: "K30",
+    check: "delivery",
     title: "a tail reports a wrong number of skipped records",
     plant: delivered([0, 1], { skipped: 3 }),
     message: "t1 missed 0 records, and its tail reports 3",
   },
   {
-    check: "K31",
+    check: "imports",
     title: "an import has a hole",
     plant: seen({ imports: [{ client: "i1", lines: ["b", "x", "c"] }] }),
     message: "i1 has written c, and not x before it",
   },
   {
-    check: "K31",
+    check: "imports",
     title: "an import lacks its beginning, and nothing was deleted",
     plant: seen({ imports: [{ client: "i1", lines: ["x", "b"] }] }),
     message: "i1 has written b, and not x before it",
   },
   {
-    check: "K32",
+    check: "finished-work",
     title: "a group has passed a record that was not printed",
     plant: () => ({
       ...seen({ printed: [0, 2] })(),
@@ -63,19 +63,19 @@ export const PLANTED_PROGRAMS = [
     message: "the group is at 3, and b was never printed",
   },
   {
-    check: "K32",
+    check: "finished-work",
     title: "busy members get records again",
     plant: () => ({ ...goodRun(), backlog: { fromMs: 7000, untilMs: 9000, handled: [0, 1, 0] } }),
     message: "busy members handled 2 records 3 times",
   },
   {
-    check: "K33",
+    check: "right-cluster",
     title: "another cluster serves a call",
     plant: () => ({ ...goodRun(), misdirected: [{ call: "Trim", timeMs: 100 }] }),
     message: "another cluster served a call of Trim",
   },
   {
-    check: "K34",
+    check: "errors",
     title: "a program gets an exception",
     plant: seen({ surprises: [{ client: "p1", timeMs: 100, error: "an exception: x" }] }),
     message: "p1 got an exception: x",

@@ -2,7 +2,7 @@ import { broken, change, END, type Planted, withTrace } from "./planting.ts";
 
 export const STABILITY: readonly Planted[] = [
   {
-    check: "K19",
+    check: "stability",
     title: "a leader without a quorum does not step down",
     plant: broken((run) => {
       const at = run.trace.findIndex(({ event }) => event === "leader.steppedDown");
@@ -11,7 +11,7 @@ export const STABILITY: readonly Planted[] = [
     message: "n1 leads term 1 for more than 200 ms without reaching a quorum",
   },
   {
-    check: "K19",
+    check: "stability",
     title: "a leader whose disk hangs does not step down",
     plant: withTrace((trace) =>
       trace.append(END - 300, "n2", 2, 7).add(END, "n2", 2, "disk.stalled"),
@@ -19,7 +19,7 @@ export const STABILITY: readonly Planted[] = [
     message: "n2 leads term 2 for more than 200 ms while its disk answers nothing",
   },
   {
-    check: "K19",
+    check: "stability",
     title: "a fault causes many elections",
     plant: withTrace((trace) =>
       trace.add(END, "n2", 3, "election.won").add(END, "n2", 4, "election.won"),
@@ -27,7 +27,7 @@ export const STABILITY: readonly Planted[] = [
     message: "4 elections are won, with 2 faults; at most 3 may be",
   },
   {
-    check: "K19",
+    check: "stability",
     title: "a node that cannot win starts many elections",
     plant: withTrace((trace) => {
       for (const term of [3, 4, 5, 6]) trace.add(END, "n3", term, "election.started");
@@ -36,7 +36,7 @@ export const STABILITY: readonly Planted[] = [
     message: "elections are started, with 2 faults; at most 3 may be",
   },
   {
-    check: "K19",
+    check: "stability",
     title: "a one-way cut stops the cluster",
     plant: broken((run) => {
       change(run.appends, 5, { outcome: "unknown", settledMs: undefined, offset: undefined });

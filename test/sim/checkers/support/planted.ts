@@ -9,25 +9,25 @@ export type { Planted };
 
 const FIGURE_3: readonly Planted[] = [
   {
-    check: "F1",
+    check: "election-safety",
     title: "two nodes win one term",
     plant: withTrace((trace) => trace.add(END, "n3", 2, "election.won")),
     message: "n2 and n3 both win term 2",
   },
   {
-    check: "F2",
+    check: "leader-append-only",
     title: "a leader deletes the end of its log",
     plant: withTrace((trace) => trace.add(END, "n2", 2, "log.truncated", { from: 6 })),
     message: "n2 leads term 2 and deletes entries from 6 on",
   },
   {
-    check: "F2",
+    check: "leader-append-only",
     title: "a leader overwrites an entry",
     plant: withTrace((trace) => trace.append(END, "n2", 2, 6)),
     message: "overwrites entries from 6 on",
   },
   {
-    check: "F3",
+    check: "log-matching",
     title: "two logs have an entry of one index and term after different ones",
     plant: withTrace((trace) =>
       trace
@@ -38,7 +38,7 @@ const FIGURE_3: readonly Planted[] = [
     message: "term 3 begins at 7 after an entry of term 2 on n1",
   },
   {
-    check: "F4",
+    check: "leader-completeness",
     title: "a node without a committed entry wins",
     plant: withTrace((trace) =>
       trace.add(END, "n1", 2, "log.truncated", { from: 6 }).add(END, "n1", 3, "election.won"),
@@ -46,7 +46,7 @@ const FIGURE_3: readonly Planted[] = [
     message: "n1 wins term 3 without entry 6 of term 2",
   },
   {
-    check: "F5",
+    check: "state-machine-safety",
     title: "two nodes apply different entries at one index",
     plant: withTrace((trace) =>
       trace
@@ -58,7 +58,7 @@ const FIGURE_3: readonly Planted[] = [
     message: "n3 has applied entry 7 of term 4, and n1 one of term 3",
   },
   {
-    check: "F5",
+    check: "state-machine-safety",
     title: "two nodes' committed logs have different terms at one index",
     plant: broken((run) => change(run.logs[2]?.entries ?? [], 5, { term: 3 })),
     message: "entry 6 is of term 2 on n1 and of term 3 on n3",
@@ -67,7 +67,7 @@ const FIGURE_3: readonly Planted[] = [
 
 const LOG: readonly Planted[] = [
   {
-    check: "K1",
+    check: "lost",
     title: "an acknowledged record is gone from every log",
     plant: broken((run) => {
       for (const log of run.logs) log.entries.pop();
@@ -75,7 +75,7 @@ const LOG: readonly Planted[] = [
     message: "e was acknowledged at 4, where nothing is",
   },
   {
-    check: "K2",
+    check: "phantom",
     title: "a record is in the log that no client appended",
     plant: broken((run) => {
       const ghost = { index: 7, term: 2, chain: 702, baseOffset: 5, values: ["ghost"] };
@@ -84,13 +84,13 @@ const LOG: readonly Planted[] = [
     message: "ghost is at 5, and no client appended it",
   },
   {
-    check: "K2",
+    check: "phantom",
     title: "a record is read before it is appended",
     plant: broken((run) => change(run.reads, 4, { client: "c4", invokedMs: 150, settledMs: 160 })),
     message: "a was read before it was appended",
   },
   {
-    check: "K3",
+    check: "aborted",
     title: "a refused record is in the log",
     plant: broken((run) => {
       const refused = { index: 7, term: 2, chain: 702, baseOffset: 5, values: ["f"] };
@@ -100,7 +100,7 @@ const LOG: readonly Planted[] = [
     message: "f was reported as failed and is at 5",
   },
   {
-    check: "K4",
+    check: "duplicate",
     title: "a record that was sent twice is in the log twice",
     plant: broken((run) => {
       const again = { index: 7, term: 2, chain: 702, baseOffset: 5, values: ["a"] };
@@ -109,13 +109,13 @@ const LOG: readonly Planted[] = [
     message: "a is at 0 and again at 5",
   },
   {
-    check: "K5",
+    check: "session-order",
     title: "a session's batch overtakes an earlier one of the same session",
     plant: broken((run) => change(run.appends, 5, { sequence: 0, client: "c1" })),
     message: "c1: number 0 (e) is after number 1 (b)",
   },
   {
-    check: "K5",
+    check: "session-order",
     title: "half a batch of unknown outcome is written",
     plant: broken((run) => {
       change(run.appends, 2, { values: ["x", "y"] });
@@ -125,7 +125,7 @@ const LOG: readonly Planted[] = [
     message: "x at 5 is not beside the rest of its batch",
   },
   {
-    check: "K6",
+    check: "real-time",
     title: "an append is in the log before one that was answered earlier",
     plant: broken((run) => {
       run.appends.push({
@@ -146,7 +146,7 @@ const LOG: readonly Planted[] = [
     message: "the append of e was answered at 4510 ms and has the later place",
   },
   {
-    check: "K6",
+    check: "real-time",
     title: "a linearizable read misses a record that was acknowledged before",
     plant: broken((run) =>
       run.reads.push({
@@ -162,25 +162,25 @@ const LOG: readonly Planted[] = [
     message: "c4's read of n1 up to 1, which began at 1000 ms",
   },
   {
-    check: "K7",
+    check: "divergence",
     title: "two nodes have different records at one offset",
     plant: broken((run) => change(run.logs[2]?.entries ?? [], 5, { values: ["E"] })),
     message: "n3 has E at 4, where n1 has e",
   },
   {
-    check: "K8",
+    check: "gap",
     title: "a node's log skips an entry",
     plant: broken((run) => run.logs[1]?.entries.splice(4, 1)),
     message: "n2: index 6 after 4",
   },
   {
-    check: "K8",
+    check: "gap",
     title: "a log begins after the end of its snapshot",
     plant: broken((run) => run.logs[1]?.entries.splice(0, 3)),
     message: "n2 begins at 3; its snapshot ends before 0",
   },
   {
-    check: "K8",
+    check: "gap",
     title: "a read skips a record",
     plant: broken((run) => change(run.reads, 4, { answer: withOffsets(run, [0, 1, 3]) })),
     message: "a read from 0 returned 3 where 2 comes",
@@ -195,7 +195,7 @@ function withOffsets(run: BreakableRun, offsets: readonly number[]) {
 
 const READS: readonly Planted[] = [
   {
-    check: "K9",
+    check: "dirty-read",
     title: "a read returns a record that is never committed",
     plant: broken((run) =>
       run.reads.push({
@@ -211,7 +211,7 @@ const READS: readonly Planted[] = [
     message: "x was read at 4, where e is now",
   },
   {
-    check: "K9",
+    check: "dirty-read",
     title: "a read returns half of a batch",
     plant: broken((run) =>
       run.reads.push({
@@ -227,7 +227,7 @@ const READS: readonly Planted[] = [
     message: "a read returned high watermark 2, within a batch",
   },
   {
-    check: "K10",
+    check: "monotone",
     title: "a node's high watermark goes back for one client",
     plant: broken((run) => {
       const [less, more] = [run.reads[2]?.answer, run.reads[4]?.answer];
@@ -237,7 +237,7 @@ const READS: readonly Planted[] = [
     message: "c3 got high watermark 1 from n3 after 3 from n3",
   },
   {
-    check: "K11",
+    check: "stale-bound",
     title: "a read with a session misses its client's own append",
     plant: broken((run) =>
       run.reads.push({
@@ -257,19 +257,19 @@ const READS: readonly Planted[] = [
 
 const CLUSTER: readonly Planted[] = [
   {
-    check: "K12",
+    check: "prefix",
     title: "a sealed segment differs",
     plant: broken((run) => change(run.sealed, 1, { sha256: "0f" })),
     message: "sealed 0.log differs between n1 and n2",
   },
   {
-    check: "K13",
+    check: "chain",
     title: "one entry has two chains in two logs",
     plant: broken((run) => change(run.logs[1]?.entries ?? [], 2, { chain: 9 })),
     message: "entry 3 has chain 301 on n1 and 9 on n2",
   },
   {
-    check: "K13",
+    check: "chain",
     title: "one entry is written with two chains",
     plant: withTrace((trace) => {
       trace.add(END, "n1", 2, "entry.appended", { first: 7, last: 7, ofTerm: 2, chain: 702 });
@@ -278,19 +278,19 @@ const CLUSTER: readonly Planted[] = [
     message: "entry 7 of term 2 was written with chain 702 by n1 and 1 by n3",
   },
   {
-    check: "K14",
+    check: "one-leader",
     title: "two nodes follow two leaders in one term",
     plant: withTrace((trace) => trace.add(END, "n3", 2, "leader.followed", { leaderId: "n1" })),
     message: "n3 says that n1 leads term 2; n2 says n2",
   },
   {
-    check: "K14",
+    check: "one-leader",
     title: "a term goes back within a process's life",
     plant: withTrace((trace) => trace.add(END, "n3", 1, "stream.opened", { peer: "n1" })),
     message: "n3: its term goes back from 2 to 1",
   },
   {
-    check: "K14",
+    check: "one-leader",
     title: "a commit index goes back within a process's life",
     plant: withTrace((trace) =>
       trace.add(END, "n3", 2, "entry.committed", { index: 5, ofTerm: 2 }),
@@ -298,7 +298,7 @@ const CLUSTER: readonly Planted[] = [
     message: "n3: its commit index goes back from 6 to 5",
   },
   {
-    check: "K15",
+    check: "durability",
     title: "an append is acknowledged with the leader's disk alone",
     plant: withTrace((trace) =>
       trace
@@ -310,7 +310,7 @@ const CLUSTER: readonly Planted[] = [
     message: "n2 acknowledges up to entry 7 of term 2, which is synced on n2 only",
   },
   {
-    check: "K16",
+    check: "liveness",
     title: "no leader is elected after the faults",
     plant: () => ({
       ...goodRun(),
@@ -326,7 +326,7 @@ const CLUSTER: readonly Planted[] = [
     message: "no node leads within 300 ms after the faults, nor in the whole run (n1: candidate)",
   },
   {
-    check: "K16",
+    check: "liveness",
     title: "a read is dropped",
     plant: () => {
       const { recovery, ...run } = goodRun();
@@ -336,7 +336,7 @@ const CLUSTER: readonly Planted[] = [
     message: "r1's read at n2 since 500 ms is never answered",
   },
   {
-    check: "K16",
+    check: "liveness",
     title: "a compacted file is not repaired although another node has it",
     plant: () => ({
       ...goodRun(),
@@ -353,7 +353,7 @@ const CLUSTER: readonly Planted[] = [
       "n1: 00000000000000000000-27.compacted is still corrupt, and another node could repair it",
   },
   {
-    check: "K16",
+    check: "liveness",
     title: "a node cannot read its log, a part of which is in no store",
     plant: () => {
       const { recovery, ...run } = goodRun();
@@ -363,20 +363,20 @@ const CLUSTER: readonly Planted[] = [
   },
   ...(["appendMs", "readMs", "commitMs"] as const).map(
     (slow): Planted => ({
-      check: "K23",
+      check: "promptness",
       title: `a heartbeat has to come first (${slow})`,
       plant: () => ({ ...goodRun(), delays: { ...PROMPT, [slow]: 26 } }),
       message: "takes 26 ms, and there is a heartbeat every 100 ms",
     }),
   ),
   {
-    check: "K17",
+    check: "not-empty",
     title: "no append was acknowledged",
     plant: () => ({ nodes: ["n1"], appends: [], reads: [], logs: [], sealed: [], trace: [] }),
     message: "no append was acknowledged",
   },
   {
-    check: "K18",
+    check: "bounds",
     title: "a leader accepts more bytes than its limit",
     plant: () => ({
       ...goodRun(),
@@ -388,7 +388,7 @@ const CLUSTER: readonly Planted[] = [
     message: "n1 has 1001 uncommittedBytes; its limit is 1000",
   },
   {
-    check: "K18",
+    check: "bounds",
     title: "a process halts without a fault",
     plant: withTrace((trace) =>
       trace.add(END, "n3", 2, "node.halted", { kind: "io", reason: "disk failed" }),
@@ -396,7 +396,7 @@ const CLUSTER: readonly Planted[] = [
     message: "n3 has halted (io): disk failed",
   },
   {
-    check: "K18",
+    check: "bounds",
     title: "a node sends an invalid message",
     plant: withTrace((trace) =>
       trace.add(END, "n3", 2, "peer.refused", {
@@ -408,13 +408,13 @@ const CLUSTER: readonly Planted[] = [
     message: "n3 refuses AppendEntries of n2: term 2 has two leaders, n1 and n2",
   },
   {
-    check: "K18",
+    check: "bounds",
     title: "a node takes a torn entry for a corrupt one after a crash",
     plant: withTrace((trace) => trace.add(END, "n3", 2, "entry.damaged", { index: 2 })),
     message: "n3 finds entry 2 corrupt, and no fault has corrupted its disk",
   },
   {
-    check: "K29",
+    check: "refusals",
     title: "a node whose log has stopped calls itself healthy",
     plant: () => ({
       ...goodRun(),
@@ -425,7 +425,7 @@ const CLUSTER: readonly Planted[] = [
     message: "n1 is stopped by a corrupt entry, but it is healthy",
   },
   {
-    check: "K29",
+    check: "refusals",
     title: "a read of a lost record gets a retryable error",
     plant: () => ({
       ...goodRun(),

@@ -1,0 +1,65 @@
+/** Every benchmark, in the order of the report. The id is an alias for `--only` and JSON. */
+export const BENCHMARKS = [
+  { name: "own-entries", id: "P1", sentence: "1024 appends in flight, each an entry of its own." },
+  { name: "single-append", id: "P2", sentence: "Latency and CPU time of one append at a time." },
+  { name: "batches", id: "P3", sentence: "Atomic batches of 1000 records, 16 in flight." },
+  {
+    name: "tail",
+    id: "P4",
+    sentence: "One reader at a follower: raw frames from cold files, and decoded records.",
+  },
+  { name: "failover", id: "P5", sentence: "Time until appends go on after the leader is killed." },
+  { name: "restart", id: "P6", sentence: "Time until a killed follower serves again." },
+  { name: "memory", id: "P7", sentence: "The highest memory of a node under load." },
+  { name: "catch-up", id: "P8", sentence: "How fast a wiped follower catches up." },
+  { name: "lookup", id: "P9", sentence: "Disk reads of a lookup by offset and by time." },
+  { name: "commands", id: "P10", sentence: "CPU time of short commands and of a node's start." },
+  { name: "idle", id: "P11", sentence: "CPU time and memory of idle nodes." },
+  {
+    name: "default-producer",
+    id: "P12",
+    sentence: "1024 appends in flight through the default producer.",
+  },
+  {
+    name: "half-load",
+    id: "P13",
+    sentence: "Latency at half of the default producer's highest rate.",
+  },
+  {
+    name: "growth",
+    id: "P14",
+    sentence: "How the figures change with more clients, readers and data.",
+  },
+  { name: "tls", id: "P15", sentence: "A cluster with TLS beside one without." },
+  {
+    name: "encryption",
+    id: "P16",
+    sentence: "A cluster that encrypts its records beside one that does not.",
+  },
+] as const;
+
+export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];
+
+export const BENCHMARK_NAMES: readonly BenchmarkName[] = BENCHMARKS.map(({ name }) => name);
+
+/** The name of the benchmark with this name or id, in any case. */
+export function findBenchmark(wanted: string): BenchmarkName | undefined {
+  const found = BENCHMARKS.find(
+    ({ name, id }) => name === wanted.toLowerCase() || id === wanted.toUpperCase(),
+  );
+  return found?.name;
+}
+
+export function idOf(name: BenchmarkName): string {
+  return BENCHMARKS.find((one) => one.name === name)?.id ?? name;
+}
+
+/** Adds the benchmark's id, as JSON has it. */
+export function withId<T extends { readonly name: BenchmarkName }>(result: T): T & { id: string } {
+  return { id: idOf(result.name), ...result };
+}
+
+/** Replaces ids by names: the report of an older version has only ids. */
+export function withNames(text: string): string {
+  return text.replaceAll(/\bP\d+\b/g, (id) => findBenchmark(id) ?? id);
+}

@@ -1,11 +1,12 @@
 import { LogError } from "../common/errors.ts";
+import { printableLines } from "../common/printable.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
-import { configFlags, loadConfig } from "../server/node-config.ts";
+import { loadConfig } from "../server/node-config.ts";
 import { type LogFormat, type NodeLogger, openNodeLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
-import { say } from "../cli/terminal.ts";
+import { CONFIG_KEYS } from "../runtime/config/keys.ts";
 import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded-state.ts";
 import { portLimits } from "../wire/grpc-port.ts";
 import { ReplicatedState, type StateMachine, type StateNode } from "./replicated-state.ts";
@@ -64,7 +65,7 @@ export async function createNode<Result>(
 ): Promise<EmbeddedNode<Result>> {
   const { config: file, settings = {}, stateMachine, onFatal = throwUncaught } = options;
   for (const name of Object.keys(settings))
-    if (!(name in configFlags))
+    if (name !== "config" && !CONFIG_KEYS.some(({ flag }) => flag === name))
       throw new LogError("INVALID_ARGUMENT", `there is no setting ${JSON.stringify(name)}`, {
         hint: "the names are the flags of `balsa start --help`, without dashes",
       });
@@ -127,7 +128,7 @@ function quietLogger(nodeId: string): NodeLogger {
   return {
     trace: () => {},
     say: () => {},
-    warn: (message) => say(`balsa: ${nodeId}: ${message}`),
+    warn: (message) => process.stderr.write(`balsa: ${nodeId}: ${printableLines(message)}\n`),
     rename: () => {},
     fatal: () => {},
   };

@@ -1,11 +1,7 @@
 import { pino } from "pino";
-import { AssertionError } from "../common/assert.ts";
-import type { FatalError } from "../common/errors.ts";
 import type { TraceEvent } from "../common/trace.ts";
-import { EXIT, reportOf } from "../cli/failure.ts";
 import { LineOutput, missingLines } from "./line-output.ts";
 import { clockTime, describeLine, INFO_EVENTS, type LogLine, messageOf } from "./log-line.ts";
-import { say } from "../cli/terminal.ts";
 
 /** The log of a node: JSON lines, or words on a terminal. */
 export interface NodeLogger {
@@ -74,22 +70,4 @@ function wordsLogger(stream: { readonly fd: number }): NodeLogger {
 
 function fieldsOf({ seq, time, term, event, facts }: TraceEvent) {
   return { seq, atMs: Math.round(time), term, event, ...facts };
-}
-
-/** Ends the process at once, without cleaning up: recovery does that at the next start. */
-export function exitBecause(error: FatalError): never {
-  say(`balsa: ${error.message}`);
-  process.exit(error.exitCode);
-}
-
-/** Ends the process at any exception that nothing catches. */
-export function exitOnUnexpected(logger: NodeLogger): void {
-  const exit = (thrown: unknown) => {
-    logger.fatal(thrown);
-    const { message, exitCode } = reportOf(thrown);
-    say(`balsa: unexpected: ${message}`);
-    if (process.env["BALSA_DEBUG"] && thrown instanceof Error) say(thrown.stack ?? "");
-    process.exit(thrown instanceof AssertionError ? EXIT.invariant : exitCode);
-  };
-  process.on("uncaughtException", exit).on("unhandledRejection", exit);
 }

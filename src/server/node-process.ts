@@ -1,7 +1,6 @@
 import { type AddressInfo, createServer } from "node:net";
 import { hostOf, portOf } from "../common/address.ts";
 import type { FatalError } from "../common/errors.ts";
-import { deferred } from "../common/promises.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
@@ -18,34 +17,10 @@ import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { openRemoteStore } from "../storage/node-remote-store.ts";
 import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import type { GrpcPort, PortLimits } from "../wire/grpc-port.ts";
-import { EXIT } from "../cli/failure.ts";
 import { NodeAccess } from "./node-access.ts";
-import { loadConfig } from "./node-config.ts";
-import {
-  exitBecause,
-  exitOnUnexpected,
-  type LogFormat,
-  type NodeLogger,
-  openNodeLogger,
-} from "./node-logger.ts";
+import type { NodeLogger } from "./node-logger.ts";
 import { addProcessMetrics } from "./process-metrics.ts";
 import { packageVersion } from "./package-files.ts";
-
-/** Runs one node until a signal, the end of its supervisor, or a fatal error. */
-export async function startNode(
-  flags: Readonly<Record<string, string>>,
-  logFormat: LogFormat,
-  limits: PortLimits,
-): Promise<void> {
-  const resolved = await loadConfig(flags);
-  const logger = openNodeLogger(resolved.config.node.nodeId, logFormat);
-  exitOnUnexpected(logger);
-  const running = await runNode(resolved, { limits, logger, halt: exitBecause });
-  process.exitCode = await stopRequests();
-  await running.close();
-  // Sockets that peers keep half open would delay the exit by seconds.
-  process.exit();
-}
 
 /** What the process of a node decides. */
 interface ProcessOptions {
@@ -161,26 +136,4 @@ async function withClientPort(config: NodeConfig): Promise<NodeConfig> {
   const clientAddresses = new Map(config.node.clientAddresses);
   if (portOf(clientAddresses.get(nodeId) ?? ":0") === 0) clientAddresses.set(nodeId, listenClient);
   return { ...config, listenClient, node: { ...config.node, clientAddresses } };
-}
-
-/**
- * Resolves to an exit code when the process has to stop; a second signal ends it at once. Called
- * once the node runs: before that, signals have their default effect, and a start that fails must
- * not wait for its stdin.
- */
-function stopRequests(): Promise<number> {
-  const requested = deferred<number>();
-  let count = 0;
-  const request = (exitCode: number) => {
-    if (++count > 1) process.exit(exitCode);
-    requested.resolve(exitCode);
-  };
-  process.on("SIGINT", () => request(EXIT.interrupted));
-  process.on("SIGTERM", () => request(EXIT.terminated));
-  if (process.env["BALSA_SUPERVISED"] !== undefined) {
-    // The supervisor holds the other end and never writes: the end means that it is gone.
-    process.stdin.on("end", () => request(EXIT.terminated)).resume();
-    process.stdin.on("error", () => request(EXIT.terminated));
-  }
-  return requested.promise;
 }

@@ -4,7 +4,8 @@ import { settingText } from "../../runtime/config/quantity.ts";
 import { clusterFlags, withClient } from "../cluster-client.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { configFlags, configFlagsIn, loadConfig } from "../../server/node-config.ts";
+import { configFlags, configFlagsIn } from "../config-flags.ts";
+import { loadConfig } from "../../server/node-config.ts";
 import { type Column, type OutputFormat, printObject, printRows } from "../output.ts";
 import {
   parseSetting,

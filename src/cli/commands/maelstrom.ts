@@ -8,6 +8,7 @@ import { deferred } from "../../common/promises.ts";
 import { systemClock, systemRandom, systemScheduler } from "../../common/system-ports.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT } from "../failure.ts";
+import { exitBecause, exitOnUnexpected } from "../node-exit.ts";
 import { LineSplitter } from "../../wire/record-lines.ts";
 import { logFormatFlag } from "./start.ts";
 
@@ -32,13 +33,13 @@ export const maelstrom = defineCommand({
     ["maelstrom --data-dir data/workbench", "one that keeps its log"],
   ],
   async run({ dataDir, logFormat }) {
-    const [{ MaelstromNode }, { nodeFileSystem }, logging] = await Promise.all([
+    const [{ MaelstromNode }, { nodeFileSystem }, { openNodeLogger }] = await Promise.all([
       import("../../maelstrom/maelstrom-node.ts"),
       import("../../storage/node-file-system.ts"),
       import("../../server/node-logger.ts"),
     ]);
-    const logger = logging.openNodeLogger("maelstrom", logFormat, process.stderr);
-    logging.exitOnUnexpected(logger);
+    const logger = openNodeLogger("maelstrom", logFormat, process.stderr);
+    exitOnUnexpected(logger);
     const directory = dataDir ?? temporaryDirectory();
     const complain = (problem: string) => logger.say(problem);
     const node = new MaelstromNode({
@@ -47,7 +48,7 @@ export const maelstrom = defineCommand({
       random: systemRandom,
       fileSystem: nodeFileSystem,
       trace: (event) => logger.trace(event),
-      halt: logging.exitBecause,
+      halt: exitBecause,
       write: (line) => {
         // A workbench that does not read loses messages, as on any network.
         if (process.stdout.writableLength < MAX_UNREAD_BYTES) process.stdout.write(`${line}\n`);

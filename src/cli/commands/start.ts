@@ -1,6 +1,8 @@
 import { defineCommand } from "../command.ts";
 import { openFileLimit } from "../../server/process-metrics.ts";
-import { configFlags, configFlagsIn } from "../../server/node-config.ts";
+import { loadConfig } from "../../server/node-config.ts";
+import { configFlags, configFlagsIn } from "../config-flags.ts";
+import { exitBecause, exitOnUnexpected, stopRequests } from "../node-exit.ts";
 
 export const logFormatFlag = {
   "log-format": {
@@ -25,7 +27,15 @@ export const start = defineCommand({
     // Loaded first: the modules of the node open about a hundred files.
     const { portLimits } = await import("../../wire/grpc-port.ts");
     const limits = portLimits(openFileLimit());
-    const { startNode } = await import("../../server/node-process.ts");
-    await startNode(configFlagsIn(args), args.logFormat, limits);
+    const { runNode } = await import("../../server/node-process.ts");
+    const { openNodeLogger } = await import("../../server/node-logger.ts");
+    const resolved = await loadConfig(configFlagsIn(args));
+    const logger = openNodeLogger(resolved.config.node.nodeId, args.logFormat);
+    exitOnUnexpected(logger);
+    const running = await runNode(resolved, { limits, logger, halt: exitBecause });
+    process.exitCode = await stopRequests();
+    await running.close();
+    // Sockets that peers keep half open would delay the exit by seconds.
+    process.exit();
   },
 });

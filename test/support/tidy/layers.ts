@@ -24,7 +24,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   transport: { folders: ["common", "wire"], types: ["raft"], packages: GRPC },
   runtime: { folders: BELOW_RUNTIME, packages: ["yaml", "zod"] },
   service: { folders: ["common", "wire", "runtime"], types: ["statemachine"], packages: GRPC },
-  server: { folders: [...BELOW_RUNTIME, "runtime", "service", "cli"], packages: ["pino"] },
+  server: { folders: [...BELOW_RUNTIME, "runtime", "service"], packages: ["pino"] },
   client: { folders: ["common", "wire"], packages: GRPC },
   sim: { folders: [...BELOW_RUNTIME, "runtime", "service", "client"] },
   // The sandbox is a simulation; the page is drawn with preact.
@@ -38,9 +38,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: ["yaml", "zod"],
   },
   // What programs import that run nodes themselves, real or simulated.
-  embedding: {
-    folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim", "cli"],
-  },
+  embedding: { folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim"] },
   "index.ts": { folders: ["client", "wire"] },
 };
 

@@ -1,0 +1,46 @@
+import { AssertionError } from "../common/assert.ts";
+import type { FatalError } from "../common/errors.ts";
+import { deferred } from "../common/promises.ts";
+import type { NodeLogger } from "../server/node-logger.ts";
+import { EXIT, reportOf } from "./failure.ts";
+import { say } from "./terminal.ts";
+
+/** Ends the process at once, without cleaning up: recovery does that at the next start. */
+export function exitBecause(error: FatalError): never {
+  say(`balsa: ${error.message}`);
+  process.exit(error.exitCode);
+}
+
+/** Ends the process at any exception that nothing catches. */
+export function exitOnUnexpected(logger: NodeLogger): void {
+  const exit = (thrown: unknown) => {
+    logger.fatal(thrown);
+    const { message, exitCode } = reportOf(thrown);
+    say(`balsa: unexpected: ${message}`);
+    if (process.env["BALSA_DEBUG"] && thrown instanceof Error) say(thrown.stack ?? "");
+    process.exit(thrown instanceof AssertionError ? EXIT.invariant : exitCode);
+  };
+  process.on("uncaughtException", exit).on("unhandledRejection", exit);
+}
+
+/**
+ * Resolves to an exit code when the process has to stop; a second signal ends it at once. Called
+ * once the node runs: before that, signals have their default effect, and a start that fails must
+ * not wait for its stdin.
+ */
+export function stopRequests(): Promise<number> {
+  const requested = deferred<number>();
+  let count = 0;
+  const request = (exitCode: number) => {
+    if (++count > 1) process.exit(exitCode);
+    requested.resolve(exitCode);
+  };
+  process.on("SIGINT", () => request(EXIT.interrupted));
+  process.on("SIGTERM", () => request(EXIT.terminated));
+  if (process.env["BALSA_SUPERVISED"] !== undefined) {
+    // The supervisor holds the other end and never writes: the end means that it is gone.
+    process.stdin.on("end", () => request(EXIT.terminated)).resume();
+    process.stdin.on("error", () => request(EXIT.terminated));
+  }
+  return requested.promise;
+}

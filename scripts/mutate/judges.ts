@@ -11,7 +11,7 @@ interface UnitTests {
 
 const OF_THE_CORE: UnitTests = {
   folders: ["test/raft"],
-  slow: ["scenarios", "log-view", "hostile-messages"],
+  slow: ["scenarios", "log", "hostile-messages"],
   tooSlow: ["determinism", "planted-bugs", "properties"],
 };
 

@@ -58,7 +58,7 @@ async function withKeys(
   if (state === undefined) return segments;
   return segments.map(({ keyId, ...one }) => ({
     ...one,
-    keyIds: keysOf(state.keys, { ...one, keyId }),
+    keyIds: keysOf(state.encryptionKeys, { ...one, keyId }),
   }));
 }
 

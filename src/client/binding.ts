@@ -2,7 +2,7 @@ import { ADVERTISE_HINT, isRefused, notReachable } from "../common/address.ts";
 import { LogError, type LogErrorDetails } from "../common/errors.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { type CallNetwork, type Channel, clusterMismatch } from "../wire/call-port.ts";
-import type { ClusterView } from "./cluster-view.ts";
+import type { Endpoints } from "./endpoints.ts";
 import { Scope } from "./scope.ts";
 
 /** A node that does not name its cluster within this is given up: it may be paused. */
@@ -11,7 +11,7 @@ const CHECK_TIMEOUT_MS = 3000;
 interface BindingOptions {
   readonly network: CallNetwork;
   readonly scheduler: Scheduler;
-  readonly view: ClusterView;
+  readonly view: Endpoints;
   /** Absent: that of the first endpoint that names one. */
   readonly clusterId: string | undefined;
   /** Ends the client: every address that it knows belongs to another cluster. */

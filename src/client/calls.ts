@@ -3,7 +3,7 @@ import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import { type ClusterBinding, changed } from "./binding.ts";
-import type { ClusterView } from "./cluster-view.ts";
+import type { Endpoints } from "./endpoints.ts";
 import { Scope, sleep } from "./scope.ts";
 
 /** All that a client gets from the world: from the machine, or from a simulation. */
@@ -22,7 +22,7 @@ export interface ClientPorts {
 
 /** What every part of a client shares. */
 export interface ClientContext extends Omit<ClientPorts, "network"> {
-  readonly view: ClusterView;
+  readonly view: Endpoints;
   /** The only way to a node. */
   readonly binding: ClusterBinding;
   readonly policy: RetryPolicy;

@@ -19,7 +19,7 @@ import {
   checkFrom,
   checkReadOptions,
   type From,
-  LogTail,
+  TailIterator,
   type ReadOptions,
   startOffset,
 } from "./tail.ts";
@@ -92,7 +92,7 @@ const COMMIT_EVERY_MS = 1000;
 /** The way through the log while no other member is active. */
 interface Turn<V> {
   readonly generation: number;
-  readonly tail: LogTail<V>;
+  readonly tail: TailIterator<V>;
   /** Ends with the turn, and all that waits for its commits. */
   readonly scope: Scope;
   /** Offset after the last record that the program has got. */
@@ -309,7 +309,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   #beginTurn(generation: number, offset: number): void {
     this.#endTurn();
     const { codec, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
-    const tail = new LogTail<V>(this.#context, {
+    const tail = new TailIterator<V>(this.#context, {
       from: { offset },
       codec,
       keyPrefix,

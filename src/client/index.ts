@@ -19,7 +19,7 @@ export type {
   SnapshotTransfer,
 } from "./admin.ts";
 export type { AppendAck, AppendExpectation, ProducerOptions } from "./append-buffer.ts";
-export type { LeaderInfo } from "./cluster-view.ts";
+export type { LeaderInfo } from "./endpoints.ts";
 export type { Client, LogOffsets } from "./log-client.ts";
 export { type ClientOptions, connect } from "./client.ts";
 export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./group.ts";

@@ -16,12 +16,12 @@ import {
   retryPolicy,
   sawEnd,
 } from "./calls.ts";
-import { ClusterView, type LeaderInfo } from "./cluster-view.ts";
+import { Endpoints, type LeaderInfo } from "./endpoints.ts";
 import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import { Scope, sleep } from "./scope.ts";
-import { LogTail, type Tail, type TailOptions } from "./tail.ts";
-import { LogView, type View, type ViewOptions } from "./view.ts";
+import { TailIterator, type Tail, type TailOptions } from "./tail.ts";
+import { KeyValueView, type View, type ViewOptions } from "./view.ts";
 
 /** How a client behaves, whatever carries its calls. */
 export interface ClientSettings {
@@ -72,7 +72,7 @@ export async function openClient(
 ): Promise<Client> {
   const policy = retryPolicy(retry);
   const { random, scheduler } = ports;
-  const view = new ClusterView(endpoints, randomInteger(random, 0, endpoints.length - 1));
+  const view = new Endpoints(endpoints, randomInteger(random, 0, endpoints.length - 1));
   const closing = new AbortController();
   // Every call under way adds a listener: many are no leak.
   setMaxListeners(0, closing.signal);
@@ -128,12 +128,12 @@ class LogClient implements Client {
 
   tail<V = Uint8Array>(options: TailOptions<V> = {}): Tail<V> {
     this.#checkOpen();
-    return new LogTail<V>(this.#context, options);
+    return new TailIterator<V>(this.#context, options);
   }
 
   view<V = Uint8Array>(options: ViewOptions<V> = {}): View<V> {
     this.#checkOpen();
-    return new LogView<V>(this.#context, options, (codec) => this.producer({ codec }));
+    return new KeyValueView<V>(this.#context, options, (codec) => this.producer({ codec }));
   }
 
   async offsets(options: CallOptions = {}): Promise<LogOffsets> {

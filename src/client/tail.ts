@@ -116,7 +116,7 @@ const DEFAULT_MAX_BYTES = 512 * 1024;
 /** A node whose first message takes longer is given up: it may be paused. */
 const BEGIN_TIMEOUT_MS = 5000;
 
-export class LogTail<V> implements Tail<V> {
+export class TailIterator<V> implements Tail<V> {
   readonly #context: ClientContext;
   readonly #options: InnerTailOptions<V>;
   readonly #slice: TimeSlice;

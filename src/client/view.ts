@@ -6,7 +6,7 @@ import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./cal
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
 import { Scope } from "./scope.ts";
-import { type InnerTailOptions, LogTail, type ReadOptions } from "./tail.ts";
+import { type InnerTailOptions, TailIterator, type ReadOptions } from "./tail.ts";
 
 export interface ViewOptions<V = Uint8Array> {
   /** Default: values are bytes. */
@@ -86,7 +86,7 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-export class LogView<V> implements View<V> {
+export class KeyValueView<V> implements View<V> {
   readonly #context: ClientContext;
   readonly #codec: Codec<V>;
   readonly #prefix: string;
@@ -228,10 +228,10 @@ export class LogView<V> implements View<V> {
     return this.#producer.append({ key: this.#own(key), value }, { ...options, expect });
   }
 
-  #tail(prefix: string, options: InnerTailOptions<V>): LogTail<V> {
+  #tail(prefix: string, options: InnerTailOptions<V>): TailIterator<V> {
     const keyPrefix = this.#own(prefix);
     const codec = this.#codec;
-    return new LogTail<V>(this.#context, { ...options, codec, keyPrefix, textKeysOnly: true });
+    return new TailIterator<V>(this.#context, { ...options, codec, keyPrefix, textKeysOnly: true });
   }
 
   /** @throws LogError INVALID_ARGUMENT for a key that the view is not about */
@@ -268,3 +268,5 @@ function deletionCheck(isFromFirst: boolean): (message: TailResponse, position: 
     );
   };
 }
+
+export { KeyValueView as LogView };

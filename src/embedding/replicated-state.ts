@@ -194,7 +194,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         this.#readError = undefined;
         this.#logStart = Math.max(answer.logStartOffset, answer.compactedTo ?? 0);
         if (this.#position < this.#logStart) {
-          this.#lookFrom(this.#logStart);
+          this.#seekSnapshotFrom(this.#logStart);
           continue;
         }
         await this.#take(answer);
@@ -213,7 +213,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         const { code, logStartOffset } = error;
         if (code === "CORRUPT") this.#readError = error;
         if (code === "OFFSET_TRIMMED" && logStartOffset !== undefined)
-          this.#lookFrom(logStartOffset);
+          this.#seekSnapshotFrom(logStartOffset);
         else await pause(scheduler, PAUSE_MS);
       }
   }
@@ -228,7 +228,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   }
 
   /** Looks for a snapshot from the new start of the log on. */
-  #lookFrom(logStart: number): void {
+  #seekSnapshotFrom(logStart: number): void {
     this.#logStart = logStart;
     this.#position = Offset(logStart);
     this.#snapshots = new SnapshotReader();

@@ -5,7 +5,7 @@ import {
   type Body,
   CODES,
   malformed,
-  type Message,
+  type WorkbenchMessage,
   parseMessage,
   textField,
   textsField,
@@ -15,7 +15,7 @@ import {
 import { ANSWER, ASK } from "./peer-calls.ts";
 import { TRANSPORT_TYPES } from "./peer-transport.ts";
 import { type RequestKind, requestKind } from "./requests.ts";
-import { type AdapterPorts, type Membership, RunningNode } from "./running-node.ts";
+import { type AdapterPorts, type InitMessage, RunningNode } from "./running-node.ts";
 
 /** Messages that other nodes may send before this one got its `init`. */
 const MAX_EARLY = 1024;
@@ -37,8 +37,8 @@ export class MaelstromNode {
   readonly #ports: AdapterPorts;
   readonly #order: RequestOrder;
   readonly #unanswered = new Set<Promise<void>>();
-  readonly #early: Message[] = [];
-  #membership: Membership | undefined;
+  readonly #early: WorkbenchMessage[] = [];
+  #membership: InitMessage | undefined;
   #started: Promise<RunningNode> | undefined;
   /** Settles when `init` is answered. */
   #initialised: Promise<void> = Promise.resolve();
@@ -59,7 +59,7 @@ export class MaelstromNode {
     this.#takeRequest(message);
   }
 
-  #takeRequest(message: Message): void {
+  #takeRequest(message: WorkbenchMessage): void {
     // Errors and answers get no answer.
     if (message.type === "error" || message.body["in_reply_to"] !== undefined) return;
     this.#track(this.#answer(message));
@@ -80,7 +80,7 @@ export class MaelstromNode {
   }
 
   /** Answers after `init_ok`, and each client in the order of its requests. */
-  async #answer(message: Message): Promise<void> {
+  async #answer(message: WorkbenchMessage): Promise<void> {
     if (message.type === "init") return this.#answerInit(message);
     const kind = requestKind(message.type);
     const waits = kind !== undefined && kind.atOnce !== true;
@@ -91,7 +91,7 @@ export class MaelstromNode {
     });
   }
 
-  async #answerInit(message: Message): Promise<void> {
+  async #answerInit(message: WorkbenchMessage): Promise<void> {
     try {
       this.#checkAddressed(message);
       await this.#init(message);
@@ -128,7 +128,11 @@ export class MaelstromNode {
     return this.#membership?.nodeIds.length === 1;
   }
 
-  async #carryOut(message: Message, kind: RequestKind | undefined, endMs: number): Promise<void> {
+  async #carryOut(
+    message: WorkbenchMessage,
+    kind: RequestKind | undefined,
+    endMs: number,
+  ): Promise<void> {
     try {
       this.#checkAddressed(message);
       if (kind === undefined)
@@ -142,7 +146,7 @@ export class MaelstromNode {
     }
   }
 
-  async #init(message: Message): Promise<void> {
+  async #init(message: WorkbenchMessage): Promise<void> {
     const membership = readMembership(message.body);
     const known = this.#membership;
     if (known !== undefined && JSON.stringify(membership) !== JSON.stringify(known))
@@ -162,7 +166,7 @@ export class MaelstromNode {
   }
 
   /** Resolves after `init_ok` was sent. */
-  async #start(membership: Membership, init: Message): Promise<RunningNode> {
+  async #start(membership: InitMessage, init: WorkbenchMessage): Promise<RunningNode> {
     const send = (dest: string, body: Body) => {
       this.#ports.write(JSON.stringify({ src: membership.nodeId, dest, body }));
     };
@@ -174,7 +178,7 @@ export class MaelstromNode {
     return running;
   }
 
-  #cannotStart(init: Message, thrown: unknown): void {
+  #cannotStart(init: WorkbenchMessage, thrown: unknown): void {
     const message = thrown instanceof Error ? thrown.message : String(thrown);
     this.#refuse(init, new WorkbenchError(CODES.abort, message));
     const known = thrown instanceof FatalError;
@@ -182,14 +186,14 @@ export class MaelstromNode {
   }
 
   /** @throws WorkbenchError */
-  #checkAddressed({ dest, msgId }: Message): void {
+  #checkAddressed({ dest, msgId }: WorkbenchMessage): void {
     if (msgId === undefined) throw malformed('"msg_id" is missing: a whole number');
     const nodeId = this.#membership?.nodeId;
     if (nodeId !== undefined && dest !== nodeId) throw malformed(`this is ${nodeId}, not ${dest}`);
   }
 
   /** False if the sender is not another node of the cluster. */
-  #takeFromNode(message: Message): boolean {
+  #takeFromNode(message: WorkbenchMessage): boolean {
     const running = this.#running;
     if (running === undefined) {
       if (this.#early.length < MAX_EARLY) this.#early.push(message);
@@ -211,7 +215,7 @@ export class MaelstromNode {
     this.#track(this.#inTurn([`client ${src}`], false, request));
   }
 
-  #refuse(to: Pick<Message, "src" | "dest" | "msgId">, thrown: unknown): void {
+  #refuse(to: Pick<WorkbenchMessage, "src" | "dest" | "msgId">, thrown: unknown): void {
     if (!(thrown instanceof WorkbenchError)) this.#ports.complain(String(thrown));
     const code = thrown instanceof WorkbenchError ? thrown.code : CODES.crash;
     const text = thrown instanceof Error ? thrown.message : String(thrown);
@@ -219,7 +223,7 @@ export class MaelstromNode {
   }
 
   /** Sends an answer to a client. Answers are numbered from 0. */
-  #reply(to: Pick<Message, "src" | "dest" | "msgId">, type: string, fields: Body): void {
+  #reply(to: Pick<WorkbenchMessage, "src" | "dest" | "msgId">, type: string, fields: Body): void {
     const src = this.#membership?.nodeId ?? to.dest;
     const body = { type, in_reply_to: to.msgId, ...fields, msg_id: this.#replies++ };
     this.#ports.write(JSON.stringify({ src, dest: to.src, body }));
@@ -234,7 +238,7 @@ export class MaelstromNode {
 const NAME = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
 
 /** Reads `init`. @throws WorkbenchError */
-function readMembership(body: Body): Membership {
+function readMembership(body: Body): InitMessage {
   const nodeId = textField(body, "node_id");
   const nodeIds = textsField(body, "node_ids");
   const odd = nodeIds.find((name) => !NAME.test(name));

@@ -4,7 +4,7 @@ import type { LogError } from "../common/errors.ts";
 export type Body = Readonly<Record<string, unknown>>;
 
 /** A message of the workbench: `{src, dest, body}`, one JSON object a line. */
-export interface Message {
+export interface WorkbenchMessage {
   readonly src: string;
   readonly dest: string;
   readonly type: string;
@@ -24,7 +24,7 @@ export interface BadLine {
 const SHOWN_CHARACTERS = 60;
 
 /** Parses one line. It never throws. */
-export function parseMessage(line: string): Message | BadLine {
+export function parseMessage(line: string): WorkbenchMessage | BadLine {
   const parsed = parseJson(line);
   const nobody = { src: undefined, dest: undefined, msgId: undefined };
   if (!isObject(parsed)) {

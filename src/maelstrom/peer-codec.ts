@@ -6,7 +6,7 @@ import type {
   FetchAnswer,
   FetchRequest,
   FilePiece,
-  Meeting,
+  Handshake,
   PeerIdentity,
   PeerMessage,
   PieceRequest,
@@ -135,7 +135,7 @@ export function identityFromJson(nodeId: NodeId, body: unknown): PeerIdentity {
   return { ...fromJson(identity, body), nodeId };
 }
 
-const meeting = schemaOf<Omit<Meeting, "identity">>({
+const handshake = schemaOf<Omit<Handshake, "identity">>({
   voters: z.array(z.object({ nodeId: text, diskId: text })),
   formed: flag,
   wallMs: whole.optional(),
@@ -152,8 +152,8 @@ const meeting = schemaOf<Omit<Meeting, "identity">>({
 });
 
 /** @throws LogError INVALID_ARGUMENT */
-export function meetingFromJson(nodeId: NodeId, body: Body): Meeting {
-  return { identity: identityFromJson(nodeId, body["identity"]), ...fromJson(meeting, body) };
+export function handshakeFromJson(nodeId: NodeId, body: Body): Handshake {
+  return { identity: identityFromJson(nodeId, body["identity"]), ...fromJson(handshake, body) };
 }
 
 export const fetchRequest = schemaOf<FetchRequest>({ index, term, chain: whole });

@@ -6,7 +6,7 @@ import type {
   FetchAnswer,
   FetchRequest,
   FilePiece,
-  Meeting,
+  Handshake,
   PeerHandler,
   PeerIdentity,
   PeerMessage,
@@ -21,7 +21,7 @@ import {
   fetchRequest,
   fromJson,
   identityFromJson,
-  meetingFromJson,
+  handshakeFromJson,
   pieceAnswer,
   pieceRequest,
   raftFromJson,
@@ -68,7 +68,7 @@ export class JsonPeerTransport implements PeerTransport {
     this.#handler = handler;
     const { calls } = this.#ports;
     calls.answer("meet", async (from, question) =>
-      toJson(await handler.meet(meetingFromJson(from, question))),
+      toJson(await handler.meet(handshakeFromJson(from, question))),
     );
     const checkPeer = (from: NodeId, question: Body) => {
       const refusal = handler.checkPeer(identityFromJson(from, question["identity"]), false);
@@ -134,13 +134,13 @@ export class JsonPeerTransport implements PeerTransport {
     this.closeStreams();
   }
 
-  async meet(peer: NodeId, ours: Meeting, timeoutMs: number): Promise<Meeting> {
+  async meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake> {
     const answer = await this.#ports.calls.ask(peer, "meet", toJson(ours), timeoutMs);
-    return meetingFromJson(peer, answer);
+    return handshakeFromJson(peer, answer);
   }
 
   /** The workbench has no addresses: it delivers by name. */
-  contact(address: string, ours: Meeting, timeoutMs: number): Promise<Meeting> {
+  contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake> {
     return this.meet(address, ours, timeoutMs);
   }
 

@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { AdaptedNode, Attempt, LeaderCalls, Patience } from "./leader-calls.ts";
 import { type Body, unavailable, undecided, WorkbenchError } from "./message.ts";
-import type { Replica } from "./replica.ts";
+import type { CommandApplier } from "./command-applier.ts";
 import { type Command, encodeCommand, type StateMachines } from "./state-machines.ts";
 
 /**
@@ -10,14 +10,14 @@ import { type Command, encodeCommand, type StateMachines } from "./state-machine
  */
 export class ReplicatedService {
   readonly #node: Pick<AdaptedNode, "offsets">;
-  readonly #replica: Replica;
+  readonly #replica: CommandApplier;
   readonly #leader: LeaderCalls;
   readonly #patience: Patience;
   readonly #endMs: number;
 
   constructor(
     node: Pick<AdaptedNode, "offsets">,
-    replica: Replica,
+    replica: CommandApplier,
     leader: LeaderCalls,
     patience: Patience,
     endMs: number,

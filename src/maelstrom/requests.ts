@@ -9,13 +9,13 @@ import {
   wholeField,
 } from "./message.ts";
 import type { ReplicatedService } from "./replicated-service.ts";
-import type { SegmentView } from "./segment-view.ts";
+import type { SegmentListing } from "./segment-listing.ts";
 
 /** What a request needs. */
 export interface RequestContext {
   readonly endMs: number;
   readonly service: ReplicatedService;
-  readonly segments: SegmentView;
+  readonly segments: SegmentListing;
 }
 
 /** One type of request. */

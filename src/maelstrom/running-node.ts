@@ -13,13 +13,13 @@ import { LeaderCalls, Patience } from "./leader-calls.ts";
 import type { Body } from "./message.ts";
 import { PeerCalls, type SendToNode } from "./peer-calls.ts";
 import { JsonPeerTransport, TRANSPORT_TYPES } from "./peer-transport.ts";
-import { Replica } from "./replica.ts";
+import { CommandApplier } from "./command-applier.ts";
 import { ReplicatedService } from "./replicated-service.ts";
 import type { RequestContext } from "./requests.ts";
-import { SegmentView } from "./segment-view.ts";
+import { SegmentListing } from "./segment-listing.ts";
 
 /** The contents of `init`. */
-export interface Membership {
+export interface InitMessage {
   readonly nodeId: NodeId;
   readonly nodeIds: readonly NodeId[];
 }
@@ -29,19 +29,19 @@ const FORMED_WITHIN_MS = 10_000;
 
 /** A production node on the workbench's network, with the state machines over its log. */
 export class RunningNode {
-  readonly membership: Membership;
+  readonly membership: InitMessage;
   /** Resolves when the node is healthy, or after `FORMED_WITHIN_MS`. */
   readonly ready: Promise<void>;
   readonly #node: LogNode;
   readonly #transport: JsonPeerTransport;
   readonly #calls: PeerCalls;
-  readonly #replica: Replica;
+  readonly #replica: CommandApplier;
   readonly #leader: LeaderCalls;
   readonly #patience: Patience;
-  readonly #segments: SegmentView;
+  readonly #segments: SegmentListing;
 
   private constructor(
-    membership: Membership,
+    membership: InitMessage,
     ports: AdapterPorts,
     session: string,
     node: LogNode,
@@ -53,17 +53,17 @@ export class RunningNode {
     this.#node = node;
     this.#transport = transport;
     this.#calls = calls;
-    this.#replica = new Replica(node, scheduler, ports.halt, `${node.nodeId}.${session}`);
+    this.#replica = new CommandApplier(node, scheduler, ports.halt, `${node.nodeId}.${session}`);
     this.#leader = new LeaderCalls(node, calls);
     this.#patience = new Patience(node, clock, scheduler);
-    this.#segments = new SegmentView(node, this.#replica, this.#patience, clock);
+    this.#segments = new SegmentListing(node, this.#replica, this.#patience, clock);
     this.ready = this.#patience.untilHealthy(FORMED_WITHIN_MS);
     this.#replica.start();
   }
 
   /** @throws FatalError */
   static async start(
-    membership: Membership,
+    membership: InitMessage,
     ports: AdapterPorts,
     send: SendToNode,
   ): Promise<RunningNode> {
@@ -109,7 +109,7 @@ export class RunningNode {
   }
 }
 
-function nodeOptions({ nodeId, nodeIds }: Membership, ports: AdapterPorts): NodeOptions {
+function nodeOptions({ nodeId, nodeIds }: InitMessage, ports: AdapterPorts): NodeOptions {
   return {
     nodeId,
     dataDirectory: ports.dataDirectoryOf(nodeId),

@@ -1,7 +1,7 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
 import { advanceCommitIndex, commitTo } from "./commit.ts";
-import { larger, type LogView, next, plus, smaller, ZERO_INDEX } from "./log-view.ts";
+import { larger, type RaftLog, next, plus, smaller, ZERO_INDEX } from "./log.ts";
 import type { AppendConflict, AppendEntries, AppendEntriesResult } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { confirmReads } from "./reads.ts";
@@ -82,7 +82,7 @@ function storeEntries(state: RaftState, message: AppendEntries): LogIndex {
 }
 
 /** How many entries of `run`, which begins at `first`, this log has. */
-function countHeld(log: LogView, first: LogIndex, run: TermRun): number {
+function countHeld(log: RaftLog, first: LogIndex, run: TermRun): number {
   const end = plus(first, run.count - 1);
   let index = first;
   while (index <= end) {

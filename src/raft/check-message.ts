@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import { MAX_RECEIVED_NUMBER, MAX_UNCONFIRMED_TERMS } from "../common/limits.ts";
-import { larger, next, plus, smaller, ZERO_INDEX } from "./log-view.ts";
+import { larger, next, plus, smaller, ZERO_INDEX } from "./log.ts";
 import type {
   AppendEntries,
   AppendEntriesResult,

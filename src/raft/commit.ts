@@ -1,7 +1,7 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
 import type { Proposal } from "./events.ts";
-import { larger, next, ZERO_INDEX } from "./log-view.ts";
+import { larger, next, ZERO_INDEX } from "./log.ts";
 import { noopCommitted } from "./reads.ts";
 import { configure, mayChangeTo } from "./reconfiguration.ts";
 import { isStorageFull, replicateToAll, sendHeartbeat } from "./replication.ts";

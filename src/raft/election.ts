@@ -1,6 +1,6 @@
 import { assert, unreachable } from "../common/assert.ts";
 import { type LogIndex, type NodeId, Term } from "../common/brand.ts";
-import { ZERO_INDEX } from "./log-view.ts";
+import { ZERO_INDEX } from "./log.ts";
 import type { RequestVote, RequestVoteResult } from "./messages.ts";
 import { beginTerm } from "./repair.ts";
 import { hasQuorum, otherVoters, type RaftState } from "./state.ts";

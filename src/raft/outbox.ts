@@ -1,7 +1,7 @@
 import { assert } from "../common/assert.ts";
 import type { NodeId } from "../common/brand.ts";
 import type { Effect } from "./effects.ts";
-import { type LogView, ZERO_INDEX } from "./log-view.ts";
+import { type RaftLog, ZERO_INDEX } from "./log.ts";
 import type { Message } from "./messages.ts";
 import type { HardState } from "./types.ts";
 
@@ -85,7 +85,7 @@ export class Outbox {
 /** What {@link DiskWatch} observes after every step. */
 interface Watched {
   readonly nowMs: number;
-  readonly log: LogView;
+  readonly log: RaftLog;
   readonly outbox: Outbox;
   readonly hardState: HardState;
 }

@@ -1,6 +1,6 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
-import { larger, next, ZERO_INDEX } from "./log-view.ts";
+import { larger, next, ZERO_INDEX } from "./log.ts";
 import type { AppendEntriesResult } from "./messages.ts";
 import type { RaftConfig } from "./types.ts";
 

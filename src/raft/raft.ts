@@ -11,7 +11,7 @@ import { advanceCommitIndex, propose, recordApplied, sendCommitNotices } from ".
 import type { Effect } from "./effects.ts";
 import { countOwnVote, recvRequestVote, recvRequestVoteResult, startPreVote } from "./election.ts";
 import type { RaftEvent } from "./events.ts";
-import { larger, LogView, ZERO_INDEX } from "./log-view.ts";
+import { larger, RaftLog, ZERO_INDEX } from "./log.ts";
 import { membersOf } from "../common/membership.ts";
 import type { ReceivedMessage } from "./messages.ts";
 import { DiskWatch, Outbox } from "./outbox.ts";
@@ -144,7 +144,7 @@ const NOTHING_ON_DISK: OnDisk = {
 /** The state of a node before its first step. */
 function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftState {
   const { committed = ZERO_INDEX, settled = ZERO_INDEX } = onDisk;
-  const log = new LogView(onDisk.log, onDisk.firstFaulty, config.membership);
+  const log = new RaftLog(onDisk.log, onDisk.firstFaulty, config.membership);
   const peers = new Map<NodeId, Peer>();
   const { current: peersOf } = log.configurations;
   for (const member of membersOf(peersOf.membership))
@@ -178,7 +178,7 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
  * term than the hard state. No vote and no answer was sent in that term, so the node can begin it
  * without a vote. It is made durable first.
  */
-function atLeastTermOf(log: LogView, onDisk: HardState): HardState {
+function atLeastTermOf(log: RaftLog, onDisk: HardState): HardState {
   if (log.lastTerm <= onDisk.currentTerm) return onDisk;
   return { currentTerm: log.lastTerm, votedFor: undefined };
 }

@@ -1,4 +1,4 @@
-import { next } from "./log-view.ts";
+import { next } from "./log.ts";
 import { membersOf } from "../common/membership.ts";
 import { endOfChange, follows } from "./membership.ts";
 import { Progress } from "./progress.ts";

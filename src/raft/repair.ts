@@ -2,7 +2,7 @@ import type { LogIndex } from "../common/brand.ts";
 import { acknowledgeDurable } from "./append-entries.ts";
 import { advanceCommitIndex } from "./commit.ts";
 import type { RaftEvent } from "./events.ts";
-import { next } from "./log-view.ts";
+import { next } from "./log.ts";
 import { majorityOf } from "../common/membership.ts";
 import { followConfiguration } from "./reconfiguration.ts";
 import { replicateToAll, sendHeartbeats } from "./replication.ts";

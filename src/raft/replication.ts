@@ -1,7 +1,7 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
 import type { RaftEvent } from "./events.ts";
-import { larger, next, previous, smaller } from "./log-view.ts";
+import { larger, next, previous, smaller } from "./log.ts";
 import type { AppendConflict } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { hasQuorum, type LeaderState, type RaftState } from "./state.ts";

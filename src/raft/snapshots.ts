@@ -3,7 +3,7 @@ import type { NodeId } from "../common/brand.ts";
 import { acknowledge, rejectOldLeader } from "./append-entries.ts";
 import { commitTo } from "./commit.ts";
 import type { RaftEvent } from "./events.ts";
-import { larger } from "./log-view.ts";
+import { larger } from "./log.ts";
 import type { InstallSnapshot } from "./messages.ts";
 import { followConfiguration } from "./reconfiguration.ts";
 import { changeLog } from "./repair.ts";

@@ -1,7 +1,7 @@
 import { unreachable } from "../common/assert.ts";
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
-import { type LogView, previous } from "./log-view.ts";
+import { type RaftLog, previous } from "./log.ts";
 import type { DiskWatch, Outbox } from "./outbox.ts";
 import type { Progress } from "./progress.ts";
 import { hasMajority } from "../common/membership.ts";
@@ -103,7 +103,7 @@ export interface Installing extends EntryId {
 export interface RaftState {
   readonly config: RaftConfig;
   readonly random: Random;
-  readonly log: LogView;
+  readonly log: RaftLog;
   readonly outbox: Outbox;
   readonly disk: DiskWatch;
   /** The other members of `peersOf`. */
@@ -192,7 +192,7 @@ export function diskStalled({ config, disk, nowMs }: RaftState): boolean {
   return disk.stalled(nowMs, config.electionTimeoutMsMax);
 }
 
-interface Group {
+interface ProposalGroup {
   readonly last: LogIndex;
   readonly bytes: number;
 }
@@ -203,7 +203,7 @@ interface Group {
  * needs a reset.
  */
 export class UncommittedBytes {
-  readonly #groups: Group[] = [];
+  readonly #groups: ProposalGroup[] = [];
   #total = 0;
 
   get total(): number {

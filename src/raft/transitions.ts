@@ -1,7 +1,7 @@
 import { assert } from "../common/assert.ts";
 import { type NodeId, Term } from "../common/brand.ts";
 import { randomInteger } from "../common/ports.ts";
-import { next, ZERO_INDEX } from "./log-view.ts";
+import { next, ZERO_INDEX } from "./log.ts";
 import { Progress } from "./progress.ts";
 import { rejectReads } from "./reads.ts";
 import {

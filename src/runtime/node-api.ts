@@ -4,7 +4,7 @@ import type { ProducerStamp } from "../common/frame.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { LogTerms, Membership } from "../raft/types.ts";
-import type { Name, NameKind } from "../statemachine/names.ts";
+import type { Cursor, CursorKind } from "../statemachine/cursors.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { CompactedCorruption } from "../storage/compaction/types.ts";
 import type { FrameRun, RecordLocation, SegmentStatus } from "../storage/types.ts";
@@ -54,20 +54,20 @@ export interface AppendAck {
 }
 
 /** A named producer or group that was opened: all earlier epochs are fenced. */
-export interface NameOpened extends ProducerOpened {
+export interface CursorOpened extends ProducerOpened {
   readonly id: number;
   readonly epoch: number;
-  /** As `Name.next`. */
+  /** As `Cursor.next`. */
   readonly next: number;
 }
 
 /** A named producer or group, with its name in plain text if this node has the key. */
-export interface NameStatus extends Omit<Name, "encrypted" | "hash" | "holder" | "name"> {
+export interface CursorStatus extends Omit<Cursor, "encrypted" | "hash" | "holder" | "name"> {
   readonly name: string | undefined;
 }
 
 /** Who opens a name, and where it continues: default where it was, or at 0 if it is new. */
-export interface NameOpening {
+export interface CursorOpening {
   /** A random number of the program. */
   readonly holder?: number | undefined;
   /** The program has had the name before: it must not take it from one that has it now. */
@@ -90,7 +90,7 @@ export interface GroupMember {
   /** Where a new group begins. */
   readonly first: Offset;
   /** It is the active member from now on. */
-  activated(opened: NameOpened): void;
+  activated(opened: CursorOpened): void;
   /** It is no member any more. `PRODUCER_FENCED`: another one has taken its place. */
   ended(reason: LogError): void;
 }
@@ -103,13 +103,13 @@ export interface GroupPlace {
 }
 
 /** Named producers and groups. Only the leader changes them. */
-export interface NamesApi {
+export interface CursorsApi {
   /**
    * Opens a name, and makes it if it is new.
    * @throws LogError BACKPRESSURE when the log has too many names, PRODUCER_FENCED when another
    *   program has taken the name
    */
-  open(kind: NameKind, name: string, opening?: NameOpening): Promise<NameOpened>;
+  open(kind: CursorKind, name: string, opening?: CursorOpening): Promise<CursorOpened>;
   /**
    * Moves the position of a group, back only if that is wanted. Refused as `PRODUCER_FENCED` for an
    * epoch that is fenced.
@@ -118,12 +118,12 @@ export interface NamesApi {
   /** Sets the position of a group; its members have to join again. */
   seek(group: string, next: Offset): Promise<void>;
   /** Deletes a name. Its appends are refused from now on. */
-  forget(kind: NameKind, name: string): Promise<void>;
+  forget(kind: CursorKind, name: string): Promise<void>;
   /** @throws LogError off the leader */
   join(group: string, member: GroupMember): GroupPlace;
   /** Those that this node has applied. */
-  all(): readonly NameStatus[];
-  find(kind: NameKind, name: string): NameStatus | undefined;
+  all(): readonly CursorStatus[];
+  find(kind: CursorKind, name: string): CursorStatus | undefined;
 }
 
 /** Answer to a producer that opens a stream: what it sent before can only be below `barrier`. */
@@ -166,7 +166,7 @@ export interface NewestRecord {
 }
 
 /** The keys of a log that is compacted by key. */
-export interface KeysApi {
+export interface KeyIndexApi {
   /**
    * The newest record of `key`, committed and known here; absent: there is none, or it was a
    * tombstone. The record may be gone: then the key is deleted.
@@ -276,12 +276,12 @@ export interface NodeApi {
    */
   transferLeadership(to?: NodeId): Promise<NewLeader>;
   /** @throws LogError UNAVAILABLE before the log is recovered */
-  readonly keys: KeysApi;
+  readonly keyIndex: KeyIndexApi;
   /** Settings, segments and snapshots. */
   readonly lifecycle: LifecycleApi;
   /** Who belongs to the cluster. */
   readonly members: MembersApi;
-  readonly names: NamesApi;
+  readonly cursors: CursorsApi;
   /** Counters, gauges and histograms of this node, each time as they are now. */
   metrics(): readonly MetricFamily[];
   /** The latest events of this run after `afterSeq`, oldest first: the flight recorder. */
@@ -328,10 +328,10 @@ export interface SnapshotStatus {
     readonly file: string;
     readonly index: LogIndex;
     readonly bytes: number;
-    readonly damage: string | undefined;
+    readonly corruption: string | undefined;
   }[];
   /** Corrupt files of the compacted log: never served, and repaired from other nodes. */
-  readonly damaged: readonly CompactedCorruption[];
+  readonly corrupt: readonly CompactedCorruption[];
   /** Transfers to followers, and to this node. */
   readonly transfers: readonly {
     readonly peer: NodeId;
@@ -362,7 +362,7 @@ export interface LifecycleApi {
    */
   upgrade(): Promise<number>;
   /** Compacted segments first, then those of the log, oldest first. */
-  outlook(select?: SegmentSelection): readonly SegmentRetention[];
+  retentionStatus(select?: SegmentSelection): readonly SegmentRetention[];
   snapshots(): SnapshotStatus;
 }
 

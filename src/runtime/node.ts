@@ -28,11 +28,11 @@ import type {
   CallOptions,
   Consistency,
   ImmutableFile,
-  KeysApi,
+  KeyIndexApi,
   LifecycleApi,
   LogOffsets,
   MembersApi,
-  NamesApi,
+  CursorsApi,
   NewLeader,
   NodeApi,
   NodeStatus,
@@ -185,8 +185,8 @@ export class LogNode implements NodeApi {
     return this.#ready().fileServer.read(file, position);
   }
 
-  get keys(): KeysApi {
-    return this.#ready().keys;
+  get keyIndex(): KeyIndexApi {
+    return this.#ready().keyIndex;
   }
 
   get lifecycle(): LifecycleApi {
@@ -197,8 +197,8 @@ export class LogNode implements NodeApi {
     return this.#replica?.members ?? this.#unknownMembers();
   }
 
-  get names(): NamesApi {
-    return this.#ready().names;
+  get cursors(): CursorsApi {
+    return this.#ready().cursors;
   }
 
   async transferLeadership(to?: NodeId): Promise<NewLeader> {
@@ -298,7 +298,7 @@ export class LogNode implements NodeApi {
       tracer.trace(this.#validation.ownDiskIsVoter ? "cluster.formed" : "cluster.joined", {
         clusterId: cluster.clusterId,
       });
-    this.#validation.meetings.start();
+    this.#validation.handshakes.start();
     this.#wait("recovering the log");
     const replica = await Replica.open(this.#context, this.#directory, this.#validation);
     if (this.#closed) return replica.close();
@@ -309,7 +309,7 @@ export class LogNode implements NodeApi {
     this.#space.start();
     this.#changed();
     await this.#bootstrap.introduce(cluster);
-    this.#validation.meetings.start();
+    this.#validation.handshakes.start();
   }
 
   #peerHandler(): PeerHandler {
@@ -323,7 +323,7 @@ export class LogNode implements NodeApi {
         this.#replica?.leader.role === "leader"
           ? members.peerAddress(peer)
           : members.likelyAddress(peer),
-      strangerCalled: () => validation.meetings.askAll(),
+      strangerCalled: () => validation.handshakes.askAll(),
       checkPeer: (peer, answered) => {
         if (this.#silent) return `${this.nodeId} is getting another disk id`;
         const refusal = validation.refusal(peer);
@@ -356,7 +356,7 @@ export class LogNode implements NodeApi {
         validation.called(theirs);
         const isRemoved = this.#replica?.hasRemoved(nodeId) === true;
         const standing = isRemoved ? "removed" : validation.standing(theirs.identity);
-        return Promise.resolve({ ...validation.meeting(nodeId), wallMs, standing });
+        return Promise.resolve({ ...validation.handshake(nodeId), wallMs, standing });
       },
       fetch: (from, request) => this.#fetch(from, request),
       piece: async (from, request) => this.#ready().fileServer.piece(from, request),
@@ -470,8 +470,8 @@ export class LogNode implements NodeApi {
       roll: refuse,
       upgrade: refuse,
       settings: () => undefined,
-      outlook: () => [],
-      snapshots: () => ({ index: LogIndex(0), checkpoints: [], damaged: [], transfers: [] }),
+      retentionStatus: () => [],
+      snapshots: () => ({ index: LogIndex(0), checkpoints: [], corrupt: [], transfers: [] }),
     };
   }
 
@@ -500,7 +500,7 @@ export class LogNode implements NodeApi {
   /** Starts nothing from now on; all calls that wait end with `error`. */
   #stop(error: LogError): void {
     this.#bootstrap.stop();
-    this.#validation.meetings.stop();
+    this.#validation.handshakes.stop();
     this.#space.stop();
     this.#replica?.stop(error);
   }

@@ -25,7 +25,7 @@ import type { WriteAheadLog } from "../storage/log/write-ahead-log.ts";
 import type {
   ClusterIdentity,
   FaultyEntry,
-  Identity,
+  DiskIdentity,
   LogListener,
   StampInput,
 } from "../storage/types.ts";
@@ -208,7 +208,7 @@ interface RescuePorts {
 
 const CLUSTER_ID_BYTES = 16;
 
-type JoinedIdentity = Identity & { readonly cluster: ClusterIdentity };
+type JoinedIdentity = DiskIdentity & { readonly cluster: ClusterIdentity };
 
 async function identityIn(fileSystem: FileSystem, path: string): Promise<JoinedIdentity> {
   const identity = winnerOf(await readRecordPair(fileSystem, path, IDENTITY_FORMAT))?.value;
@@ -292,7 +292,7 @@ class LogFailure implements LogListener {
   }
 
   persisted(): void {}
-  damaged(): void {}
+  corruptionFound(): void {}
   segmentRebuilt(): void {}
   segmentRolled(): void {}
   segmentSealed(): void {}
@@ -509,7 +509,10 @@ async function soleMember(
 }
 
 /** The founders stay as they are, for the first checkpoints tell of them. */
-function withNewCluster({ nodeId, diskId, cluster }: Identity, clusterId: string): Identity {
+function withNewCluster(
+  { nodeId, diskId, cluster }: DiskIdentity,
+  clusterId: string,
+): DiskIdentity {
   if (cluster === undefined) throw new FatalError("config", `${nodeId} belongs to no cluster`);
   const founders = cluster.voters.filter((voter) => voter.nodeId !== nodeId);
   const voters = [...founders, { nodeId, diskId }];

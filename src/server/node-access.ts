@@ -4,7 +4,7 @@ import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { isPipe } from "../common/system-text-file.ts";
 import type { NodeConfig } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
-import { Access } from "../service/access.ts";
+import { AccessControl } from "../service/access.ts";
 import type { GrpcPort } from "../wire/grpc-port.ts";
 import { dayOf, expiryOf, TlsCredentials } from "../wire/tls.ts";
 import type { NodeLogger } from "./node-logger.ts";
@@ -20,7 +20,7 @@ const WARN_DAYS = 30;
 /** The certificates of a running node and the rights of its callers, as their files say now. */
 export class NodeAccess {
   readonly tls: TlsCredentials | undefined;
-  readonly access: Access;
+  readonly access: AccessControl;
   readonly #config: NodeConfig;
   readonly #logger: NodeLogger;
   /** What was wrong with the files when they were last read. */
@@ -37,7 +37,7 @@ export class NodeAccess {
     this.#config = config;
     this.#logger = logger;
     this.tls = tls;
-    this.access = new Access(undefined, {
+    this.access = new AccessControl(undefined, {
       clock: systemClock,
       log: (action) => {
         const { identity, address, call, result } = action;

@@ -95,7 +95,7 @@ interface AccessOptions {
  * Decides who may make which call on the clients' port. Without rules, everybody with a valid
  * certificate may do everything, and so may everybody on a port without TLS.
  */
-export class Access implements PortGuard {
+export class AccessControl implements PortGuard {
   rules: AccessRules | undefined;
   readonly #options: AccessOptions;
   /** What was logged of a connection, and is logged once. */

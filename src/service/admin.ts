@@ -39,7 +39,7 @@ export async function triggerSnapshot({
   node,
 }: ServiceContext): Promise<admin.TriggerSnapshotResponse> {
   const index = await node.lifecycle.triggerSnapshot();
-  const ends = node.lifecycle.outlook().find(({ segment }) => segment.lastIndex === index);
+  const ends = node.lifecycle.retentionStatus().find(({ segment }) => segment.lastIndex === index);
   // A segment that is deleted by now ended at the log start.
   return { index, offset: ends?.segment.nextOffset ?? node.status().logStartOffset };
 }
@@ -64,12 +64,12 @@ export function segments(
   page: SegmentPage,
 ): Promise<admin.SegmentsResponse> {
   const { logStartOffset, highWatermark } = node.status();
-  const outlook = node.lifecycle.outlook((all) => pageOf(all, page));
+  const statuses = node.lifecycle.retentionStatus((all) => pageOf(all, page));
   return Promise.resolve({
     nodeId: node.nodeId,
     logStartOffset,
     highWatermark,
-    segments: outlook.map(({ segment, goesAtWallMs, keyIds = [], object = "", ...why }) => ({
+    segments: statuses.map(({ segment, goesAtWallMs, keyIds = [], object = "", ...why }) => ({
       ...segment,
       ...why,
       // The file is sealed, but an operator wants to know that it is a compacted one.
@@ -82,13 +82,13 @@ export function segments(
 }
 
 export function snapshots({ node }: ServiceContext): Promise<admin.SnapshotsResponse> {
-  const { index, checkpoints, damaged, transfers } = node.lifecycle.snapshots();
+  const { index, checkpoints, corrupt, transfers } = node.lifecycle.snapshots();
   return Promise.resolve({
     nodeId: node.nodeId,
     index,
-    checkpoints: checkpoints.map((one) => ({ ...one, damage: one.damage ?? "" })),
+    checkpoints: checkpoints.map(({ corruption = "", ...one }) => ({ ...one, damage: corruption })),
     transfers,
-    damaged,
+    damaged: corrupt,
   });
 }
 

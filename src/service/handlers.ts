@@ -22,7 +22,7 @@ import {
 } from "./context.ts";
 import { getKey } from "./keys.ts";
 import { changeMember, members, preferLeaders } from "./members.ts";
-import { forgetName, joinGroup, names, openName, seekGroup } from "./names.ts";
+import { forgetName, joinGroup, names, openName, seekGroup } from "./cursors.ts";
 import { entry, findAppends, locate, offsets, read } from "./read.ts";
 import { status, trace, watch } from "./status.ts";
 import { tail } from "./tail.ts";

@@ -9,7 +9,7 @@ import type { GuardedCall } from "../wire/grpc-port.ts";
 import type { Connection } from "../wire/port.ts";
 import { logService } from "../wire/protos.ts";
 import type { ReadFrom } from "../wire/record-lines.ts";
-import type { Access } from "./access.ts";
+import type { AccessControl } from "./access.ts";
 import { bodyDecoder } from "./http-body.ts";
 import {
   breakOff,
@@ -24,7 +24,7 @@ import { tailMessages } from "./tail.ts";
 
 /** What the records over HTTP share with the gRPC service. */
 export interface LogHandlers extends AppendHandlers {
-  readonly access: Access | undefined;
+  readonly access: AccessControl | undefined;
 }
 
 interface RecordsOptions extends LogHandlers {

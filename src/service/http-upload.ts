@@ -1,6 +1,6 @@
 import { LogError, type Outcome } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
-import type { NameOpened } from "../runtime/node-api.ts";
+import type { CursorOpened } from "../runtime/node-api.ts";
 import { asUtf8, JsonRecords } from "../wire/json-records.ts";
 import { type BatchRecord, encodeRecordBatch, recordSize } from "../wire/record-batch.ts";
 import { batchRecordOf, LineSplitter } from "../wire/record-lines.ts";
@@ -45,7 +45,7 @@ export class Upload {
   #batch: BatchRecord[] = [];
   #batchBytes = 0;
   #isNamed = false;
-  #producer: NameOpened | undefined;
+  #producer: CursorOpened | undefined;
   #written: Written = { records: 0 };
 
   constructor(log: AppendHandlers, contentType = "") {
@@ -67,7 +67,7 @@ export class Upload {
   /** Continues after the lines that earlier requests with this name have appended. */
   async open(name: string): Promise<void> {
     this.#isNamed = true;
-    this.#producer = await this.#log.context.node.names.open("producer", name);
+    this.#producer = await this.#log.context.node.cursors.open("producer", name);
   }
 
   /** Whether the same request can be sent again, and no record is written twice. */

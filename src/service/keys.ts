@@ -29,7 +29,7 @@ type Selection = (answer: ReadAnswer, signal: AbortSignal) => Promise<SelectedAn
  * where the others have been compacted away.
  */
 export function selectionOf(
-  node: Pick<NodeApi, "keys">,
+  node: Pick<NodeApi, "keyIndex">,
   { keyPrefix, newestOnly = false }: TailRequest,
 ): Selection | undefined {
   if (keyPrefix === undefined && !newestOnly) return undefined;
@@ -39,16 +39,16 @@ export function selectionOf(
   return async (answer, signal) => {
     const bytes = frameBytes(answer);
     const nextOffset = answer.nextOffset ?? offsetAfterFrames(bytes);
-    const { keys } = node;
+    const { keyIndex } = node;
     // The index must know the records that it judges.
-    if (newestOnly) await keys.reached(nextOffset, { signal });
+    if (newestOnly) await keyIndex.reached(nextOffset, { signal });
     // What compaction has dropped here has newer records below `compactedTo`.
     const { compactedTo = 0 } = answer;
     let supersededTo = newestOnly && nextOffset <= compactedTo ? compactedTo : undefined;
     const selected = selectRecords(bytes, ({ key }, offset) => {
       if (key === undefined || !hasPrefix(key)) return false;
       if (!newestOnly) return true;
-      const newest = keys.newest(key);
+      const newest = keyIndex.newest(key);
       if (newest === undefined || newest.isTombstone) return false;
       if (newest.offset > offset) supersededTo = Math.max(supersededTo ?? 0, newest.offset + 1);
       return newest.offset === offset;

@@ -10,7 +10,7 @@ import { GrpcPort, type GrpcPortLimits, portLimits } from "../wire/grpc-port.ts"
 import { logService } from "../wire/protos.ts";
 import type { TlsCredentials } from "../wire/tls.ts";
 import { continueAppend } from "../wire/tracing.ts";
-import type { Access } from "./access.ts";
+import type { AccessControl } from "./access.ts";
 import { CLOSE_GRACE_MS, FLOW_CONTROL_WINDOW_BYTES, MAX_CONCURRENT_STREAMS } from "./context.ts";
 import { addHandlers } from "./grpc-calls.ts";
 import { NodeService } from "./handlers.ts";
@@ -32,7 +32,7 @@ interface ServiceOptions {
   readonly limits?: GrpcPortLimits;
   readonly tls?: TlsCredentials | undefined;
   /** Default: everybody may do everything. */
-  readonly access?: Access | undefined;
+  readonly access?: AccessControl | undefined;
 }
 
 export interface Service {

@@ -117,7 +117,7 @@ export function watch(
     const view = viewOf(context, status, afterSeq);
     afterSeq = view.events.at(-1)?.seq ?? afterSeq;
     const { lifecycle } = context.node;
-    const newest = lifecycle.outlook((all) => all.slice(-MAX_WATCHED_SEGMENTS));
+    const newest = lifecycle.retentionStatus((all) => all.slice(-MAX_WATCHED_SEGMENTS));
     const segments = newest.map(({ segment, reason }) => ({ ...segment, reason }));
     call.write({ ...ownStatus(context, status, segments), view }, () => (isWriting = false));
   };

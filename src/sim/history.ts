@@ -211,7 +211,7 @@ export interface Recovery {
   /** Requests that a running node received and never answered. */
   readonly unanswered?: readonly string[] | undefined;
   /** Checkpoints and compacted files that were not repaired: `n1: <file>`. */
-  readonly unmended?: readonly string[] | undefined;
+  readonly unrepaired?: readonly string[] | undefined;
   /** Nodes whose log cannot be read, and why. */
   readonly unread?: readonly string[] | undefined;
   /** The states of the nodes at the end, as text. */

@@ -60,7 +60,7 @@ export class RetentionWatch implements Watcher {
     const simulation = this.#simulation;
     // A node with a corrupt file deletes nothing until it is repaired. A removed one hears nothing.
     const { members, running } = simulation;
-    const intact = running.filter((host) => !host.disk.damaged && members.includes(host));
+    const intact = running.filter((host) => !host.disk.corrupt && members.includes(host));
     const sizes = () => intact.flatMap((host) => this.#sizeOf(host));
     await simulation.runUntil(() => sizes().every(isSettled), SETTLE_MS);
     return sizes();
@@ -81,7 +81,7 @@ export class RetentionWatch implements Watcher {
   #deleting(nodeId: NodeId, object: string): void {
     const { hosts, time } = this.#simulation;
     const node = hosts.find((host) => host.nodeId === nodeId)?.node;
-    const isNamed = node?.lifecycle.outlook().some((one) => one.object === object) === true;
+    const isNamed = node?.lifecycle.retentionStatus().some((one) => one.object === object) === true;
     if (isNamed) this.#early.push({ nodeId, timeMs: time.nowMs, object });
   }
 
@@ -97,7 +97,7 @@ export class RetentionWatch implements Watcher {
   #trimmed({ time: timeMs, facts }: TraceEvent, host: SimHost): void {
     const logStartOffset = Number(facts["logStartOffset"]);
     const { lifecycle } = host.node ?? {};
-    const segments = lifecycle?.outlook().map(({ segment }) => segment) ?? [];
+    const segments = lifecycle?.retentionStatus().map(({ segment }) => segment) ?? [];
     // A restarted node traces older trims again.
     if (segments.length === 0 || this.#trimmedTo.has(logStartOffset)) return;
     this.#trimmedTo.add(logStartOffset);
@@ -133,22 +133,22 @@ export class RetentionWatch implements Watcher {
   #sizeOf({ nodeId, node, leads }: SimHost): readonly LogSize[] {
     const settings = node?.lifecycle.settings();
     if (node === undefined || settings === undefined) return [];
-    const outlook = node.lifecycle.outlook();
+    const statuses = node.lifecycle.retentionStatus();
     // A segment without records goes together with the next one that has some.
-    const end = outlook.findIndex(({ segment }) => hasRecords(segment)) + 1;
-    const oldest = outlook.slice(0, end);
+    const end = statuses.findIndex(({ segment }) => hasRecords(segment)) + 1;
+    const oldest = statuses.slice(0, end);
     // Nodes compact into different files, and the policy applies to those of the leader.
     const judged = leads || !compacts(settings);
     const mayGo = judged && oldest.at(-1)?.reason !== "active";
     const { retentionBytes, minCleanableDirtyRatio } = settings;
     const clean = minCleanableDirtyRatio > 0;
-    const waiting = outlook.filter(({ reason }) => reason === "waits for compaction").length;
+    const waiting = statuses.filter(({ reason }) => reason === "waits for compaction").length;
     return [
       {
         nodeId,
         timeMs: this.#simulation.time.nowMs,
         retentionBytes,
-        bytes: bytesOf(outlook.map(({ segment }) => segment)),
+        bytes: bytesOf(statuses.map(({ segment }) => segment)),
         oldestBytes: mayGo ? bytesOf(oldest.map(({ segment }) => segment)) : 0,
         waiting: clean ? 0 : waiting,
       },

@@ -85,7 +85,7 @@ export function namesOf({ running }: Simulation): readonly KnownNames[] {
   return running.flatMap(({ nodeId, node }) => {
     const { appliedIndex } = node?.status().raft ?? {};
     if (node === undefined || appliedIndex === undefined) return [];
-    const names = node.names.all().map(({ kind, name = "", next }) => ({ kind, name, next }));
+    const names = node.cursors.all().map(({ kind, name = "", next }) => ({ kind, name, next }));
     return [{ nodeId, appliedIndex, names }];
   });
 }

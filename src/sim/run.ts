@@ -95,7 +95,7 @@ export async function runSimulation(
   const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
   const hasCorruption = corruptSnapshots || CORRUPTION_FAULTS.some(happened);
   if (hasCorruption) await scrubAll(simulation);
-  const unmended = corruptSnapshots && isEqual ? await repairAll(simulation) : [];
+  const unrepaired = corruptSnapshots && isEqual ? await repairAll(simulation) : [];
   const hasGroups = simulation.options.names === true && isEqual;
   const backlog = hasGroups && mustRecover ? await measureBacklog(simulation, workload) : undefined;
   const sizes = maintenance && mustRecover && isEqual ? await retention.settle() : [];
@@ -116,7 +116,7 @@ export async function runSimulation(
     faults: nemesis.faults.filter(({ clientsOnly }) => clientsOnly !== true),
     refusals,
     recovery: mustRecover
-      ? { ...recovered, unmended, unread, unanswered: calls.unanswered }
+      ? { ...recovered, unrepaired, unread, unanswered: calls.unanswered }
       : undefined,
     names: hasGroups ? namesOf(simulation) : undefined,
     repeatedNonces: simulation.encryption?.repeated ?? [],

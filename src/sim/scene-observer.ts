@@ -177,7 +177,7 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
     reason: waiting,
     ...(raft === undefined && { role: "waiting" }),
     ...(raft !== undefined && !voter && !isLearner(raft) && { role: "nonVoter" }),
-    segments: node.lifecycle.outlook().map(({ segment, reason }) => {
+    segments: node.lifecycle.retentionStatus().map(({ segment, reason }) => {
       const { firstTimestamp: _, lastTimestamp: __, ...picture } = segment;
       return { ...picture, reason, state: reason === "compacted" ? "compacted" : picture.state };
     }),

@@ -5,7 +5,7 @@ import type {
   FetchAnswer,
   FetchRequest,
   FilePiece,
-  Meeting,
+  Handshake,
   PeerHandler,
   PeerMessage,
   PeerTransport,
@@ -53,12 +53,12 @@ export class SimTransport implements PeerTransport {
     this.#network.closeStreams((a, b) => a === this.#nodeId || b === this.#nodeId);
   }
 
-  meet(peer: NodeId, ours: Meeting, timeoutMs: number): Promise<Meeting> {
+  meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake> {
     return this.#network.call(this.#started, peer, timeoutMs, (handler) => handler.meet(ours));
   }
 
   /** The simulated network has no addresses: it delivers by name. */
-  contact(address: string, ours: Meeting, timeoutMs: number): Promise<Meeting> {
+  contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake> {
     return this.meet(address, ours, timeoutMs);
   }
 

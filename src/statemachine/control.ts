@@ -7,7 +7,7 @@ import {
   remoteSegmentFields,
   remoteSegmentOf,
 } from "../common/remote-segment.ts";
-import { type NameControl, nameControlFields, nameControlOf } from "./names.ts";
+import { type CursorControl, nameControlFields, nameControlOf } from "./cursors.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
 /** Payload of a `control` entry: JSON with sorted keys, so that equal controls have equal bytes. */
@@ -31,7 +31,7 @@ export type Control =
   | { readonly control: "uploaded"; readonly segment: RemoteSegment }
   /** These objects, which the log had given up, are deleted. */
   | { readonly control: "erased"; readonly objects: readonly string[] }
-  | NameControl
+  | CursorControl
   /** From here on the log may contain what cluster version `version` allows. */
   | { readonly control: "version"; readonly version: number };
 

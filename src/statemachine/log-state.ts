@@ -8,7 +8,7 @@ import type { TimePeriod } from "../common/time-period.ts";
 import type { Configuration } from "../raft/types.ts";
 import { type Control, decodeControl } from "./control.ts";
 import { configurationIn, membersFields, membersOfFields } from "./members.ts";
-import { isNameControl, NameTable, namesFields, namesOfFields } from "./names.ts";
+import { isCursorControl, CursorTable, namesFields, namesOfFields } from "./cursors.ts";
 import {
   applyRemote,
   remoteFields,
@@ -63,9 +63,9 @@ export class LogState {
   #settings: LogSettings | undefined;
   #periods: readonly TimePeriod[] = [];
   #configuration: Configuration | undefined;
-  #keys: readonly KeyInForce[] = [];
+  #encryptionKeys: readonly KeyInForce[] = [];
   #remote: RemoteSegments | undefined;
-  #names = new NameTable();
+  #cursors = new CursorTable();
   #origin: LogOrigin;
 
   constructor(origin: LogOrigin = FIRST_ORIGIN) {
@@ -127,8 +127,8 @@ export class LogState {
   }
 
   /** The keys that encrypted records, oldest first; none: all records are plain. */
-  get keys(): readonly KeyInForce[] {
-    return this.#keys;
+  get encryptionKeys(): readonly KeyInForce[] {
+    return this.#encryptionKeys;
   }
 
   /** Segments in the remote store; absent: the log has never used one. */
@@ -137,8 +137,8 @@ export class LogState {
   }
 
   /** The named producers and groups, which their openings and appends change. */
-  get names(): NameTable {
-    return this.#names;
+  get cursors(): CursorTable {
+    return this.#cursors;
   }
 
   image(): StateImage {
@@ -148,9 +148,9 @@ export class LogState {
       snapshot: this.#snapshot,
       ...(this.#periods.length > 0 && { periods: this.#periods }),
       ...(this.#configuration !== undefined && { configuration: this.#configuration }),
-      ...(this.#keys.length > 0 && { keys: this.#keys }),
+      ...(this.#encryptionKeys.length > 0 && { keys: this.#encryptionKeys }),
       ...(this.#remote !== undefined && { remote: this.#remote }),
-      ...(this.#names.lastEpoch > 0 && { names: this.#names.copy() }),
+      ...(this.#cursors.lastEpoch > 0 && { names: this.#cursors.copy() }),
       voters: this.#origin.voters,
       clusterVersion: this.clusterVersion,
     };
@@ -163,9 +163,9 @@ export class LogState {
     this.#snapshot = image.snapshot;
     this.#periods = image.periods ?? [];
     this.#configuration = image.configuration;
-    this.#keys = image.keys ?? [];
+    this.#encryptionKeys = image.keys ?? [];
     this.#remote = image.remote;
-    this.#names = image.names?.copy() ?? new NameTable();
+    this.#cursors = image.names?.copy() ?? new CursorTable();
     this.#origin = { voters: image.voters, clusterVersion: image.clusterVersion };
     this.advance(index, nextOffset);
   }
@@ -178,7 +178,7 @@ export class LogState {
    */
   apply(frame: Frame): void {
     const { baseOffset, index, timestamp, type } = frame.header;
-    if (type === "data") return this.#names.appended(frame.header);
+    if (type === "data") return this.#cursors.appended(frame.header);
     this.#configuration = configurationIn(frame) ?? this.#configuration;
     const control = checkControl(frame);
     if (control === undefined) return;
@@ -195,11 +195,11 @@ export class LogState {
       this.#remote = this.#remote && applyRemote(this.#remote, control, this.#logStartOffset);
     if (control.control === "time") {
       this.#periods = [...this.#periods, { index, timestamp }].slice(-MAX_PERIODS);
-      this.#names.startPeriod(timestamp);
+      this.#cursors.startPeriod(timestamp);
     }
-    if (isNameControl(control)) this.#names.apply(control, timestamp);
-    if (control.control === "key" && control.keyId !== this.#keys.at(-1)?.keyId)
-      this.#keys = [...this.#keys, { from: baseOffset, keyId: control.keyId }];
+    if (isCursorControl(control)) this.#cursors.apply(control, timestamp);
+    if (control.control === "key" && control.keyId !== this.#encryptionKeys.at(-1)?.keyId)
+      this.#encryptionKeys = [...this.#encryptionKeys, { from: baseOffset, keyId: control.keyId }];
     if (control.control === "trim") {
       const reached = Math.min(control.logStartOffset, baseOffset);
       this.#logStartOffset = Offset(Math.max(this.#logStartOffset, reached));
@@ -265,7 +265,7 @@ export interface StateImage extends LogOrigin {
   /** Absent if the log has never used a remote store. */
   readonly remote?: RemoteSegments | undefined;
   /** Absent if the log has never had a named producer or group. */
-  readonly names?: NameTable | undefined;
+  readonly names?: CursorTable | undefined;
 }
 
 const encoder = new TextEncoder();
@@ -362,7 +362,7 @@ function remoteOf(value: unknown): RemoteSegments {
   return remote;
 }
 
-function namesOf(value: unknown): NameTable {
+function namesOf(value: unknown): CursorTable {
   const names = namesOfFields(value);
   if (names === undefined) throw unreadable();
   return names;

@@ -29,7 +29,7 @@ import type { WriteAheadLog } from "./log/write-ahead-log.ts";
 import { manifestOfFiles } from "./recovery/records-scan.ts";
 import { openSegmentedLog } from "./recovery/recover-log.ts";
 import { CheckpointStore } from "./snapshots/checkpoints.ts";
-import type { Identity, KnownDisks, LogListener } from "./types.ts";
+import type { DiskIdentity, KnownDisks, LogListener } from "./types.ts";
 
 /** Random enough that two disks never share an id. */
 const DISK_ID_BYTES = 16;
@@ -49,7 +49,7 @@ export interface DataDirectoryOptions {
 
 /** All of a data directory but its log. */
 interface Records {
-  readonly identity: PairedRecord<Identity>;
+  readonly identity: PairedRecord<DiskIdentity>;
   readonly disks: PairedRecord<KnownDisks>;
   readonly hardState: HardStateStore;
   /** What the disk held before this start. */
@@ -134,7 +134,11 @@ async function openRecords(
   // invalid identity is left from a first boot that a crash cut short.
   const used = [...pairOf(HARD_STATE_FILE), LOG_DIRECTORY, SNAPSHOT_DIRECTORY];
   const empty = !used.some((name) => names.includes(name));
-  const fresh: Identity = { nodeId, diskId: randomHex(random, DISK_ID_BYTES), cluster: undefined };
+  const fresh: DiskIdentity = {
+    nodeId,
+    diskId: randomHex(random, DISK_ID_BYTES),
+    cluster: undefined,
+  };
   const identity = await openIdentity(fileSystem, identityPair, empty ? fresh : undefined, notes);
   const { cluster } = identity.current;
   if (cluster !== undefined && cluster.firstChain === undefined)
@@ -208,12 +212,12 @@ function progressOf(pair: RecordPair<StoredHardState>): DiskProgress {
 }
 
 /** Whether the cluster was founded with this disk. */
-function isFounder({ nodeId, diskId, cluster }: Identity): boolean {
+function isFounder({ nodeId, diskId, cluster }: DiskIdentity): boolean {
   return cluster?.voters.some((v) => v.nodeId === nodeId && v.diskId === diskId) ?? false;
 }
 
 /** The same node with a new disk id, which the cluster does not know yet. */
-export function withNewDisk(identity: Identity, random: Random, forgot: string): Identity {
+export function withNewDisk(identity: DiskIdentity, random: Random, forgot: string): DiskIdentity {
   return { ...identity, diskId: randomHex(random, DISK_ID_BYTES), forgot };
 }
 

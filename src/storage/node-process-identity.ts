@@ -18,7 +18,7 @@ export type ProcessVerdict = "running" | "gone" | "unknown";
 const PS_PATIENCE_MS = 10_000;
 
 export async function identify(pid: number): Promise<ProcessIdentity> {
-  const { startedAt, bootId } = await lookAt(pid);
+  const { startedAt, bootId } = await inspectProcess(pid);
   return { pid, startedAt, bootId };
 }
 
@@ -26,7 +26,7 @@ export async function identify(pid: number): Promise<ProcessIdentity> {
 export async function verdictOn(recorded: ProcessIdentity): Promise<ProcessVerdict> {
   const { pid } = recorded;
   if (!exists(pid)) return "gone";
-  const now = await lookAt(pid);
+  const now = await inspectProcess(pid);
   if (now.isZombie) return "gone";
   if (now.startedAt === undefined) return exists(pid) ? "unknown" : "gone";
   // Ticks cannot be compared with a date, nor with ticks of an unknown boot.
@@ -47,7 +47,9 @@ function exists(pid: number): boolean {
   }
 }
 
-async function lookAt(pid: number): Promise<Omit<ProcessIdentity, "pid"> & { isZombie: boolean }> {
+async function inspectProcess(
+  pid: number,
+): Promise<Omit<ProcessIdentity, "pid"> & { isZombie: boolean }> {
   const bootId = (await readText("/proc/sys/kernel/random/boot_id"))?.trim();
   const [state, startedAt] = await (bootId === undefined ? askPs(pid) : askProc(pid));
   return { startedAt, bootId, isZombie: state?.startsWith("Z") ?? false };

@@ -17,7 +17,7 @@ export interface Voter {
 }
 
 /** Whose disk this is. `cluster` is absent until the cluster bootstrap. */
-export interface Identity {
+export interface DiskIdentity {
   readonly nodeId: NodeId;
   readonly diskId: string;
   readonly cluster: ClusterIdentity | undefined;
@@ -169,7 +169,7 @@ export interface LogListener {
   /** A write or sync failed, or corruption cannot be repaired. The process must stop. */
   failed(error: FatalError): void;
   /** A read or the scrubber found corrupt entries, which are in `faulty` now. */
-  damaged(entries: readonly FaultyEntry[]): void;
+  corruptionFound(entries: readonly FaultyEntry[]): void;
   /** A file of a sealed segment was written again from intact or repaired entries. */
   segmentRebuilt(segment: SegmentStatus, what: string): void;
   segmentRolled(segment: SegmentStatus): void;
@@ -196,5 +196,5 @@ export interface CheckpointStatus {
   readonly index: LogIndex;
   readonly bytes: number;
   /** Why it cannot be used; absent while it is intact as far as is known. */
-  readonly damage: string | undefined;
+  readonly corruption: string | undefined;
 }

@@ -22,7 +22,7 @@ import type {
   FetchAnswer,
   FetchRequest,
   FilePiece,
-  Meeting,
+  Handshake,
   PeerIdentity,
   PeerMessage,
   PieceRequest,
@@ -77,8 +77,8 @@ export function fromReadIndexResponse(response: ReadIndexResponse): PeerMessage 
   });
 }
 
-export function toWireMeeting(meeting: Meeting): WireMeeting {
-  const { identity, voters, formed, firstChain, mark } = meeting;
+export function toWireHandshake(handshake: Handshake): WireMeeting {
+  const { identity, voters, formed, firstChain, mark } = handshake;
   return {
     nodeId: identity.nodeId,
     diskId: identity.diskId,
@@ -88,22 +88,22 @@ export function toWireMeeting(meeting: Meeting): WireMeeting {
     keyIds: identity.keyIds ?? [],
     voters,
     formed,
-    wallMs: meeting.wallMs ?? 0,
-    initialVersion: meeting.initialVersion ?? 0,
-    clusterVersion: meeting.clusterVersion ?? 0,
+    wallMs: handshake.wallMs ?? 0,
+    initialVersion: handshake.initialVersion ?? 0,
+    clusterVersion: handshake.clusterVersion ?? 0,
     ...(firstChain !== undefined && { firstChain }),
-    term: meeting.term ?? 0,
+    term: handshake.term ?? 0,
     mark: mark === undefined ? null : { ...mark, forgot: mark.forgot ?? "" },
-    compared: meeting.compared ?? false,
+    compared: handshake.compared ?? false,
     bootId: identity.bootId ?? "",
-    members: meeting.members ?? [],
-    standing: STANDINGS[meeting.standing ?? "none"],
-    clientAddress: meeting.clientAddress ?? "",
-    isMember: meeting.isMember ?? false,
+    members: handshake.members ?? [],
+    standing: STANDINGS[handshake.standing ?? "none"],
+    clientAddress: handshake.clientAddress ?? "",
+    isMember: handshake.isMember ?? false,
   };
 }
 
-export function fromWireMeeting(wire: WireMeeting): Meeting {
+export function fromWireHandshake(wire: WireMeeting): Handshake {
   const { nodeId, diskId, clusterId, incarnation, mark } = wire;
   return {
     identity: {

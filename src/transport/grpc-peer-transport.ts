@@ -18,10 +18,10 @@ import {
   fromInstallSnapshotResponse,
   fromReadIndexResponse,
   fromRequestVoteResponse,
-  fromWireMeeting,
+  fromWireHandshake,
   toFetchFileRequest,
   toInstallSnapshotRequest,
-  toWireMeeting,
+  toWireHandshake,
 } from "./call-codec.ts";
 import { AppendEntriesStream } from "./grpc-append-entries-stream.ts";
 import {
@@ -37,7 +37,7 @@ import {
   type FetchAnswer,
   type FetchRequest,
   type FilePiece,
-  type Meeting,
+  type Handshake,
   type PeerHandler,
   type PeerMessage,
   type PeerTransport,
@@ -168,7 +168,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.closeStreams();
   }
 
-  async meet(peer: NodeId, ours: Meeting, timeoutMs: number): Promise<Meeting> {
+  async meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake> {
     const { address } = this.#reach(peer);
     const theirs = await this.#reach(peer).meet(ours, timeoutMs);
     const { nodeId } = theirs.identity;
@@ -176,7 +176,7 @@ export class GrpcPeerTransport implements PeerTransport {
     throw new LogError("INVALID_ARGUMENT", `${nodeId} answers at ${address}, not ${peer}`);
   }
 
-  async contact(address: string, ours: Meeting, timeoutMs: number): Promise<Meeting> {
+  async contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake> {
     assert(this.#handler !== undefined, "a transport calls nobody before it starts");
     // The connection is for one question: soon the node knows the members by name.
     const stranger = new GrpcPeer(address, address, this.#handler, this.#options, this.#encoder);
@@ -287,9 +287,9 @@ class GrpcPeer {
   }
 
   /** @throws LogError (rejects) when there is no answer within `timeoutMs` */
-  async meet(ours: Meeting, timeoutMs: number): Promise<Meeting> {
-    const { answer } = await this.#call(raftService().Meet, toWireMeeting(ours), timeoutMs);
-    return fromWireMeeting(answer);
+  async meet(ours: Handshake, timeoutMs: number): Promise<Handshake> {
+    const { answer } = await this.#call(raftService().Meet, toWireHandshake(ours), timeoutMs);
+    return fromWireHandshake(answer);
   }
 
   /** @throws LogError (rejects) when an accepted peer does not answer within `timeoutMs` */

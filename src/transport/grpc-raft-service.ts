@@ -37,14 +37,14 @@ import {
   fromInstallSnapshotRequest,
   fromReadIndexRequest,
   fromRequestVoteRequest,
-  fromWireMeeting,
+  fromWireHandshake,
   NODE_ID_KEY,
   readIdentity,
   toFetchEntriesResponse,
   toFetchFileResponse,
   toInstallSnapshotResponse,
   toReadIndexResponse,
-  toWireMeeting,
+  toWireHandshake,
   withoutFrames,
   writeIdentity,
 } from "./call-codec.ts";
@@ -215,13 +215,13 @@ export class RaftService {
   /** Everybody gets an answer: a node that is no member, or none any more, learns it here. */
   #meet(call: Call<WireMeeting>, reply: sendUnaryData<WireMeeting>): void {
     if (call.request instanceof LogError) return reply(toStatus(call.request));
-    const theirs = fromWireMeeting(call.request);
+    const theirs = fromWireHandshake(call.request);
     // The port has compared this name with the certificate, whatever else the metadata lacks.
     const [speaker] = call.metadata.get(NODE_ID_KEY);
     if (speaker !== undefined && speaker !== theirs.identity.nodeId)
       return reply(toStatus(invalid("the meeting is in the name of another node")));
     this.#isUp(theirs.identity.nodeId);
-    respond(reply, async () => toWireMeeting(await this.#handler.meet(theirs)));
+    respond(reply, async () => toWireHandshake(await this.#handler.meet(theirs)));
   }
 
   /** Makes a handler for a call of an admitted peer; `answer` may throw anything. */

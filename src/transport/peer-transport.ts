@@ -53,9 +53,9 @@ export interface MemberAddress {
 }
 
 /**
- * What one node knows about the cluster and about the receiver. Both nodes of a meeting send it.
+ * What one node knows about the cluster and about the receiver. Both nodes of a handshake send it.
  */
-export interface Meeting {
+export interface Handshake {
   readonly identity: PeerIdentity;
   /** The voters, once the cluster was formed. */
   readonly voters: readonly { readonly nodeId: NodeId; readonly diskId: string }[];
@@ -124,8 +124,8 @@ export interface PeerHandler {
   streamOpened(peer: NodeId): void;
   /** A stream from or to `peer` ended; messages on it may be lost. */
   streamClosed(peer: NodeId): void;
-  /** Answers a meeting; must not fail. */
-  meet(theirs: Meeting): Promise<Meeting>;
+  /** Answers a handshake; must not fail. */
+  meet(theirs: Handshake): Promise<Handshake>;
   /** Whether this node has the entry. Rejects (LogError) while that is unknown. */
   fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer>;
   /** Reads a piece of a file; undefined when this node does not have the whole file. */
@@ -154,10 +154,10 @@ export interface PeerTransport {
   closeStreams(to?: NodeId): void;
   /** Ends all streams when this node's identity changes: the next ones begin with the new one. */
   introduceAgain(): void;
-  /** Exchanges a {@link Meeting}. Rejects when there is no answer within `timeoutMs`. */
-  meet(peer: NodeId, ours: Meeting, timeoutMs: number): Promise<Meeting>;
+  /** Exchanges a {@link Handshake}. Rejects when there is no answer within `timeoutMs`. */
+  meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake>;
   /** The same with whatever node listens at `address`: a node that joins knows no names yet. */
-  contact(address: string, ours: Meeting, timeoutMs: number): Promise<Meeting>;
+  contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake>;
   /** Asks an accepted peer for an entry. Rejects when there is no answer within `timeoutMs`. */
   fetch(peer: NodeId, request: FetchRequest, timeoutMs: number): Promise<FetchAnswer>;
   /** Asks for a piece of a file that is corrupt here, as {@link fetch} does. */

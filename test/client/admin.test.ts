@@ -166,7 +166,7 @@ describe("a call to one member", () => {
     cluster.node("n3").lifecycle.snapshot = {
       index: LogIndex(7),
       checkpoints: [],
-      damaged: [],
+      corrupt: [],
       transfers: [],
     };
     await using client = await connect(cluster.addressOf("n2"));

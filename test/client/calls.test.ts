@@ -1,21 +1,21 @@
 import { describe, expect, it } from "vitest";
 import { Backoff, retryPolicy } from "../../src/client/calls.ts";
-import { ClusterView } from "../../src/client/cluster-view.ts";
+import { Endpoints } from "../../src/client/endpoints.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 
-describe("ClusterView", () => {
+describe("Endpoints", () => {
   const error = (leader?: string) => new LogError("NOT_LEADER", "elsewhere", { leader });
 
   it("follows a named leader at once and remembers its address", () => {
-    const view = new ClusterView(["a:1"], 0);
+    const view = new Endpoints(["a:1"], 0);
     expect(view.leaderFailed("a:1", error("b:1"))).toBe(true);
     expect(view.leaderOrNext()).toBe("b:1");
     expect(view.addresses).toEqual(["a:1", "b:1"]);
   });
 
   it("knows the members that one of them named, and stays with the one that it reads from", () => {
-    const view = new ClusterView(["a:1", "b:1"], 1);
+    const view = new Endpoints(["a:1", "b:1"], 1);
     view.learned(["b:1", "c:1", "d:1"]);
     expect([view.anyMember(), view.addresses]).toEqual(["b:1", ["a:1", "b:1", "c:1", "d:1"]]);
     view.avoid("b:1");
@@ -26,7 +26,7 @@ describe("ClusterView", () => {
   });
 
   it("asks the members in turn when no leader is named", () => {
-    const view = new ClusterView(["a:1", "b:1", "c:1"], 1);
+    const view = new Endpoints(["a:1", "b:1", "c:1"], 1);
     const asked = [1, 2, 3, 4].map(() => {
       const address = view.leaderOrNext();
       view.leaderFailed(address, error());
@@ -36,19 +36,19 @@ describe("ClusterView", () => {
   });
 
   it("ignores a hint of a node that names itself and refuses", () => {
-    const view = new ClusterView(["a:1", "b:1"], 0);
+    const view = new Endpoints(["a:1", "b:1"], 0);
     expect(view.leaderFailed("a:1", error("a:1"))).toBe(false);
   });
 
   it("stays with a leader that answers BACKPRESSURE", () => {
-    const view = new ClusterView(["a:1", "b:1"], 0);
+    const view = new Endpoints(["a:1", "b:1"], 0);
     view.leaderFound("b:1", { id: "n2", term: 4 });
     view.leaderFailed("b:1", new LogError("BACKPRESSURE", "busy"));
     expect(view.leaderOrNext()).toBe("b:1");
   });
 
   it("does not announce a leader of an older term", () => {
-    const view = new ClusterView(["a:1"], 0);
+    const view = new Endpoints(["a:1"], 0);
     const seen: number[] = [];
     view.onLeader(({ term }) => seen.push(term));
     view.leaderFound("a:1", { id: "n1", term: 5 });

@@ -175,7 +175,7 @@ describe("An import", () => {
   });
 
   it("skips what the log knows, and counts what it knows beyond the input", async () => {
-    for (const { names } of cluster.nodes) await names.open("producer", "imp", { next: 3 });
+    for (const { cursors } of cluster.nodes) await cursors.open("producer", "imp", { next: 3 });
     const named = { name: "imp", sequence: 0 };
     expect(await run(numbers(2), named)).toMatchObject({ skipped: 2, beyondInput: 1 });
     expect(await run(numbers(5), named)).toMatchObject({ skipped: 3, beyondInput: 0 });

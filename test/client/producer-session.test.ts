@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LogError as Refusal } from "../../src/common/errors.ts";
 import { type Client, codecs, connect, LogError, type Producer } from "../../src/index.ts";
 import { systemClock } from "../../src/common/system-ports.ts";
-import { Access } from "../../src/service/access.ts";
+import { AccessControl } from "../../src/service/access.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import type { FakeNode } from "../support/fake-node.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
@@ -362,7 +362,7 @@ describe("A producer that may append and not read", () => {
   it("also learns which of its appends the next leader has", async () => {
     const anonymous = ["append" as const];
     const rules = { clients: new Map(), tokens: [], anonymous, revoked: new Set<string>() };
-    const access = new Access(rules, { clock: systemClock, log: () => undefined });
+    const access = new AccessControl(rules, { clock: systemClock, log: () => undefined });
     await using guarded = await startFakeCluster(3, access);
     const [first, second] = [guarded.node("n1"), guarded.node("n2")];
     await using writer = await connect({ endpoints: guarded.addresses });

@@ -3,7 +3,7 @@ import { LogError } from "../../src/common/errors.ts";
 import { systemScheduler } from "../../src/common/system-ports.ts";
 import { LeaderCalls, Patience } from "../../src/maelstrom/leader-calls.ts";
 import { PeerCalls } from "../../src/maelstrom/peer-calls.ts";
-import { Replica } from "../../src/maelstrom/replica.ts";
+import { CommandApplier } from "../../src/maelstrom/command-applier.ts";
 import { ReplicatedService } from "../../src/maelstrom/replicated-service.ts";
 import { decodeCommand } from "../../src/maelstrom/state-machines.ts";
 import { frameRecords } from "../../src/wire/frame-records.ts";
@@ -39,7 +39,7 @@ function serviceOf(node: FakeNode) {
   const fail = (error: Error) => {
     throw error;
   };
-  const replica = new Replica(node, systemScheduler, fail, "s");
+  const replica = new CommandApplier(node, systemScheduler, fail, "s");
   replica.start();
   const leader = new LeaderCalls(node, calls);
   const patience = new Patience(node, hands.clock, hands.scheduler);

@@ -133,7 +133,7 @@ const MEMBER_BUGS = [
   ),
   changes(
     "a truncated configuration that stays in effect",
-    "log-view.ts",
+    "log.ts",
     "    this.configurations.truncateSuffix(from);\n",
     "",
     /./,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/common/ports.ts";
 import { type Contact, decide, joinCluster } from "../../src/runtime/peers/cluster-bootstrap.ts";
-import type { ClusterIdentity, Identity } from "../../src/storage/types.ts";
-import type { Meeting, Standing } from "../../src/transport/peer-transport.ts";
+import type { ClusterIdentity, DiskIdentity } from "../../src/storage/types.ts";
+import type { Handshake, Standing } from "../../src/transport/peer-transport.ts";
 
 const VOTERS = ["n1", "n2", "n3"];
 const CLUSTER: ClusterIdentity = {
@@ -11,11 +11,11 @@ const CLUSTER: ClusterIdentity = {
   formed: false,
 };
 
-function node(nodeId: string, cluster?: ClusterIdentity, diskId = `disk-${nodeId}`): Identity {
+function node(nodeId: string, cluster?: ClusterIdentity, diskId = `disk-${nodeId}`): DiskIdentity {
   return { nodeId, diskId, cluster };
 }
 
-function reply({ nodeId, diskId, cluster }: Identity): Meeting {
+function reply({ nodeId, diskId, cluster }: DiskIdentity): Handshake {
   return {
     identity: { nodeId, diskId, clusterId: cluster?.clusterId, incarnation: 1 },
     voters: cluster?.voters ?? [],
@@ -23,7 +23,7 @@ function reply({ nodeId, diskId, cluster }: Identity): Meeting {
   };
 }
 
-const decideFor = (ours: Identity, others: readonly Identity[], voters = VOTERS) =>
+const decideFor = (ours: DiskIdentity, others: readonly DiskIdentity[], voters = VOTERS) =>
   decide(voters, ours, others.map(reply), seededRandom(1));
 
 describe("the cluster bootstrap of empty nodes", () => {

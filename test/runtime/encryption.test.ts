@@ -228,7 +228,7 @@ describe("a key that is added", () => {
     const expected = ["plain 0", "plain 1", "secret 2"];
     for (const node of cluster.nodes) {
       expect(await valuesOf(cluster, node)).toEqual(expected);
-      expect(node.lifecycle.outlook()[0]?.keyIds).toEqual(["plain", idOf(OLD)]);
+      expect(node.lifecycle.retentionStatus()[0]?.keyIds).toEqual(["plain", idOf(OLD)]);
     }
   });
 
@@ -306,7 +306,7 @@ describe("a keyed log that is encrypted", () => {
     );
     expect(compacted.length).toBeGreaterThanOrEqual(3);
 
-    const segments = cluster.nodes.flatMap((node) => node.lifecycle.outlook());
+    const segments = cluster.nodes.flatMap((node) => node.lifecycle.retentionStatus());
     const needed = new Set(segments.flatMap(({ keyIds }) => keyIds));
     expect(needed).toEqual(new Set([idOf(NEW)]));
     const n1 = await cluster.restartWith("n1", [NEW]);

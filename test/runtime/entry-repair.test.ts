@@ -5,7 +5,7 @@ import { encodeFrame, type Frame } from "../../src/common/frame.ts";
 import type { Scheduler } from "../../src/common/ports.ts";
 import type { RaftEvent } from "../../src/raft/index.ts";
 import { EntryRepair, Scrubber } from "../../src/runtime/replica/entry-repair.ts";
-import type { LeaderView } from "../../src/runtime/replica/leader-view.ts";
+import type { Leadership } from "../../src/runtime/replica/leadership.ts";
 import { encodeMembers } from "../../src/statemachine/members.ts";
 import type { FaultyEntry, SegmentStatus } from "../../src/storage/types.ts";
 import type { FetchAnswer } from "../../src/transport/peer-transport.ts";
@@ -48,7 +48,7 @@ class Bench {
   readonly repaired: number[] = [];
   readonly traced: string[] = [];
   readonly repair: EntryRepair;
-  readonly leader: LeaderView;
+  readonly leader: Leadership;
   faulty: FaultyEntry[];
   asked = 0;
   /** The corrupt entry was truncated, and another one in its place is corrupt. */

@@ -265,7 +265,7 @@ describe("a read by key", () => {
       log.compact(4, [0]);
     };
     const node = {
-      keys: log.index,
+      keyIndex: log.index,
       offsets: async () => ({ ...log.state, logStartOffset: log.logStartOffset, term: Term(1) }),
       read: (from: Offset) => {
         replace();

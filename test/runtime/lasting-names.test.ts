@@ -5,18 +5,18 @@ import { decodeControl, encodeControl } from "../../src/statemachine/control.ts"
 import { LogState } from "../../src/statemachine/log-state.ts";
 import {
   MAX_NAMES,
-  type NameControl,
-  type NameKind,
-  NameTable,
-} from "../../src/statemachine/names.ts";
+  type CursorControl,
+  type CursorKind,
+  CursorTable,
+} from "../../src/statemachine/cursors.ts";
 import { SmallCluster } from "./maintenance/small-cluster.ts";
 
 const EIGHT_DAYS_MS = 8 * 86_400_000;
 
 afterEach(() => void vi.restoreAllMocks());
 
-async function open(cluster: SmallCluster, kind: NameKind, name: string) {
-  return cluster.result((await cluster.leader()).names.open(kind, name));
+async function open(cluster: SmallCluster, kind: CursorKind, name: string) {
+  return cluster.result((await cluster.leader()).cursors.open(kind, name));
 }
 
 /** Lets eight days pass on all clocks, and in the log. */
@@ -28,14 +28,14 @@ async function rest(cluster: SmallCluster): Promise<void> {
 
 async function namesOnEachNode(cluster: SmallCluster) {
   await cluster.agreed();
-  return cluster.nodes.map((node) => node.names.all().map(({ name }) => name));
+  return cluster.nodes.map((node) => node.cursors.all().map(({ name }) => name));
 }
 
-async function withFullTable(kind: NameKind): Promise<SmallCluster> {
+async function withFullTable(kind: CursorKind): Promise<SmallCluster> {
   const large = { segmentBytes: 1 << 22 };
   const cluster = await SmallCluster.started(1, large, { ...large, nodes: 1 });
-  const { names } = await cluster.leader();
-  const opened = Array.from({ length: MAX_NAMES }, (_, at) => names.open(kind, `name-${at}`));
+  const { cursors } = await cluster.leader();
+  const opened = Array.from({ length: MAX_NAMES }, (_, at) => cursors.open(kind, `name-${at}`));
   await cluster.result(Promise.all(opened));
   return cluster;
 }
@@ -44,7 +44,7 @@ describe("a name that rests for eight days", () => {
   it("is kept, also after a restart of all nodes", async () => {
     const cluster = await SmallCluster.started(1, {});
     await cluster.fill(5);
-    await cluster.result((await cluster.leader()).names.seek("billing", Offset(3)));
+    await cluster.result((await cluster.leader()).cursors.seek("billing", Offset(3)));
     const { id } = await open(cluster, "producer", "importer");
     await rest(cluster);
     await open(cluster, "producer", "other");
@@ -80,10 +80,10 @@ describe("a full table", () => {
       code: "INVALID_ARGUMENT",
       hint: expect.stringContaining("balsa group delete"),
     });
-    const { names } = await cluster.leader();
-    await cluster.result(names.forget("group", "name-7"));
+    const { cursors } = await cluster.leader();
+    await cluster.result(cursors.forget("group", "name-7"));
     await open(cluster, "group", "new");
-    expect(names.all()).toHaveLength(MAX_NAMES);
+    expect(cursors.all()).toHaveLength(MAX_NAMES);
   });
 
   it("forgets only the producer that has rested longest, and only after seven days", async () => {
@@ -96,9 +96,9 @@ describe("a full table", () => {
     await rest(cluster);
     await open(cluster, "producer", "name-0");
     await open(cluster, "producer", "new");
-    const { names } = await cluster.leader();
-    expect(names.find("producer", "name-1")).toBeUndefined();
-    expect(names.all()).toHaveLength(MAX_NAMES);
+    const { cursors } = await cluster.leader();
+    expect(cursors.find("producer", "name-1")).toBeUndefined();
+    expect(cursors.all()).toHaveLength(MAX_NAMES);
   });
 });
 
@@ -106,11 +106,11 @@ describe("an opening of cluster version 5", () => {
   const entry = (name: string, epoch: number) =>
     `{"control":"open","opened":{"encrypted":false,"epoch":${epoch},"hash":"${name}","holder":0,` +
     `"id":${FIRST_NAMED_ID + epoch},"kind":"group","name":"${name}","next":0}}`;
-  const decoded = (text: string) => decodeControl(Buffer.from(text)) as NameControl;
+  const decoded = (text: string) => decodeControl(Buffer.from(text)) as CursorControl;
 
   it("keeps its bytes, and forgets every name that has expired", () => {
     expect(Buffer.from(encodeControl(decoded(entry("a", 1)))).toString()).toBe(entry("a", 1));
-    const table = new NameTable();
+    const table = new CursorTable();
     table.apply(decoded(entry("a", 1)), 0);
     table.apply(decoded(entry("b", 2)), EIGHT_DAYS_MS / 2);
     table.apply(decoded(entry("c", 3)), EIGHT_DAYS_MS);

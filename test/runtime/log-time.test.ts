@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { LogTime } from "../../src/runtime/replica/log-time.ts";
-import type { Meeting } from "../../src/transport/peer-transport.ts";
+import type { Handshake } from "../../src/transport/peer-transport.ts";
 import { testContext } from "../support/node-context.ts";
 
 const TODAY_MS = 1_700_000_000_000;
@@ -23,7 +23,7 @@ class Clocks {
     const wallMs = () => this.today + (this.skews["n1"] ?? 0);
     const clock = { nowMs: () => this.mono, wallMs };
     const context = testContext({ options: { voters }, clock });
-    this.time = new LogTime(context, { meeting: () => ({}) as Meeting });
+    this.time = new LogTime(context, { handshake: () => ({}) as Handshake });
     return this.time;
   }
 

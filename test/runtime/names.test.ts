@@ -2,13 +2,13 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import type { ProducerStamp } from "../../src/common/frame.ts";
-import { Group } from "../../src/runtime/replica/appends/group.ts";
+import { GroupCoordinator } from "../../src/runtime/replica/appends/group-coordinator.ts";
 import type {
   AppendAck,
   Expectation,
   GroupMember,
   GroupPlace,
-  NameOpened,
+  CursorOpened,
 } from "../../src/runtime/node-api.ts";
 import type { LogNode } from "../../src/runtime/node.ts";
 import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
@@ -19,15 +19,15 @@ type Outcome = AppendAck | LogError;
 /** A program that appends under a name, at whichever node leads. */
 class Program {
   readonly #cluster: SmallCluster;
-  #opened: NameOpened | undefined;
+  #opened: CursorOpened | undefined;
 
   constructor(cluster: SmallCluster) {
     this.#cluster = cluster;
   }
 
-  async open(name = "importer"): Promise<NameOpened> {
+  async open(name = "importer"): Promise<CursorOpened> {
     const leader = await this.#cluster.leader();
-    this.#opened = await this.#cluster.result(leader.names.open("producer", name));
+    this.#opened = await this.#cluster.result(leader.cursors.open("producer", name));
     leader.openProducer(this.#opened.id, this.#opened.epoch);
     return this.#opened;
   }
@@ -149,7 +149,7 @@ describe("a named producer", () => {
     const cluster = await SmallCluster.started(9, {});
     const leader = await cluster.leader();
     const open = (holder: number, resumes: boolean) =>
-      cluster.result(leader.names.open("producer", "importer", { holder, resumes }));
+      cluster.result(leader.cursors.open("producer", "importer", { holder, resumes }));
     const first = await open(1, false);
     // The answer to this one was lost, and the program asks again.
     await open(1, true);
@@ -164,7 +164,7 @@ describe("a named producer", () => {
     await old.open();
     await old.append(0);
     const leader = await cluster.leader();
-    await cluster.result(leader.names.forget("producer", "importer"));
+    await cluster.result(leader.cursors.forget("producer", "importer"));
     const conflict = { code: "SEQUENCE_CONFLICT", outcome: "unknown" };
     await expect(old.append(1)).rejects.toMatchObject(conflict);
     await new Program(cluster).open();
@@ -261,7 +261,7 @@ describe("a node whose copy of the first opening was corrupt", () => {
       node.trace().some(({ event }) => event === "entry.repaired"),
     );
     await cluster.agreed();
-    expect(node.names.find("producer", "importer")?.next).toBe(5);
+    expect(node.cursors.find("producer", "importer")?.next).toBe(5);
   });
 });
 
@@ -309,7 +309,7 @@ class Member implements GroupMember {
   readonly leaseMs = 1000;
   readonly first = Offset(0);
   readonly epoch: number;
-  opened: NameOpened | undefined;
+  opened: CursorOpened | undefined;
   reason: LogError | undefined;
   place: GroupPlace | undefined;
 
@@ -318,11 +318,11 @@ class Member implements GroupMember {
   }
 
   join(node: LogNode): this {
-    this.place = node.names.join("billing", this);
+    this.place = node.cursors.join("billing", this);
     return this;
   }
 
-  activated(opened: NameOpened): void {
+  activated(opened: CursorOpened): void {
     this.opened = opened;
   }
 
@@ -340,7 +340,7 @@ describe("a group", () => {
     const [one, two] = [new Member().join(leader), new Member().join(leader)];
     await cluster.until("one is active", () => one.opened !== undefined);
     const { id = 0, epoch = 0 } = one.opened ?? {};
-    await cluster.result(leader.names.move(id, epoch, Offset(3)));
+    await cluster.result(leader.cursors.move(id, epoch, Offset(3)));
     expect(two.opened).toBeUndefined();
     one.place?.leave();
     await cluster.until("the other one is active", () => two.opened !== undefined);
@@ -361,7 +361,7 @@ describe("a group", () => {
     await cluster.simulation.runFor(200);
     expect(next.reason).toBeUndefined();
     const { id = 0, epoch = 0 } = silent.opened ?? {};
-    await expect(cluster.result(leader.names.move(id, epoch, Offset(0)))).rejects.toMatchObject({
+    await expect(cluster.result(leader.cursors.move(id, epoch, Offset(0)))).rejects.toMatchObject({
       code: "PRODUCER_FENCED",
     });
   });
@@ -381,7 +381,7 @@ describe("a group", () => {
     let nowMs = 0;
     let timer = (): void => {};
     let epoch = 0;
-    const group = new Group(
+    const group = new GroupCoordinator(
       {
         clock: { nowMs: () => nowMs, wallMs: () => nowMs },
         scheduler: { after: (_, run) => ((timer = run), () => {}), defer: () => {} },
@@ -389,7 +389,7 @@ describe("a group", () => {
       {
         find: () => undefined,
         move: async () => {},
-        open: async () => ({ id: 1, epoch: ++epoch, next: 0 }) as NameOpened,
+        open: async () => ({ id: 1, epoch: ++epoch, next: 0 }) as CursorOpened,
       },
       "billing",
       undefined,
@@ -409,11 +409,11 @@ describe("a group", () => {
     const cluster = await SmallCluster.started(5, {});
     const leader = await cluster.leader();
     await cluster.fill(12);
-    const { id, epoch } = await cluster.result(leader.names.open("group", "billing"));
+    const { id, epoch } = await cluster.result(leader.cursors.open("group", "billing"));
     leader.openProducer(id, epoch);
     await cluster.result(send(leader, { id, epoch, sequence: 10 }, 1));
-    await cluster.result(leader.names.move(id, epoch, Offset(5)));
-    expect(leader.names.find("group", "billing")?.next).toBe(10);
+    await cluster.result(leader.cursors.move(id, epoch, Offset(5)));
+    expect(leader.cursors.find("group", "billing")?.next).toBe(10);
   });
 
   it("gives a member that waited silently its whole lease", async () => {
@@ -479,10 +479,10 @@ describe("a group", () => {
     leader.openProducer(id, epoch);
     const output = await cluster.result(send(leader, { id, epoch, sequence: 4 }, 2));
     expect(output).toMatchObject({ offset: 5 });
-    expect(leader.names.find("group", "billing")?.next).toBe(4);
+    expect(leader.cursors.find("group", "billing")?.next).toBe(4);
     const again = await cluster.result(send(leader, { id, epoch, sequence: 4 }, 2));
     expect(again).toMatchObject({ offset: 5, duplicate: true });
-    await cluster.result(leader.names.move(id, epoch, Offset(5)));
+    await cluster.result(leader.cursors.move(id, epoch, Offset(5)));
     expect(await cluster.result(send(leader, { id, epoch, sequence: 5 }, 1))).toMatchObject({
       code: "SEQUENCE_CONFLICT",
     });
@@ -500,12 +500,12 @@ describe("a position beyond the end of the log", () => {
     const cluster = await SmallCluster.started(1, {});
     await cluster.fill(10);
     const leader = await cluster.leader();
-    const { id, epoch } = await cluster.result(leader.names.open("group", "billing"));
+    const { id, epoch } = await cluster.result(leader.cursors.open("group", "billing"));
     leader.openProducer(id, epoch);
     const move = (next: number, mayGoBack = false) =>
-      cluster.result(leader.names.move(id, epoch, Offset(next), mayGoBack));
+      cluster.result(leader.cursors.move(id, epoch, Offset(next), mayGoBack));
     const append = (sequence: number) => cluster.result(send(leader, { id, epoch, sequence }, 2));
-    const position = () => leader.names.find("group", "billing")?.next;
+    const position = () => leader.cursors.find("group", "billing")?.next;
     return { cluster, leader, move, append, position };
   }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../src/common/brand.ts";
-import { addReplicaGauges, type ReplicaView } from "../../src/runtime/replica/gauges.ts";
+import { addReplicaGauges, type ReplicaStatistics } from "../../src/runtime/replica/gauges.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import { ProposalMetrics } from "../../src/runtime/metrics/node-metrics.ts";
 import { valuesOf } from "../support/metric-values.ts";
@@ -20,10 +20,10 @@ function log() {
     segments: () => segments,
     offsetAfter: (index: number) =>
       index >= 16 ? Offset(index * 10) : Promise.reject(new Error("asks the disk")),
-  } as unknown as ReplicaView["log"];
+  } as unknown as ReplicaStatistics["log"];
 }
 
-function gauges(view: Partial<ReplicaView> | undefined, freeBytes?: number) {
+function gauges(view: Partial<ReplicaStatistics> | undefined, freeBytes?: number) {
   const metrics = new NodeMetrics();
   const all = { log: log(), peers: [], groups: [], pendingProposals: 0 };
   const counts = { committed: 0, applied: 0 };

@@ -15,7 +15,7 @@ import {
 } from "../../src/runtime/replica/peer-messages.ts";
 import { encodeControl } from "../../src/statemachine/control.ts";
 import type { LogTail } from "../../src/storage/index.ts";
-import type { FetchAnswer, FetchRequest, Meeting } from "../../src/transport/peer-transport.ts";
+import type { FetchAnswer, FetchRequest, Handshake } from "../../src/transport/peer-transport.ts";
 import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
 import { testReplicaContext } from "../support/node-context.ts";
 import { ManualScheduler } from "../transport/manual-scheduler.ts";
@@ -151,7 +151,7 @@ describe("frames from a peer", () => {
   });
 });
 
-const MEETING: Meeting = {
+const MEETING: Handshake = {
   identity: { nodeId: "n1", diskId: "d", clusterId: "c", incarnation: 1 },
   voters: [],
   formed: true,
@@ -181,7 +181,7 @@ function asking(answer: { term?: number; entry?: FetchAnswer }) {
   const events: RaftEvent[] = [];
   const failures: string[] = [];
   const scheduler = new ManualScheduler();
-  let meetings = 0;
+  let handshakes = 0;
   const context = testReplicaContext({
     log: {
       endAt: (index: LogIndex) =>
@@ -192,7 +192,7 @@ function asking(answer: { term?: number; entry?: FetchAnswer }) {
     post: (event) => void events.push(event),
     transport: {
       meet: () => {
-        meetings++;
+        handshakes++;
         return Promise.resolve({ ...MEETING, term: answer.term as Term | undefined });
       },
       fetch: (_peer, request) => {
@@ -201,14 +201,22 @@ function asking(answer: { term?: number; entry?: FetchAnswer }) {
       },
     },
     scheduler,
-    validation: { meeting: () => MEETING },
+    validation: { handshake: () => MEETING },
     fail: (thrown) => void failures.push(String(thrown)),
   });
   const confirmations = new PeerConfirmations(context);
   const settle = async () => {
     for (let turns = 0; turns < 10; turns++) await Promise.resolve();
   };
-  return { confirmations, asked, events, failures, scheduler, settle, meetings: () => meetings };
+  return {
+    confirmations,
+    asked,
+    events,
+    failures,
+    scheduler,
+    settle,
+    handshakes: () => handshakes,
+  };
 }
 
 describe("a term far above the node's own", () => {
@@ -227,13 +235,13 @@ describe("a term far above the node's own", () => {
   });
 
   it("is asked for once a second, however often somebody claims it", async () => {
-    const { confirmations, meetings, scheduler, settle } = asking({});
+    const { confirmations, handshakes, scheduler, settle } = asking({});
     for (let claims = 0; claims < 100; claims++) confirmations.confirmTerm("n2", Term(7_000_000));
     await settle();
-    expect(meetings()).toBe(1);
+    expect(handshakes()).toBe(1);
     scheduler.advance(1000);
     confirmations.confirmTerm("n2", Term(7_000_000));
-    expect(meetings()).toBe(2);
+    expect(handshakes()).toBe(2);
   });
 });
 

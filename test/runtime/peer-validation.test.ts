@@ -6,7 +6,7 @@ import type { ClusterMembers } from "../../src/runtime/cluster-members.ts";
 import { PeerValidation } from "../../src/runtime/peers/peer-validation.ts";
 import type { KnownDisks } from "../../src/storage/types.ts";
 import type { DataDirectory } from "../../src/storage/data-directory.ts";
-import type { HardStateRecord, Identity } from "../../src/storage/types.ts";
+import type { HardStateRecord, DiskIdentity } from "../../src/storage/types.ts";
 import { testContext } from "../support/node-context.ts";
 
 const VOTERS = ["n1", "n2", "n3"];
@@ -35,7 +35,7 @@ class Node {
   readonly soon: NodeId[] = [];
   readonly admissions: string[] = [];
   accused: string | undefined;
-  #identity: Identity;
+  #identity: DiskIdentity;
   #progress: DiskProgress;
   #disks: KnownDisks;
   readonly #held: DiskProgress;
@@ -61,7 +61,7 @@ class Node {
       removed: () => undefined,
       unreached: () => undefined,
     });
-    this.validation.meetings.soon = (peer) => void this.soon.push(peer);
+    this.validation.handshakes.soon = (peer) => void this.soon.push(peer);
   }
 
   /** What a copy of its disk would hold. */
@@ -75,8 +75,10 @@ class Node {
 
   /** Asks another node at its address. */
   async meets(other: Node): Promise<void> {
-    other.validation.called(this.validation.meeting(other.validation.ours().nodeId));
-    await this.validation.met(other.validation.meeting(this.validation.ours().nodeId));
+    other.validation.called(this.validation.handshake(other.validation.ours().nodeId));
+    await this.validation.handshakeAnswered(
+      other.validation.handshake(this.validation.ours().nodeId),
+    );
   }
 
   counts(other: Node): boolean {
@@ -251,7 +253,7 @@ describe("a member that this node's log does not name yet", () => {
     const [n1, n2] = [new Node("n1"), new Node("n2")];
     n2.follows("n1", "n2", "n4");
     // Anybody can call and name members.
-    n1.validation.called(n2.validation.meeting("n1"));
+    n1.validation.called(n2.validation.handshake("n1"));
     expect(n1.members.peerAddress("n4")).toBeUndefined();
     await n1.meets(n2);
     expect(n1.members.peerAddress("n4")).toBe("n4");

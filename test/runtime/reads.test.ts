@@ -95,7 +95,12 @@ function encryptedBench() {
     },
     offsetAfter: () => highWatermark,
   };
-  const state = { highWatermark, appliedIndex: last.index, logStartOffset: Offset(0), keys: [] };
+  const state = {
+    highWatermark,
+    appliedIndex: last.index,
+    logStartOffset: Offset(0),
+    encryptionKeys: [],
+  };
   const waiting: (() => void)[] = [];
   const scheduler = { after: () => () => undefined, defer: (run: () => void) => waiting.push(run) };
   const reader = new LogReader(testReplicaContext({ encryption, log, scheduler, state }));

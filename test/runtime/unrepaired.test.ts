@@ -170,7 +170,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
   it("of a named producer keeps its sequence, and is deleted by a trim", async () => {
     const bench = await Bench.of(1);
     let leader = await bench.leader();
-    const { id, epoch } = await bench.result(leader.names.open("producer", "import"));
+    const { id, epoch } = await bench.result(leader.cursors.open("producer", "import"));
     leader.openProducer(id, epoch);
     for (let sequence = 0; sequence < 60; sequence++)
       await bench.appendOnce(leader, { id, epoch, sequence });
@@ -180,7 +180,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     leader = await bench.leader();
     await bench.result(leader.lifecycle.trim(Offset(20)));
     await bench.whole();
-    expect(leader.names.find("producer", "import")).toMatchObject({ next: 60 });
+    expect(leader.cursors.find("producer", "import")).toMatchObject({ next: 60 });
   });
 
   it("fails reads by key with its place, until it is trimmed", async () => {
@@ -189,11 +189,11 @@ describe("an entry of a sealed segment that no node has intact", () => {
     await bench.lost();
     const leader = await bench.leader();
     await bench.simulation.runFor(1000);
-    await expect(bench.result(leader.keys.reached(Offset(60)))).rejects.toMatchObject(CORRUPT);
+    await expect(bench.result(leader.keyIndex.reached(Offset(60)))).rejects.toMatchObject(CORRUPT);
     await bench.result(leader.lifecycle.trim(Offset(20)));
     await bench.simulation.runFor(1000);
-    await bench.result(leader.keys.reached(Offset(60)));
-    expect(leader.keys.newest(Buffer.from("k3"))).toMatchObject({ offset: 59 });
+    await bench.result(leader.keyIndex.reached(Offset(60)));
+    expect(leader.keyIndex.newest(Buffer.from("k3"))).toMatchObject({ offset: 59 });
   });
 });
 

@@ -3,7 +3,7 @@ import { LogError } from "../../src/common/errors.ts";
 import { systemClock } from "../../src/common/system-ports.ts";
 import { type AccessRules, parseAccess } from "../../src/runtime/config/access-file.ts";
 import { type Right, RIGHTS } from "../../src/runtime/config/keys.ts";
-import { Access, type AdminAction, hashOfToken, NEEDS } from "../../src/service/access.ts";
+import { AccessControl, type AdminAction, hashOfToken, NEEDS } from "../../src/service/access.ts";
 import { startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/calls.ts";
 import { callStream, callUnary } from "../../src/wire/calls.ts";
@@ -31,8 +31,11 @@ function token(name: string, rights: readonly Right[], expiresMs = Number.POSITI
   return { name, hash: hashOfToken(name), rights, expiresMs };
 }
 
-function accessWith(rules: Partial<AccessRules> | undefined, log: AdminAction[] = []): Access {
-  return new Access(rules && { ...NO_RULES, ...rules }, {
+function accessWith(
+  rules: Partial<AccessRules> | undefined,
+  log: AdminAction[] = [],
+): AccessControl {
+  return new AccessControl(rules && { ...NO_RULES, ...rules }, {
     clock: systemClock,
     log: (action) => log.push(action),
   });
@@ -108,7 +111,7 @@ describe("every call", () => {
 });
 
 describe("a caller", () => {
-  const reasonFor = (access: Access, call: GuardedCall) =>
+  const reasonFor = (access: AccessControl, call: GuardedCall) =>
     access.refusal(call)?.message ?? "allowed";
 
   it("may do everything where there is neither TLS nor a file", () => {
@@ -206,7 +209,7 @@ describe("the access file", () => {
 });
 
 describe("the clients' port", () => {
-  const serve = async (access: Access) => {
+  const serve = async (access: AccessControl) => {
     const node = new FakeNode("n1");
     const listen = "127.0.0.1:0";
     return startService({ node, listen, version: "test", access });

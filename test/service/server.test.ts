@@ -64,7 +64,7 @@ describe("Status of snapshots", () => {
     cluster.node("n1").lifecycle.snapshot = {
       index: LogIndex(12),
       checkpoints: [],
-      damaged: [],
+      corrupt: [],
       transfers: [{ peer: "n3", direction: "sending", bytes: 61, totalBytes: 100 }],
     };
     using log = new RawLogClient(cluster.addressOf("n1"));

@@ -7,7 +7,7 @@ import {
   replayLine,
   type SimulationOptions,
 } from "../../src/sim/options.ts";
-import { RARE_STATE_NAMES } from "../../src/sim/rare-states/names.ts";
+import { RARE_STATE_NAMES } from "../../src/sim/rare-states/list.ts";
 import { type RunResult, runSimulation } from "../../src/sim/run.ts";
 import { withLyingDisk } from "../support/lying-disk.ts";
 

@@ -4,7 +4,7 @@ import { ALL_LOST, SimDisk } from "../../src/sim/disk/index.ts";
 import { openDataDirectory } from "../../src/storage/data-directory.ts";
 import { IDENTITY_FORMAT } from "../../src/storage/disk/identity.ts";
 import { encodeRecord } from "../../src/storage/disk/paired-record.ts";
-import type { ClusterIdentity, Identity } from "../../src/storage/types.ts";
+import type { ClusterIdentity, DiskIdentity } from "../../src/storage/types.ts";
 import { writtenDisk } from "./support/written-disk.ts";
 import { openLog, readAll } from "./log/support/log-bench.ts";
 
@@ -95,7 +95,7 @@ describe("a data directory", () => {
 
   it("of a newer program is refused, and unchanged", async () => {
     const disk = await usedDisk();
-    const value: Identity = { nodeId: "n1", diskId: "d", cluster: undefined };
+    const value: DiskIdentity = { nodeId: "n1", diskId: "d", cluster: undefined };
     disk.put(IDENTITY_FILES[0], encodeRecord({ ...IDENTITY_FORMAT, version: 2 }, 9, value));
     const before = contents(disk);
     await expect(open(disk)).rejects.toMatchObject({

@@ -1,7 +1,7 @@
 import type { NodeId } from "../../src/common/brand.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
-import type { Access } from "../../src/service/access.ts";
+import type { AccessControl } from "../../src/service/access.ts";
 import { NodeService } from "../../src/service/handlers.ts";
 import { type Service, startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/calls.ts";
@@ -30,7 +30,10 @@ export function serviceOf(node: FakeNode): NodeService {
 }
 
 /** Starts `count` nodes; the first leads term 1. */
-export async function startFakeCluster(count: number, access?: Access): Promise<FakeCluster> {
+export async function startFakeCluster(
+  count: number,
+  access?: AccessControl,
+): Promise<FakeCluster> {
   const nodes = Array.from({ length: count }, (_, i) => new FakeNode(`n${i + 1}`));
   const members = new Map<NodeId, string>();
   const services: Service[] = [];

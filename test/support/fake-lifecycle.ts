@@ -12,7 +12,7 @@ export class FakeLifecycle implements LifecycleApi {
   readonly calls: string[] = [];
   current: LogSettings = DEFAULT_LOG_SETTINGS;
   segments: readonly SegmentRetention[] = [];
-  snapshot: SnapshotStatus = { index: LogIndex(0), checkpoints: [], damaged: [], transfers: [] };
+  snapshot: SnapshotStatus = { index: LogIndex(0), checkpoints: [], corrupt: [], transfers: [] };
   /** Thrown instead of any change. */
   refuse: Error | undefined;
 
@@ -46,7 +46,7 @@ export class FakeLifecycle implements LifecycleApi {
     return 2;
   }
 
-  outlook(select: SegmentSelection = (all) => all): readonly SegmentRetention[] {
+  retentionStatus(select: SegmentSelection = (all) => all): readonly SegmentRetention[] {
     const chosen = new Set(select(this.segments.map(({ segment }) => segment)));
     return this.segments.filter(({ segment }) => chosen.has(segment));
   }

@@ -9,7 +9,7 @@ import type {
   CallOptions,
   Consistency,
   ImmutableFile,
-  KeysApi,
+  KeyIndexApi,
   LearnerProgress,
   LogOffsets,
   MembersApi,
@@ -28,7 +28,7 @@ import type { RecordLocation } from "../../src/storage/types.ts";
 import type { FilePiece } from "../../src/transport/peer-transport.ts";
 import { frameRecords } from "../../src/wire/frame-records.ts";
 import { FakeLifecycle } from "./fake-lifecycle.ts";
-import { FakeNames } from "./fake-names.ts";
+import { FakeCursors } from "./fake-cursors.ts";
 import { fakeStatus } from "./fake-status.ts";
 
 type Settle = (result: AppendAck | LogError) => void;
@@ -40,7 +40,7 @@ type Settle = (result: AppendAck | LogError) => void;
 export class FakeNode implements NodeApi {
   readonly nodeId: NodeId;
   readonly lifecycle = new FakeLifecycle();
-  readonly names = new FakeNames();
+  readonly cursors = new FakeCursors();
   /** What {@link metrics} answers. */
   families: readonly MetricFamily[] = [];
   /** Client addresses by node: filled when the services have their ports. */
@@ -75,7 +75,7 @@ export class FakeNode implements NodeApi {
   };
   /** Called when a reader waits until the node knows all keys below an offset. */
   keysAsked = async (_below: Offset): Promise<void> => undefined;
-  readonly keys: KeysApi = {
+  readonly keyIndex: KeyIndexApi = {
     newest: (key) => {
       const committed = this.frames.slice(0, this.committed).flatMap(frameRecords);
       const found = committed.findLast((record) => record.key && !Buffer.compare(record.key, key));

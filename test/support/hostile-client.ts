@@ -71,7 +71,7 @@ export class HostileClient {
 
   /** Learns what every caller of `Meet` gets. */
   async meet(nodeId: string): Promise<void> {
-    const question = { ...raftMessages["Meeting"], nodeId };
+    const question = { ...raftMessages["Handshake"], nodeId };
     const supportedVersion = CLUSTER_VERSION;
     const stranger = {
       nodeId,
@@ -224,7 +224,7 @@ export class HostileClient {
       ["ReadIndex", { term: this.#term, requestId: this.#below(99) }],
       ["FetchEntries", this.#chance(2) ? entry : { ...entry, index: this.#below(99) }],
       ["FetchFile", raftMessages["FetchFileRequest"] ?? {}],
-      ["Meet", { ...raftMessages["Meeting"], nodeId: candidateId }],
+      ["Meet", { ...raftMessages["Handshake"], nodeId: candidateId }],
     ];
     const [name, message] = pick(this.#random, calls);
     return [methods[name] as Wire, message];

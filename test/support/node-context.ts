@@ -3,7 +3,7 @@ import type { TraceEvent } from "../../src/common/trace.ts";
 import type { RaftEvent, RaftStatus } from "../../src/raft/index.ts";
 import { ClusterMembers } from "../../src/runtime/cluster-members.ts";
 import { type NodeContext, type NodeOptions, Tracer } from "../../src/runtime/context.ts";
-import { LeaderView } from "../../src/runtime/replica/leader-view.ts";
+import { Leadership } from "../../src/runtime/replica/leadership.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import { RuntimeMetrics } from "../../src/runtime/metrics/node-metrics.ts";
 import type { ReplicaContext } from "../../src/runtime/replica/replica-context.ts";
@@ -71,11 +71,11 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
   const { post = () => undefined, raft = {}, ...rest } = others;
   const node = testContext(rest);
   const nothing = { faulty: [], segments: () => [], start: { last: { index: LogIndex(0) } } };
-  const nothingCompacted = { damage: [], segments: () => [], upTo: { index: LogIndex(0) } };
+  const nothingCompacted = { corruption: [], segments: () => [], upTo: { index: LogIndex(0) } };
   const context = {
     ...node,
     core: { post, status: () => raft as RaftStatus },
-    leader: new LeaderView(node.members),
+    leader: new Leadership(node.members),
     validation: validation as ReplicaContext["validation"],
     time: time as ReplicaContext["time"],
     directory: directory as ReplicaContext["directory"],

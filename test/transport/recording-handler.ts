@@ -4,7 +4,7 @@ import type {
   FetchAnswer,
   FetchRequest,
   FilePiece,
-  Meeting,
+  Handshake,
   PeerHandler,
   PeerIdentity,
   PeerMessage,
@@ -87,7 +87,7 @@ export class RecordingHandler implements PeerHandler {
     this.#happened();
   }
 
-  meet(theirs: Meeting): Promise<Meeting> {
+  meet(theirs: Handshake): Promise<Handshake> {
     const voters = [{ nodeId: theirs.identity.nodeId, diskId: theirs.identity.diskId }];
     const { standing } = this;
     return Promise.resolve({ identity: this.#identity, voters, formed: true, standing });

@@ -151,7 +151,7 @@ describe("closing", () => {
     peers.addresses.set("n2", silent.address).set("n3", deaf.address);
     const connected = silent.connected();
     const ours = { identity: identityOf("n1"), voters: [], formed: true };
-    const meetings = ["n2", "n3"].map((peer) => n1.transport.meet(peer, ours, 3_600_000));
+    const handshakes = ["n2", "n3"].map((peer) => n1.transport.meet(peer, ours, 3_600_000));
     for (const to of ["n2", "n3"]) {
       n1.transport.send(to, alone(requestVote("n1", 3)));
       n1.transport.send(to, alone(appendEntries("n1", 0)));
@@ -159,7 +159,7 @@ describe("closing", () => {
     await connected;
     await deaf.stream;
     await peers.stop(n1);
-    for (const meeting of meetings) await expect(meeting).rejects.toThrow(/./);
+    for (const handshake of handshakes) await expect(handshake).rejects.toThrow(/./);
     await n1.transport.close();
     silent.stop();
     deaf.stop();

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Metadata, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { NODE_ID_KEY, toWireMeeting, writeIdentity } from "../../src/transport/call-codec.ts";
+import { NODE_ID_KEY, toWireHandshake, writeIdentity } from "../../src/transport/call-codec.ts";
 import { NodeConnections } from "../../src/wire/calls.ts";
 import { raftService } from "../../src/wire/protos.ts";
 import { TlsCredentials } from "../../src/wire/tls.ts";
@@ -115,7 +115,7 @@ describe("nodes with TLS", () => {
     await handler.until(() => handler.messages.length === 1);
   });
 
-  // A meeting without the rest of the identity was once accepted in every name.
+  // A handshake without the rest of the identity was once accepted in every name.
   it("meet only in their own name", async () => {
     await using peers = new TestPeers("n1", "n2", "n3");
     const tls = await authority.load("balsa:node:n1");
@@ -135,7 +135,7 @@ describe("nodes with TLS", () => {
             path,
             requestSerialize,
             responseDeserialize,
-            toWireMeeting({ identity: identityOf(nodeId), voters: [], formed: false }),
+            toWireHandshake({ identity: identityOf(nodeId), voters: [], formed: false }),
             metadata,
             (failed) => resolve(failed?.code),
           ),

@@ -138,7 +138,7 @@ class Grower {
         this.#progressed();
       },
       failed: fail,
-      damaged: () => fail(new Error("the grown log is damaged")),
+      corruptionFound: () => fail(new Error("the grown log is damaged")),
       segmentRolled: () => undefined,
       segmentSealed: (segment) => this.#saved.push(this.#checkpoint(segment)),
       segmentRebuilt: () => undefined,

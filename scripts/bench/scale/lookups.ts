@@ -50,7 +50,7 @@ const listener: LogListener = {
   failed: (error) => {
     throw error;
   },
-  damaged: () => undefined,
+  corruptionFound: () => undefined,
   segmentRebuilt: () => undefined,
   segmentRolled: () => undefined,
   segmentSealed: () => undefined,

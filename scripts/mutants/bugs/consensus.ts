@@ -24,7 +24,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "A client that got a definite failure finds its record in the log.",
     edits: [
       {
-        file: "runtime/replica/leader-view.ts",
+        file: "runtime/replica/leadership.ts",
         find: `      outcome: "unknown",
       term: this.term,
 `,

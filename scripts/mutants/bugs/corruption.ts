@@ -40,7 +40,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     breaks: "An acknowledged entry is readable on one disk less than a majority.",
     edits: [
       {
-        file: "raft/log-view.ts",
+        file: "raft/log.ts",
         find: "    return smaller(this.#syncedIndex, this.intactIndex);\n",
         replace: "    return this.#syncedIndex;\n",
       },

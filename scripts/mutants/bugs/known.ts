@@ -590,7 +590,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/maintenance/checkpoints.ts",
-        find: "  if (newest === undefined && start > 0) throw lost(start, damaged);\n",
+        find: "  if (newest === undefined && start > 0) throw lost(start, corrupt);\n",
         replace: "",
       },
     ],

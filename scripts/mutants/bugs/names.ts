@@ -12,7 +12,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "After a restart a repetition is accepted as new.",
     edits: [
       {
-        file: "statemachine/names.ts",
+        file: "statemachine/cursors.ts",
         find: "  return { ...opened, usedMs, latest: appends };",
         replace: "  return { ...opened, next: 0, usedMs, latest: appends };",
       },
@@ -58,8 +58,8 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "Two members are active, and each moves the position of the other.",
     edits: [
       {
-        file: "runtime/replica/appends/names.ts",
-        find: "      const epoch = names.lastEpoch + 1;",
+        file: "runtime/replica/appends/cursors.ts",
+        find: "      const epoch = cursors.lastEpoch + 1;",
         replace: "      const epoch = known?.epoch ?? names.lastEpoch + 1;",
       },
     ],
@@ -73,12 +73,12 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "The group goes back, and processes records twice.",
     edits: [
       {
-        file: "runtime/replica/appends/names.ts",
+        file: "runtime/replica/appends/cursors.ts",
         find: "      if (name?.epoch !== epoch) throw replaced();",
         replace: "      if (name === undefined) throw replaced();",
       },
       {
-        file: "statemachine/names.ts",
+        file: "statemachine/cursors.ts",
         find: "      if (name?.epoch === change.epoch)",
         replace: "      if (name !== undefined)",
       },

@@ -5,8 +5,8 @@ import { type Random, randomHex } from "../../common/ports.ts";
 import { deferred } from "../../common/promises.ts";
 import type { PairedRecord } from "../../storage/disk/paired-record.ts";
 import { initialChain } from "../../storage/index.ts";
-import type { ClusterIdentity, Identity, Voter } from "../../storage/types.ts";
-import type { Meeting } from "../../transport/peer-transport.ts";
+import type { ClusterIdentity, DiskIdentity, Voter } from "../../storage/types.ts";
+import type { Handshake } from "../../transport/peer-transport.ts";
 import type { NodeContext, NodeOptions } from "../context.ts";
 import type { PeerValidation } from "./peer-validation.ts";
 
@@ -18,7 +18,7 @@ const JOIN_EVERY_MS = 500;
 
 /** What came of the question to an address: the node there, or why there is none. */
 export type Contact =
-  | { readonly address: string; readonly reply: Meeting }
+  | { readonly address: string; readonly reply: Handshake }
   | { readonly address: string; readonly error: string };
 
 /**
@@ -32,13 +32,17 @@ export type Contact =
  */
 export class ClusterBootstrap {
   readonly #context: NodeContext;
-  readonly #identity: PairedRecord<Identity>;
+  readonly #identity: PairedRecord<DiskIdentity>;
   readonly #validation: PeerValidation;
   readonly #voters: readonly NodeId[];
   #endPause: () => void = () => undefined;
   #stopped = false;
 
-  constructor(context: NodeContext, identity: PairedRecord<Identity>, validation: PeerValidation) {
+  constructor(
+    context: NodeContext,
+    identity: PairedRecord<DiskIdentity>,
+    validation: PeerValidation,
+  ) {
     this.#context = context;
     this.#identity = identity;
     this.#validation = validation;
@@ -93,18 +97,18 @@ export class ClusterBootstrap {
     this.#endPause();
   }
 
-  async #ask(): Promise<readonly Meeting[]> {
+  async #ask(): Promise<readonly Handshake[]> {
     const { transport, nodeId } = this.#context;
     const others = this.#voters.filter((voter) => voter !== nodeId);
     const asked = others.map((peer) =>
-      transport.meet(peer, this.#validation.meeting(peer), ASK_TIMEOUT_MS).catch(() => undefined),
+      transport.meet(peer, this.#validation.handshake(peer), ASK_TIMEOUT_MS).catch(() => undefined),
     );
     return (await Promise.all(asked)).filter((reply) => reply !== undefined);
   }
 
   #contact(addresses: readonly string[]): Promise<readonly Contact[]> {
     const { transport, nodeId } = this.#context;
-    const ours = this.#validation.meeting(nodeId);
+    const ours = this.#validation.handshake(nodeId);
     const asked = addresses.map((address) =>
       transport.contact(address, ours, ASK_TIMEOUT_MS).then(
         (reply) => ({ address, reply }),
@@ -131,8 +135,8 @@ export class ClusterBootstrap {
  */
 export function decide(
   voters: readonly NodeId[],
-  ours: Identity,
-  replies: readonly Meeting[],
+  ours: DiskIdentity,
+  replies: readonly Handshake[],
   random: Random,
 ): ClusterIdentity | string {
   const member = replies.find((reply) => reply.identity.clusterId !== undefined);
@@ -156,7 +160,7 @@ export function decide(
 }
 
 /** A new cluster starts at the newest version that every member's program supports. */
-function versionKnownToAll(replies: readonly Meeting[]): number {
+function versionKnownToAll(replies: readonly Handshake[]): number {
   const known = replies.map(({ identity }) => identity.supportedVersion ?? FIRST_CLUSTER_VERSION);
   return Math.min(CLUSTER_VERSION, ...known);
 }
@@ -164,7 +168,7 @@ function versionKnownToAll(replies: readonly Meeting[]): number {
 function confirm(
   voters: readonly NodeId[],
   cluster: ClusterIdentity,
-  replies: readonly Meeting[],
+  replies: readonly Handshake[],
 ): ClusterIdentity | string {
   const same = replies.filter((reply) => reply.identity.clusterId === cluster.clusterId);
   if (same.some((reply) => reply.formed) || same.length === voters.length - 1)
@@ -223,7 +227,7 @@ function inPlainWords(error: string): string {
   return error;
 }
 
-function adopt(voters: readonly NodeId[], member: Meeting): ClusterIdentity {
+function adopt(voters: readonly NodeId[], member: Handshake): ClusterIdentity {
   const names = member.voters.map((voter) => voter.nodeId).sort();
   if (names.join() !== voters.join())
     throw new FatalError(
@@ -235,7 +239,7 @@ function adopt(voters: readonly NodeId[], member: Meeting): ClusterIdentity {
   return clusterOf(member);
 }
 
-function clusterOf(member: Meeting): ClusterIdentity {
+function clusterOf(member: Handshake): ClusterIdentity {
   const { voters: founding, formed, initialVersion, firstChain } = member;
   const { clusterId = "" } = member.identity;
   return { clusterId, voters: founding, formed, initialVersion, firstChain };

@@ -9,9 +9,9 @@ import { randomHex } from "../../common/ports.ts";
 import { type Member, type Membership, membersOf } from "../../common/membership.ts";
 import type { DataDirectory } from "../../storage/data-directory.ts";
 import type { KnownDisks } from "../../storage/types.ts";
-import type { Meeting, PeerIdentity, Standing } from "../../transport/peer-transport.ts";
+import type { Handshake, PeerIdentity, Standing } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
-import { PeerMeetings } from "./peer-meetings.ts";
+import { Handshakes } from "./handshakes.ts";
 
 const BOOT_ID_BYTES = 8;
 
@@ -58,7 +58,7 @@ export class PeerValidation {
   readonly #disks: DataDirectory["disks"];
   readonly #held: DiskProgress;
   readonly #events: ValidationEvents;
-  readonly meetings: PeerMeetings;
+  readonly handshakes: Handshakes;
   /** Tells this process from every other one on the same disk. */
   readonly #bootId: string;
   readonly #admitted = new Map<NodeId, boolean>();
@@ -67,7 +67,7 @@ export class PeerValidation {
   /** The node that answered last at each voter's address. */
   readonly #answering = new Map<NodeId, PeerIdentity>();
   /** What it said when it was last asked, and the address at which it was asked. */
-  readonly #met = new Map<NodeId, Meeting & { readonly at: string | undefined }>();
+  readonly #answers = new Map<NodeId, Handshake & { readonly at: string | undefined }>();
   /** The peers with whose marks this node has compared its disk, and has synced that it did. */
   readonly #comparedWith = new Set<NodeId>();
   /** Boot ids of the peers that have compared their disks with this node's marks. */
@@ -92,7 +92,7 @@ export class PeerValidation {
     this.#events = events;
     this.#bootId = randomHex(context.random, BOOT_ID_BYTES);
     this.#reviewed = context.members.peers;
-    this.meetings = new PeerMeetings(context, this);
+    this.handshakes = new Handshakes(context, this);
     context.members.onChange(() => this.#reviewPeers());
   }
 
@@ -111,7 +111,7 @@ export class PeerValidation {
   }
 
   /** What this node says to `peer` when one of them asks the other. */
-  meeting(peer: NodeId): Meeting {
+  handshake(peer: NodeId): Handshake {
     const { cluster } = this.#identity.current;
     const { clusterVersion, marks } = this.#disks.current;
     const { members, nodeId: self } = this.#context;
@@ -137,14 +137,14 @@ export class PeerValidation {
   /** What the process with this identity is in the cluster, as far as this log says. */
   standing({ bootId, nodeId }: PeerIdentity): Standing {
     if (!this.#context.members.isMember(nodeId)) return "stranger";
-    return this.#met.get(nodeId)?.identity.bootId === bootId ? "member" : "unreached";
+    return this.#answers.get(nodeId)?.identity.bootId === bootId ? "member" : "unreached";
   }
 
   /** What the node says of itself that answered last at the address of `nodeId`. */
   details(nodeId: NodeId): Pick<Member, "clientAddress" | "diskId"> {
     return {
       diskId: this.#answering.get(nodeId)?.diskId,
-      clientAddress: this.#met.get(nodeId)?.clientAddress,
+      clientAddress: this.#answers.get(nodeId)?.clientAddress,
     };
   }
 
@@ -187,34 +187,34 @@ export class PeerValidation {
     const { nodeId } = peer;
     const last = this.#answering.get(nodeId);
     if (last?.diskId === peer.diskId && last.bootId === peer.bootId) return;
-    if (!answered) return this.meetings.soon(nodeId);
+    if (!answered) return this.handshakes.soon(nodeId);
     this.#answering.set(nodeId, peer);
     // Answers of its earlier process do not count any more.
     this.#waiting.delete(nodeId);
     this.#admit(nodeId);
     // A new process may serve clients elsewhere, and waits to hear that it was reached.
-    const isMet = this.#met.get(nodeId)?.identity.bootId === peer.bootId;
-    if (!isMet || !this.isSettled(nodeId)) this.meetings.soon(nodeId);
+    const hasAnswered = this.#answers.get(nodeId)?.identity.bootId === peer.bootId;
+    if (!hasAnswered || !this.isSettled(nodeId)) this.handshakes.soon(nodeId);
   }
 
   /** The peer called this node. What it says of disks is only a reason to ask it at its address. */
-  called({ identity, compared, mark }: Meeting): void {
+  called({ identity, compared, mark }: Handshake): void {
     const { nodeId } = identity;
     const isNew = this.#answering.get(nodeId)?.bootId !== identity.bootId;
     const mayCount = compared === true && !this.isSettled(nodeId);
-    if (isNew || mayCount || mark?.forgot !== undefined) this.meetings.soon(nodeId);
+    if (isNew || mayCount || mark?.forgot !== undefined) this.handshakes.soon(nodeId);
   }
 
   /**
    * The peer answered at its address. Compares this node's disk with the mark that the peer keeps
    * of it, and stores a mark of the peer's disk if the peer has done the same.
    */
-  async met(theirs: Meeting): Promise<void> {
+  async handshakeAnswered(theirs: Handshake): Promise<void> {
     const { identity: peer, mark, term = 0 as Term } = theirs;
     const ours = this.#identity.current;
     const { members } = this.#context;
     if (members.isMember(peer.nodeId))
-      this.#met.set(peer.nodeId, { ...theirs, at: members.peerAddress(peer.nodeId) });
+      this.#answers.set(peer.nodeId, { ...theirs, at: members.peerAddress(peer.nodeId) });
     if (this.refusal(peer) !== undefined) return;
     this.heard(peer, true);
     members.introduced(peer.nodeId, theirs.members ?? []);
@@ -301,7 +301,7 @@ export class PeerValidation {
       return withMark(disks, nodeId, { ...mark, forgot: reason });
     });
     this.#admit(nodeId);
-    this.meetings.soon(nodeId);
+    this.handshakes.soon(nodeId);
   }
 
   /** The log has reached this cluster version. From 2 on, marks decide whose answers count. */
@@ -321,7 +321,7 @@ export class PeerValidation {
     for (const nodeId of this.#compared.keys())
       if (!kept.has(nodeId)) {
         this.#compared.delete(nodeId);
-        this.meetings.soon(nodeId);
+        this.handshakes.soon(nodeId);
       }
   }
 
@@ -330,16 +330,16 @@ export class PeerValidation {
     const { members } = this.#context;
     const before = this.#reviewed;
     this.#reviewed = members.peers;
-    for (const [peer, { at }] of this.#met)
-      if (!members.isMember(peer) || members.peerAddress(peer) !== at) this.#met.delete(peer);
+    for (const [peer, { at }] of this.#answers)
+      if (!members.isMember(peer) || members.peerAddress(peer) !== at) this.#answers.delete(peer);
     for (const peer of members.peers) {
       // One that is added again may be another machine.
       if (!before.includes(peer)) {
         this.#answering.delete(peer);
-        this.#met.delete(peer);
+        this.#answers.delete(peer);
       }
       this.#admit(peer);
-      if (!this.isSettled(peer)) this.meetings.soon(peer);
+      if (!this.isSettled(peer)) this.handshakes.soon(peer);
     }
   }
 
@@ -348,13 +348,13 @@ export class PeerValidation {
     if (version > CLUSTER_VERSION)
       return `${this.#context.nodeId} knows versions up to ${CLUSTER_VERSION}, not ${version}`;
     const isOld = (id?: PeerIdentity) => (id?.supportedVersion ?? FIRST_CLUSTER_VERSION) < version;
-    const old = [...this.shown].find(([, identity]) => isOld(identity))?.[0];
+    const old = [...this.peerIdentities].find(([, identity]) => isOld(identity))?.[0];
     const fault = `${old} has not shown that it knows cluster version ${version}`;
     return old && `${fault}: start a newer Balsa there`;
   }
 
   /** What the present process of each other member has shown. */
-  get shown(): ReadonlyMap<NodeId, PeerIdentity | undefined> {
+  get peerIdentities(): ReadonlyMap<NodeId, PeerIdentity | undefined> {
     return new Map(this.#context.members.peers.map((peer) => [peer, this.#answering.get(peer)]));
   }
 
@@ -397,7 +397,7 @@ export class PeerValidation {
       const [next] = answers;
       if (next === undefined) return void this.#waiting.delete(nodeId);
       if (!this.#isMarked(nodeId, next.term)) {
-        // If the disks are not compared yet, `met` continues from here.
+        // If the disks are not compared yet, `handshakeAnswered` continues from here.
         const hasMark = this.#disks.current.marks.has(nodeId);
         if (hasMark && this.isSettled(nodeId)) this.#storeTerm(nodeId, next.term);
         return;
@@ -420,7 +420,7 @@ export class PeerValidation {
  */
 function compared(
   disks: KnownDisks,
-  { identity, term, compared: they }: Meeting,
+  { identity, term, compared: they }: Handshake,
   isKnown: boolean,
 ): KnownDisks {
   const { nodeId, diskId, incarnation } = identity;

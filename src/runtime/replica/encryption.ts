@@ -31,16 +31,18 @@ export function nextKey({
   | { readonly keyId: string; readonly lackedBy: readonly string[] }
   | undefined {
   const own = encryption?.keyIds ?? [];
-  const others = [...validation.shown];
+  const others = [...validation.peerIdentities];
   const lackingMembers = (id: string) =>
     others.flatMap(([other, peer]) => (peer?.keyIds?.includes(id) === true ? [] : other));
   // The first key may be an older one: a new log need not wait until all members have the newest.
   const first =
-    state.keys.length === 0 ? own.findLast((id) => lackingMembers(id).length === 0) : undefined;
+    state.encryptionKeys.length === 0
+      ? own.findLast((id) => lackingMembers(id).length === 0)
+      : undefined;
   // A leader whose file was forgotten must not begin a log in plain that the others would encrypt.
   const keyId = first ?? own.at(-1) ?? others.flatMap(([, peer]) => peer?.keyIds?.at(-1) ?? [])[0];
   if (keyId === undefined || state.clusterVersion < SINCE_VERSION.encryption) return undefined;
-  if (state.keys.some((known) => known.keyId === keyId)) return undefined;
+  if (state.encryptionKeys.some((known) => known.keyId === keyId)) return undefined;
   const lackedBy = lackingMembers(keyId);
   return { keyId, lackedBy: own.length === 0 ? [nodeId, ...lackedBy] : lackedBy };
 }

@@ -56,7 +56,7 @@ function flag(fact: unknown): number {
 }
 
 /** What the gauges of the log are computed from, each time that they are read. */
-export interface LogView {
+export interface LogStatistics {
   readonly input: RetentionInput;
   readonly snapshots: SnapshotStatus;
   readonly compacted: Pick<CompactedLog, "counters" | "fragmentation">;
@@ -65,7 +65,7 @@ export interface LogView {
 type Segments = readonly SegmentStatus[];
 
 /** Adds the gauges of the log; `view` is absent before the log is recovered. */
-export function addLogGauges(metrics: NodeMetrics, view: () => LogView | undefined): void {
+export function addLogGauges(metrics: NodeMetrics, view: () => LogStatistics | undefined): void {
   const { gauge, counted } = readersOf(metrics, view);
   gauge("segments", "Segments held, by state.", ({ input }) => byState(input));
   gauge("log_size_bytes", "Bytes of all segments.", ({ input }) => bytesOf(retained(input)));
@@ -133,7 +133,7 @@ function byState({ segments, compacted }: RetentionInput): readonly Series[] {
   return [...counts, { labels: { state: "compacted" }, value: compacted.length }];
 }
 
-function compressed({ input: { segments, compacted } }: LogView): Segments {
+function compressed({ input: { segments, compacted } }: LogStatistics): Segments {
   return [...compacted, ...segments].filter(({ storedBytes }) => storedBytes !== undefined);
 }
 
@@ -144,7 +144,7 @@ function backlog({ settings, segments, compactedTo }: RetentionInput): number {
   );
 }
 
-function fragmentation({ input }: LogView): number {
+function fragmentation({ input }: LogStatistics): number {
   const whole = retained(input).filter(({ state }) => state === "sealed");
   if (whole.length === 0) return 0;
   const small = whole.filter(({ bytes }) => bytes * 2 < input.settings.segmentBytes);
@@ -152,7 +152,7 @@ function fragmentation({ input }: LogView): number {
 }
 
 /** What the gauges of a replica are computed from, each time that they are read. */
-export interface ReplicaView {
+export interface ReplicaStatistics {
   readonly log: Pick<WriteAheadLog, "tail" | "segments" | "offsetAfter">;
   /** Entries taken from clients and not decided yet. */
   readonly pendingProposals: number;
@@ -172,7 +172,7 @@ export interface ReplicaView {
  */
 export function addReplicaGauges(
   metrics: NodeMetrics,
-  view: () => ReplicaView | undefined,
+  view: () => ReplicaStatistics | undefined,
   freeBytes: () => number | undefined,
 ): void {
   const { gauge, counted } = readersOf(metrics, view);
@@ -208,7 +208,7 @@ export function addReplicaGauges(
 }
 
 /** Never reads the disk: for an entry within a sealed segment, the offset where that begins. */
-function offsetAfter(log: ReplicaView["log"], index: LogIndex): number {
+function offsetAfter(log: ReplicaStatistics["log"], index: LogIndex): number {
   const segments = log.segments();
   const holding = segments.find(({ firstIndex, lastIndex }) => {
     return firstIndex <= index && index <= lastIndex;

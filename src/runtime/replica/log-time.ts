@@ -31,7 +31,7 @@ interface Reading {
  */
 export class LogTime {
   readonly #context: NodeContext;
-  readonly #validation: Pick<PeerValidation, "meeting">;
+  readonly #validation: Pick<PeerValidation, "handshake">;
   readonly #others = new Map<NodeId, Reading>();
   /** The log's time when the monotonic clock shows 0; absent until it is needed. */
   #originMs: number | undefined;
@@ -49,7 +49,7 @@ export class LogTime {
   #confirmedSinceMs: number | undefined;
   #askedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: NodeContext, validation: Pick<PeerValidation, "meeting">) {
+  constructor(context: NodeContext, validation: Pick<PeerValidation, "handshake">) {
     this.#context = context;
     this.#validation = validation;
   }
@@ -76,7 +76,7 @@ export class LogTime {
   }
 
   /**
-   * Asks the voters whose clocks are not known: older programs send their time only in meetings. A
+   * Asks the voters whose clocks are not known: older programs send their time only in handshakes. A
    * leader calls it every second.
    */
   askOthers(): void {
@@ -187,7 +187,7 @@ export class LogTime {
   async #ask(peer: NodeId): Promise<void> {
     // The time of a voter that cannot be reached stays unknown.
     const answer = await this.#context.transport
-      .meet(peer, this.#validation.meeting(peer), ASK_TIMEOUT_MS)
+      .meet(peer, this.#validation.handshake(peer), ASK_TIMEOUT_MS)
       .catch(() => undefined);
     if (answer?.wallMs !== undefined) this.heard(peer, answer.wallMs);
   }

@@ -253,7 +253,7 @@ export class PeerConfirmations {
   confirmTerm(peer: NodeId, term: Term): void {
     const { core, transport, validation } = this.#context;
     this.#ask(`term of ${peer}`, async () => {
-      const ours = validation.meeting(peer);
+      const ours = validation.handshake(peer);
       const { term: onDisk = 0 } = await transport.meet(peer, ours, ASK_TIMEOUT_MS);
       if (onDisk >= term) core.post({ type: "termConfirmed", term: onDisk as Term });
     });

@@ -9,7 +9,7 @@ import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { StampInput } from "../../storage/types.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import type { NodeContext } from "../context.ts";
-import type { LeaderView } from "./leader-view.ts";
+import type { Leadership } from "./leadership.ts";
 import type { LogTime } from "./log-time.ts";
 import type { Expectation, Settle } from "../node-api.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
@@ -23,7 +23,7 @@ export interface ReplicaContext extends NodeContext {
   readonly core: Core;
   readonly validation: PeerValidation;
   readonly time: LogTime;
-  readonly leader: LeaderView;
+  readonly leader: Leadership;
   readonly directory: DataDirectory;
   readonly log: WriteAheadLog;
   readonly compacted: CompactedLog;

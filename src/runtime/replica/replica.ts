@@ -24,9 +24,9 @@ import { memberFacts, type NodeContext, termRunsText, type Tracer } from "../con
 import { CoreLoop, Effects } from "./core-loop.ts";
 import { keysWith, needKeys } from "./encryption.ts";
 import { EntryRepair, Scrubber } from "./entry-repair.ts";
-import type { ReplicaView } from "./gauges.ts";
+import type { ReplicaStatistics } from "./gauges.ts";
 import { KeyIndex } from "./reads/key-index.ts";
-import { LeaderView } from "./leader-view.ts";
+import { Leadership } from "./leadership.ts";
 import { LogTime } from "./log-time.ts";
 import { originOf, type RestoredState, restoreState } from "./maintenance/checkpoints.ts";
 import { Cleaner, TransferPins } from "./maintenance/cleaner.ts";
@@ -34,7 +34,7 @@ import { LogMaintenance } from "./maintenance/log-maintenance.ts";
 import { RemoteTier } from "./maintenance/remote-tier.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./maintenance/retention.ts";
 import { MemberChanges } from "./members/member-changes.ts";
-import { Names } from "./appends/names.ts";
+import { Cursors } from "./appends/cursors.ts";
 import type { NodeStatus } from "../node-api.ts";
 import { PeerMessages } from "./peer-messages.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
@@ -54,13 +54,13 @@ import { Unrepaired } from "./unrepaired.ts";
  */
 export class Replica {
   readonly core: CoreLoop;
-  readonly leader: LeaderView;
+  readonly leader: Leadership;
   readonly messages: PeerMessages;
   readonly proposals: ProposalQueue;
-  readonly names: Names;
+  readonly cursors: Cursors;
   readonly transfer: LeadershipTransfer;
   readonly reader: LogReader;
-  readonly keys: KeyIndex;
+  readonly keyIndex: KeyIndex;
   readonly maintenance: LogMaintenance;
   readonly members: MemberChanges;
   readonly snapshotSender: SnapshotSender;
@@ -80,7 +80,7 @@ export class Replica {
   #configuration: Configuration | undefined;
   #wasMember: boolean;
   /** The keys that this node has shown to have. */
-  #keys: readonly KeyInForce[] = [];
+  #encryptionKeys: readonly KeyInForce[] = [];
   /** The corruption that was last traced as not repaired. */
   #unrepaired: string | undefined;
   #started = false;
@@ -90,20 +90,20 @@ export class Replica {
     const { scrubBytesPerSecond } = context.options;
     this.#context = context;
     this.#restored = restored;
-    this.#keys = restored.state.keys;
+    this.#encryptionKeys = restored.state.encryptionKeys;
     this.core = core;
     this.leader = context.leader;
     this.reader = new LogReader(context);
-    this.keys = new KeyIndex(context, this.reader, () => this.#cleaner.wake());
-    this.proposals = new ProposalQueue(context, this.reader.gate, this.keys);
-    this.names = new Names(context, this.proposals, this.reader.gate);
+    this.keyIndex = new KeyIndex(context, this.reader, () => this.#cleaner.wake());
+    this.proposals = new ProposalQueue(context, this.reader.gate, this.keyIndex);
+    this.cursors = new Cursors(context, this.proposals, this.reader.gate);
     this.transfer = new LeadershipTransfer(context, this.proposals);
     this.messages = new PeerMessages(context);
     const pins = new TransferPins(
       () => MAX_HELD_BACK_SEGMENTS * this.proposals.settings.segmentBytes,
     );
     const tier = new RemoteTier(context, this.proposals, () => this.#cleaner.wake());
-    this.#cleaner = new Cleaner(context, pins, tier, this.keys);
+    this.#cleaner = new Cleaner(context, pins, tier, this.keyIndex);
     this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
@@ -142,7 +142,7 @@ export class Replica {
     traceCorrupt(tracer, log.faulty);
     const { changes, state } = restored;
     const remote = remoteLogOf(node, directory, state);
-    needKeys({ ...node, compacted, log, remote }, keysWith(state.keys, changes), changes);
+    needKeys({ ...node, compacted, log, remote }, keysWith(state.encryptionKeys, changes), changes);
     const configuration = restored.configurations.at(-1);
     if (configuration !== undefined) members.changed(configuration);
     const ignored = members.ignoredVoters;
@@ -156,7 +156,7 @@ export class Replica {
       core,
       validation,
       time: new LogTime(node, validation),
-      leader: new LeaderView(node.members),
+      leader: new Leadership(node.members),
       directory,
       log,
       compacted,
@@ -193,14 +193,14 @@ export class Replica {
       settled: log.segments().findLast(({ state }) => state === "sealed")?.lastIndex,
     });
     this.snapshotReceiver.start();
-    this.keys.applied();
+    this.keyIndex.applied();
     this.maintenance.start(this.#restored);
     for (const peer of members.peers) {
       const admitted = this.#context.validation.isAdmitted(peer);
       core.post({ type: "peerAdmitted", peer, admitted });
     }
     this.#entryRepair.start();
-    this.fileRepair.look();
+    this.fileRepair.repairIfCorrupt();
     this.#scrubber?.start();
     tracer.trace("node.ready", { lastIndex: last.index, term: currentTerm });
   }
@@ -271,10 +271,10 @@ export class Replica {
   }
 
   /** What the metrics of the replica are computed from. */
-  view(): ReplicaView {
+  view(): ReplicaStatistics {
     const { core, log, state } = this.#context;
     const { peers, commitIndex, appliedIndex } = core.status();
-    const groups = state.names.all().filter(({ kind }) => kind === "group");
+    const groups = state.cursors.all().filter(({ kind }) => kind === "group");
     const atStart = this.#restored.committed?.index ?? 0;
     return {
       log,
@@ -301,7 +301,7 @@ export class Replica {
     this.members.stop(error);
     this.transfer.stop(error);
     this.proposals.close(error);
-    this.keys.stop();
+    this.keyIndex.stop();
     this.reader.close();
   }
 
@@ -324,7 +324,7 @@ export class Replica {
       this.maintenance.steppedDown();
     }
     this.proposals.leaderChanged(led);
-    this.names.leaderChanged(led);
+    this.cursors.leaderChanged(led);
     this.transfer.leaderChanged();
     this.members.leaderChanged();
     if (!led && leads) this.#entryRepair.askAgain();
@@ -345,7 +345,7 @@ export class Replica {
     this.proposals.acknowledge(index, term);
     this.transfer.applied(index);
     this.reader.applied(term === leader.term);
-    this.keys.applied();
+    this.keyIndex.applied();
     core.post({ type: "applied", index });
     this.maintenance.applied();
     this.proposals.openSoon();
@@ -372,9 +372,9 @@ export class Replica {
 
   #followKeys(): void {
     const { fail, state, tracer } = this.#context;
-    const { keys } = state;
-    if (keys === this.#keys) return;
-    this.#keys = keys;
+    const keys = state.encryptionKeys;
+    if (keys === this.#encryptionKeys) return;
+    this.#encryptionKeys = keys;
     try {
       needKeys(this.#context, keys);
       tracer.trace("key.changed", { ...keys.at(-1) });
@@ -388,7 +388,7 @@ export class Replica {
     this.#configuration = configuration;
     this.#wasMember ||= this.#isMember();
     this.members.applied();
-    this.members.look();
+    this.members.advance();
     this.#context.validation.membersCommitted(configuration.membership).catch(this.#context.fail);
   }
 
@@ -409,7 +409,7 @@ export class Replica {
       state.install(decodeStateImage(image), { index: last.index, nextOffset });
     if (!keepSuffix) this.#applier.reset();
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
-    this.keys.applied();
+    this.keyIndex.applied();
     this.maintenance.stateReplaced();
     this.reader.applied(false);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
@@ -437,7 +437,7 @@ class LogEvents implements LogListener {
     this.#context.fail(error);
   }
 
-  damaged(entries: readonly FaultyEntry[]): void {
+  corruptionFound(entries: readonly FaultyEntry[]): void {
     traceCorrupt(this.#context.tracer, entries);
     this.replica?.corruptionFound();
   }
@@ -507,7 +507,7 @@ async function recoverLog(
   const hasPeers = members.peers.length > 0 || disks.current.marks.size > 0;
   const offsetAfter = (index: LogIndex) =>
     index <= log.start.last.index ? log.start.nextOffset : log.offsetAfter(index);
-  const corruptionFound = () => events.replica?.fileRepair.look();
+  const corruptionFound = () => events.replica?.fileRepair.repairIfCorrupt();
   const compacted = await CompactedLog.open({
     fileSystem,
     directory: join(options.dataDirectory, SNAPSHOT_DIRECTORY),

@@ -126,7 +126,9 @@ export class Unrepaired {
     const { directory, state } = this.#parts;
     return directory.checkpoints
       .list()
-      .some((one) => one.damage === undefined && one.index >= index && index <= state.appliedIndex);
+      .some(
+        (one) => one.corruption === undefined && one.index >= index && index <= state.appliedIndex,
+      );
   }
 
   #statusOf(entry: FaultyEntry): CorruptionStatus {
@@ -174,7 +176,7 @@ export class Unrepaired {
   }
 
   #statusOfFiles(): CorruptionStatus | undefined {
-    const [first] = this.#parts.compacted.damage;
+    const [first] = this.#parts.compacted.corruption;
     if (first === undefined || !this.#areFilesLost) return undefined;
     const place = `${first.file}, byte ${first.position}`;
     const what = `the compacted log is corrupt (${place}), and no other node has it intact`;

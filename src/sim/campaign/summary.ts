@@ -1,7 +1,7 @@
 import type { CheckLabel } from "../checkers/check.ts";
 import { outcomeOf } from "../checkers/index.ts";
 import { replayLine } from "../options.ts";
-import { RARE_STATE_NAMES, type RareState } from "../rare-states/names.ts";
+import { RARE_STATE_NAMES, type RareState } from "../rare-states/list.ts";
 import type { RunResult } from "../run.ts";
 
 /** A run that violated a check, and the command that repeats it. */

@@ -80,11 +80,11 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
       (event === "node.halted" || !ENDS_ONLY.has(fault));
     const excused = faults?.some(explains) ?? true;
     if (kind !== "invariant" && excused) continue;
-    const damaged = event === "entry.damaged" ? `entry ${index}` : `${facts["file"]}`;
+    const corrupt = event === "entry.damaged" ? `entry ${index}` : `${facts["file"]}`;
     const what =
       event === "node.halted"
         ? `has halted (${kind}): ${reason}`
-        : `finds ${damaged} corrupt, and no fault has corrupted its disk`;
+        : `finds ${corrupt} corrupt, and no fault has corrupted its disk`;
     found.add(`${node} ${what}`, { timeMs: time, nodes: [node] });
   }
 }

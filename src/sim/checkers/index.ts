@@ -16,7 +16,7 @@ import { withoutFinalLog } from "./final-log.ts";
 import { oneLeader } from "./leaders.ts";
 import { newestOfKey, realTime } from "./real-time.ts";
 import { members } from "./members.ts";
-import { conditions, names } from "./names.ts";
+import { conditions, names } from "./cursors.ts";
 import { delivery, finishedWork, imports, rightCluster, surprises } from "./programs.ts";
 import { monotone, sessionOrder, staleBound } from "./sessions.ts";
 import { liveness, promptness, refusals, stability } from "./stability.ts";

@@ -22,7 +22,7 @@ export const oneLeader = defineCheck({
 });
 
 /** Faults that may destroy a node's hard state. */
-const DAMAGE: ReadonlySet<string> = new Set(["bit-rot", "missing-file", "truncated-file"]);
+const CORRUPTING: ReadonlySet<string> = new Set(["bit-rot", "missing-file", "truncated-file"]);
 
 /** The leader of a term, and the node that reported it first. */
 interface Leader {
@@ -72,12 +72,12 @@ function checkProgress(
     const incarnation = factOf(traced, "incarnation") ?? before?.incarnation;
     const earlier = before?.incarnation;
     // A node that lost its hard state begins again as a non-voter.
-    const damaged = faults.some(
+    const corrupt = faults.some(
       ({ kind, atMs, mayHalt, wiped }) =>
         atMs <= time &&
-        ((DAMAGE.has(kind) && mayHalt?.includes(node)) || wiped?.includes(node) === true),
+        ((CORRUPTING.has(kind) && mayHalt?.includes(node)) || wiped?.includes(node) === true),
     );
-    if (earlier !== undefined && incarnation !== undefined && incarnation <= earlier && !damaged)
+    if (earlier !== undefined && incarnation !== undefined && incarnation <= earlier && !corrupt)
       reportFall("incarnation", earlier, incarnation);
     processes.set(node, { incarnation, term, committed: 0, applied: 0 });
     return;

@@ -215,7 +215,7 @@ export const liveness = defineCheck({
       });
     }
     for (const request of recovery.unanswered ?? []) found.add(`${request} is never answered`, {});
-    for (const file of recovery.unmended ?? [])
+    for (const file of recovery.unrepaired ?? [])
       found.add(`${file} is still corrupt, and another node could repair it`, {});
     for (const reason of recovery.unread ?? []) found.add(`cannot read the log of ${reason}`, {});
   },

@@ -3,7 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import type { AppendOperation } from "../history.ts";
 import type { SimHost } from "../host.ts";
-import type { ClientEvent } from "../rare-states/names.ts";
+import type { ClientEvent } from "../rare-states/list.ts";
 import { drawBatch } from "./batch.ts";
 import type { Operations } from "./operations.ts";
 import type { SingleCalls } from "./single-calls.ts";

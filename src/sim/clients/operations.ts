@@ -2,7 +2,7 @@ import { setMaxListeners } from "node:events";
 import type { LogError } from "../../common/errors.ts";
 import type { AppendOperation, KeyRead, ReadOperation, RunRecord, TrimOrder } from "../history.ts";
 import type { ProgramsRecord } from "../programs-record.ts";
-import type { ClientEvent } from "../rare-states/names.ts";
+import type { ClientEvent } from "../rare-states/list.ts";
 import type { Simulation } from "../simulation.ts";
 import type { DrawnBatch } from "./batch.ts";
 

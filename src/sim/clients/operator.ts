@@ -1,7 +1,7 @@
 import type { Admin, LogSettings } from "../../client/admin.ts";
 import { LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
-import type { ClientEvent } from "../rare-states/names.ts";
+import type { ClientEvent } from "../rare-states/list.ts";
 import { Program, type Run } from "./program.ts";
 
 const PAUSE_MS_MAX = 6000;

@@ -1,7 +1,7 @@
 import type { LogError } from "../../common/errors.ts";
 import type { AppendStreamRequest, AppendStreamResponse } from "../../wire/log-messages.ts";
 import type { CallObserver } from "../calls/network.ts";
-import type { ClientEvent } from "../rare-states/names.ts";
+import type { ClientEvent } from "../rare-states/list.ts";
 
 /** Counts the rare states of a program's producer, from the messages on its link. */
 export class ProducerStates implements CallObserver {

@@ -28,7 +28,7 @@ export class SimDisk {
   /** Limit for the bytes of all files. A write beyond it is short and fails with ENOSPC. */
   capacityBytes = Number.POSITIVE_INFINITY;
   /** A test or fault has changed, cut or removed a file. */
-  damaged = false;
+  corrupt = false;
 
   constructor(timing?: Timing) {
     this.#timing = timing;
@@ -167,7 +167,7 @@ export class SimDisk {
 
   /** Corrupts the file, on the device and in the page cache. */
   patch(path: string, position: number, bytes: Uint8Array): void {
-    this.damaged = true;
+    this.corrupt = true;
     this.#inode(path).edit((content) => content.write(bytes, position));
   }
 
@@ -180,7 +180,7 @@ export class SimDisk {
 
   /** Cuts the file to `length`, or extends it with zeros. */
   cut(path: string, length: number): void {
-    this.damaged = true;
+    this.corrupt = true;
     this.#inode(path).edit((content) => content.resize(length));
   }
 
@@ -190,7 +190,7 @@ export class SimDisk {
   }
 
   remove(path: string): void {
-    this.damaged = true;
+    this.corrupt = true;
     this.#inode(path);
     parentAt(this.#root, path)?.edit(nameOf(path), undefined);
   }

@@ -257,7 +257,7 @@ function isVictim(simulation: Simulation, host: SimHost): boolean {
 
 /** Whether the corruption of the node's disk may be such that the node halts for good. */
 export function isPerhapsLost(simulation: Simulation, host: SimHost): boolean {
-  return isVictim(simulation, host) && host.disk.damaged;
+  return isVictim(simulation, host) && host.disk.corrupt;
 }
 
 /** Whether the voters can go on without the node, where members change. */

@@ -76,7 +76,7 @@ export function canLoseDisk(simulation: Simulation): boolean {
     membership.voters.length > 2 &&
     members.every(
       ({ wiped, disk }) =>
-        !wiped && !disk.damaged && disk.files().some((path) => path.startsWith("data/log/")),
+        !wiped && !disk.corrupt && disk.files().some((path) => path.startsWith("data/log/")),
     ) &&
     isNothingChanging(simulation)
   );

@@ -108,7 +108,7 @@ function findSpare({ random, simulation }: FaultInjection): SimHost | undefined 
 function giveNewDisk(injection: FaultInjection, host: SimHost): void {
   if (host.process.alive) injection.endProcess(host, "kill");
   host.disk.wipe();
-  host.disk.damaged = false;
+  host.disk.corrupt = false;
   host.disk.capacityBytes = Number.POSITIVE_INFINITY;
   host.wiped = false;
   host.joins = true;
@@ -122,7 +122,7 @@ function add(injection: FaultInjection, host: SimHost, added: () => void): void 
   const lacksKey = simulation.encryption?.provide(host.nodeId) === true;
   if (lacksKey && host.process.alive) injection.endProcess(host, "kill");
   const isNew = host.disk.files().length === 0;
-  if (host.wiped || host.disk.damaged || (!isNew && !host.process.alive && random.next() < 0.5))
+  if (host.wiped || host.disk.corrupt || (!isNew && !host.process.alive && random.next() < 0.5))
     giveNewDisk(injection, host);
   const start = (): void => {
     if (!host.process.alive && !injection.isKeptDown(host)) simulation.start(host);

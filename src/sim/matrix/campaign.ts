@@ -8,7 +8,7 @@ import {
 } from "./entry-cell.ts";
 import {
   CORRUPT_NODE,
-  damagesOf,
+  faultsOf,
   type FileCorruptionKind,
   type FileResult,
   runFileCell,
@@ -56,11 +56,11 @@ export class CellRunner {
       }
       return { cells: "matrix", results };
     }
-    const damages = damagesOf(image, CORRUPT_NODE, corruptionOf(kind));
+    const faults = faultsOf(image, CORRUPT_NODE, corruptionOf(kind));
     const results: FileResult[] = [];
     for (const number of numbers) {
-      const damage = damages[number];
-      if (damage !== undefined) results.push(await runFileCell(image, damage, number + 1));
+      const fault = faults[number];
+      if (fault !== undefined) results.push(await runFileCell(image, fault, number + 1));
       await between();
     }
     return { cells: "files", results };
@@ -69,7 +69,7 @@ export class CellRunner {
 
 /** The number of cases of a kind; they are numbered from 0. */
 export function cellCount(image: ClusterImage, kind: CellKind): number {
-  return isFileKind(kind) ? damagesOf(image, CORRUPT_NODE, corruptionOf(kind)).length : PATTERNS;
+  return isFileKind(kind) ? faultsOf(image, CORRUPT_NODE, corruptionOf(kind)).length : PATTERNS;
 }
 
 export function isFileKind(kind: CellKind): kind is FileCellKind {

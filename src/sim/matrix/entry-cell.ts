@@ -29,7 +29,7 @@ export async function runMatrixCell(
   const { recoverable, lost } = patternOf(pattern);
   const four = entriesOf(image, variant);
   const cluster = new RestartedCluster(image, pattern + 1);
-  damage(cluster, four, pattern);
+  corruptEntries(cluster, four, pattern);
   cluster.start();
   const gone = lost.flatMap((entry) => four[entry] ?? []);
   const failure =
@@ -40,7 +40,11 @@ export async function runMatrixCell(
   return { variant, pattern, recoverable, failure };
 }
 
-function damage(cluster: RestartedCluster, four: readonly PlacedEntry[], pattern: number): void {
+function corruptEntries(
+  cluster: RestartedCluster,
+  four: readonly PlacedEntry[],
+  pattern: number,
+): void {
   for (const [node, { disk }] of cluster.simulation.hosts.entries())
     for (const [entry, { file, position, length }] of four.entries())
       if (isCorrupt(pattern, entry, node)) {

@@ -15,7 +15,7 @@ const FILE_OUTCOMES = ["clean", "repaired", "reported", "halt"] as const;
 export type FileOutcome = (typeof FILE_OUTCOMES)[number];
 
 export interface FileResult {
-  readonly damage: FileCorruption;
+  readonly fault: InflictedFault;
   readonly outcome: FileOutcome;
   /** What is wrong; absent when the case passes. */
   readonly failure: string | undefined;
@@ -34,24 +34,24 @@ export const CORRUPT_NODE = "n1";
  */
 export async function runFileCell(
   image: ClusterImage,
-  damage: FileCorruption,
+  fault: InflictedFault,
   seed: number,
 ): Promise<FileResult> {
   const cluster = new RestartedCluster(image, seed);
   const host = cluster.host(CORRUPT_NODE);
-  inflict(host.disk, damage);
+  inflict(host.disk, fault);
   const noticed = everythingWasRead(cluster);
   cluster.start();
   await cluster.simulation.runUntil(noticed, NOTICED_WITHIN_MS);
   const { halted } = host;
-  const reported = { nodeId: CORRUPT_NODE, file: damage.file };
+  const reported = { nodeId: CORRUPT_NODE, file: fault.file };
   const named = isNamed(cluster, reported);
   const failure =
     (halted && whyNotNamed(halted)) ?? (await whyNotWhole(cluster, named ? reported : undefined));
   if (host.halted !== halted)
-    return { damage, outcome: "halt", failure: `halted late: ${statesOf(cluster)}` };
-  const remains = named && (await verifies(host, damage.file)) !== undefined;
-  return { damage, outcome: remains ? "reported" : outcomeOf(cluster, host), failure };
+    return { fault, outcome: "halt", failure: `halted late: ${statesOf(cluster)}` };
+  const remains = named && (await verifies(host, fault.file)) !== undefined;
+  return { fault, outcome: remains ? "reported" : outcomeOf(cluster, host), failure };
 }
 
 /** Whether the scrubber of every running node has read its whole disk. */
@@ -106,12 +106,12 @@ function outcomeOf({ simulation }: RestartedCluster, { nodeId, halted }: SimHost
 }
 
 /** One thing that is wrong with one file. */
-export type FileCorruption =
+export type InflictedFault =
   | { readonly kind: "flip"; readonly file: string; readonly position: number }
   | { readonly kind: "cut"; readonly file: string; readonly length: number }
   | { readonly kind: "missing"; readonly file: string };
 
-export type FileCorruptionKind = FileCorruption["kind"];
+export type FileCorruptionKind = InflictedFault["kind"];
 
 const SNAPSHOTS = `${DATA_DIRECTORY}/${SNAPSHOT_DIRECTORY}/`;
 
@@ -120,13 +120,13 @@ const SNAPSHOTS = `${DATA_DIRECTORY}/${SNAPSHOT_DIRECTORY}/`;
  * the other images only the files that the plain one lacks are flipped and cut: those beside a
  * trimmed or compacted log, and compressed ones.
  */
-export function damagesOf(
+export function faultsOf(
   image: ClusterImage,
   nodeId: string,
   kind: FileCorruptionKind,
-): readonly FileCorruption[] {
+): readonly InflictedFault[] {
   const files = [...(image.disks.get(nodeId) ?? [])];
-  return files.flatMap(([file, { length }]): readonly FileCorruption[] => {
+  return files.flatMap(([file, { length }]): readonly InflictedFault[] => {
     if (kind === "missing") return [{ kind, file }];
     if (!isOfItsOwn(image, file)) return [];
     const places = Array.from({ length }, (_, at) => at);
@@ -141,18 +141,18 @@ function isOfItsOwn({ kind, compressedFiles }: ClusterImage, file: string): bool
   return kind === "compressed" ? compressedFiles.has(file) : file.startsWith(SNAPSHOTS);
 }
 
-export function inflict(disk: SimDisk, damage: FileCorruption): void {
-  const { file } = damage;
-  if (damage.kind === "missing") disk.remove(file);
-  else if (damage.kind === "cut") disk.cut(file, damage.length);
-  else disk.flip(file, damage.position, 1 << (damage.position % 8));
+export function inflict(disk: SimDisk, fault: InflictedFault): void {
+  const { file } = fault;
+  if (fault.kind === "missing") disk.remove(file);
+  else if (fault.kind === "cut") disk.cut(file, fault.length);
+  else disk.flip(file, fault.position, 1 << (fault.position % 8));
 }
 
 /** `flip data/log/….log:218`, as the command prints and takes it. */
-export function corruptionText(damage: FileCorruption): string {
-  if (damage.kind === "missing") return `missing ${damage.file}`;
-  const at = damage.kind === "flip" ? damage.position : damage.length;
-  return `${damage.kind} ${damage.file}:${at}`;
+export function corruptionText(fault: InflictedFault): string {
+  if (fault.kind === "missing") return `missing ${fault.file}`;
+  const at = fault.kind === "flip" ? fault.position : fault.length;
+  return `${fault.kind} ${fault.file}:${at}`;
 }
 
 /** The results of many cases of one node's files. */
@@ -170,8 +170,8 @@ export function countFiles(results: readonly FileResult[]): FileCounts {
     repaired: ended("repaired"),
     reported: ended("reported"),
     halt: ended("halt"),
-    failures: results.flatMap(({ damage, failure }) =>
-      failure === undefined ? [] : [`${corruptionText(damage)}: ${failure}`],
+    failures: results.flatMap(({ fault, failure }) =>
+      failure === undefined ? [] : [`${corruptionText(fault)}: ${failure}`],
     ),
   };
 }

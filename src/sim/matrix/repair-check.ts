@@ -74,8 +74,9 @@ export function truncated({ simulation, image }: RestartedCluster): string | und
 function noCorruption(hosts: readonly SimHost[]): boolean {
   return hosts.every(({ node }) => {
     const raft = node?.status().raft;
-    const { checkpoints = [], damaged = [] } = node?.lifecycle.snapshots() ?? {};
-    const beside = damaged.length + checkpoints.filter(({ damage }) => damage !== undefined).length;
+    const { checkpoints = [], corrupt = [] } = node?.lifecycle.snapshots() ?? {};
+    const beside =
+      corrupt.length + checkpoints.filter(({ corruption }) => corruption !== undefined).length;
     return raft !== undefined && raft.firstFaulty === undefined && beside === 0;
   });
 }

@@ -3,7 +3,7 @@ import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { BoundarySide, CrashPolicy, Fate } from "../disk/index.ts";
 import type { SimHost } from "../host.ts";
 import type { Ending, Watcher, Simulation } from "../simulation.ts";
-import type { CountRareState, RareState } from "./names.ts";
+import type { CountRareState, RareState } from "./list.ts";
 
 /** Rare states by the disk operation at which a process ends. */
 const PLACES: readonly (readonly [RegExp, RareState])[] = [

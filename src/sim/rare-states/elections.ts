@@ -4,7 +4,7 @@ import type { AppendEntries, AppendEntriesResult, Message } from "../../raft/ind
 import { isLeader, type SimHost } from "../host.ts";
 import type { DeliveredMessage, Delivery } from "../network.ts";
 import type { Watcher, Simulation } from "../simulation.ts";
-import type { CountRareState, RareState } from "./names.ts";
+import type { CountRareState, RareState } from "./list.ts";
 
 /** A pre-vote this soon after the stream closed did not wait for a timeout. */
 const EARLY_MS = 100;

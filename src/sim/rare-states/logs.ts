@@ -5,7 +5,7 @@ import type { BoundarySide } from "../disk/index.ts";
 import { isLeader, type SimHost } from "../host.ts";
 import type { Watcher } from "../simulation.ts";
 import type { Handlers } from "./elections.ts";
-import type { CountRareState, RareState } from "./names.ts";
+import type { CountRareState, RareState } from "./list.ts";
 
 const MANY_ENTRIES = 10;
 

@@ -6,7 +6,7 @@ import type { Simulation } from "../simulation.ts";
 import { BootStates, countingPolicy, CrashStates } from "./crashes.ts";
 import { ElectionStates, MessageStates } from "./elections.ts";
 import { MaintenanceStates, LogStates, MemberStates } from "./logs.ts";
-import type { RareState } from "./names.ts";
+import type { RareState } from "./list.ts";
 
 const CHECK_EVERY_MS = 250;
 const LEADERLESS_MS = 3000;
@@ -92,7 +92,7 @@ export class RareStates {
   }
 
   #checkRetention(leader: SimHost | undefined): void {
-    const reasons = new Set(leader?.node?.lifecycle.outlook().map(({ reason }) => reason));
+    const reasons = new Set(leader?.node?.lifecycle.retentionStatus().map(({ reason }) => reason));
     if (reasons.has("held back for a follower")) this.count("trim.heldBack");
     if (reasons.has("pinned by a transfer")) this.count("transfer.pinned");
   }

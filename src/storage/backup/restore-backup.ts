@@ -286,7 +286,7 @@ async function writeRecord<T>(
 /** There is no node yet that acts on these events. */
 const SILENT: Omit<LogListener, "failed"> = {
   persisted: () => undefined,
-  damaged: () => undefined,
+  corruptionFound: () => undefined,
   segmentRebuilt: () => undefined,
   segmentRolled: () => undefined,
   segmentSealed: () => undefined,

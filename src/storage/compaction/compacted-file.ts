@@ -84,11 +84,11 @@ export function encodeCompactedFooter(footer: CompactedFooter): Uint8Array {
 export function decodeCompactedFooter(
   bytes: Uint8Array,
   fileBytes: number,
-): CompactedFooter | "damaged" | "version" {
-  if (bytes.length !== COMPACTED_FOOTER_BYTES || MAGIC.compare(bytes, 0, 8) !== 0) return "damaged";
+): CompactedFooter | "corrupt" | "version" {
+  if (bytes.length !== COMPACTED_FOOTER_BYTES || MAGIC.compare(bytes, 0, 8) !== 0) return "corrupt";
   const view = viewOf(bytes);
-  if (view.getUint32(CRC_AT, true) !== crc32(bytes.subarray(0, CRC_AT))) return "damaged";
-  if (MAGIC.compare(bytes, CRC_AT + 4) !== 0) return "damaged";
+  if (view.getUint32(CRC_AT, true) !== crc32(bytes.subarray(0, CRC_AT))) return "corrupt";
+  if (MAGIC.compare(bytes, CRC_AT + 4) !== 0) return "corrupt";
   if (view.getUint32(8, true) !== COMPACTED_VERSION) return "version";
   if (view.getUint32(12, true) !== COMPACTED_INDEX_ENTRY_BYTES) return "version";
   const footer = {
@@ -107,14 +107,14 @@ export function decodeCompactedFooter(
   const { frameBytes, rows } = footer;
   const whole =
     frameBytes + rows * COMPACTED_INDEX_ENTRY_BYTES + COMPACTED_FOOTER_BYTES === fileBytes;
-  return whole ? footer : "damaged";
+  return whole ? footer : "corrupt";
 }
 
 /** Reads the footer of a file of `fileBytes`. */
 export async function readCompactedFooter(
   file: File,
   fileBytes: number,
-): Promise<CompactedFooter | "damaged" | "version"> {
+): Promise<CompactedFooter | "corrupt" | "version"> {
   const at = Math.max(0, fileBytes - COMPACTED_FOOTER_BYTES);
   return decodeCompactedFooter(await readAt(file, at, COMPACTED_FOOTER_BYTES), fileBytes);
 }

@@ -10,7 +10,7 @@ import { CompactedFiles } from "./compacted-files.ts";
 import {
   CompactedLogReader,
   CompactedLogScrubber,
-  type FoundFrames,
+  type CompactedFrames,
   locationOf,
 } from "./compacted-reader.ts";
 import { compactedInput, type CompactionTask, type MergeInput } from "./inputs.ts";
@@ -82,7 +82,7 @@ export class CompactedLog {
   /** The run under way and the ones that wait for it. An install aborts them. */
   readonly #runs = new Set<AbortController>();
   /** Corruption that is not repaired yet, by file and position. */
-  readonly #damage = new Map<string, CompactedCorruption>();
+  readonly #corruption = new Map<string, CompactedCorruption>();
   /**
    * Files that were absent or unreadable at start, by name. A file stays here after its repair,
    * because readers of the manifest before may still ask for it.
@@ -99,15 +99,15 @@ export class CompactedLog {
   private constructor(
     options: CompactedLogOptions,
     manifest: Manifest,
-    damage: readonly CompactedCorruption[],
+    corruption: readonly CompactedCorruption[],
     storedBytes: Map<string, number>,
   ) {
     this.#options = options;
     this.#manifest = manifest;
     this.#files = new CompactedFiles(options.fileSystem, options.directory);
-    this.#unusable = new Map(damage.map((one) => [one.file, one]));
+    this.#unusable = new Map(corruption.map((one) => [one.file, one]));
     this.#storedBytes = storedBytes;
-    for (const one of damage) this.#note(one);
+    for (const one of corruption) this.#note(one);
   }
 
   /**
@@ -119,12 +119,12 @@ export class CompactedLog {
     const { fileSystem, directory, hardState, peerRepair, notes } = options;
     const repairable = peerRepair !== undefined;
     const found = await findCompactedLog(fileSystem, directory, hardState, notes, repairable);
-    const { manifest = NOT_COMPACTED, damage, storedBytes } = found;
-    const opened = new CompactedLog(options, manifest, damage, storedBytes);
-    if (peerRepair !== undefined && found.manifest === undefined && damage.length > 0) {
+    const { manifest = NOT_COMPACTED, corruption, storedBytes } = found;
+    const opened = new CompactedLog(options, manifest, corruption, storedBytes);
+    if (peerRepair !== undefined && found.manifest === undefined && corruption.length > 0) {
       const { compactedTo: index = NOT_COMPACTED.index } = hardState.current;
       opened.#manifest = { ...manifest, index, nextOffset: await peerRepair.offsetAfter(index) };
-      opened.#lostManifest = damage[0];
+      opened.#lostManifest = corruption[0];
     }
     return opened;
   }
@@ -145,8 +145,8 @@ export class CompactedLog {
   }
 
   /** The corruption that is known and not repaired yet. */
-  get damage(): readonly CompactedCorruption[] {
-    return [...this.#damage.values()];
+  get corruption(): readonly CompactedCorruption[] {
+    return [...this.#corruption.values()];
   }
 
   /** Absent when it is lost. */
@@ -226,8 +226,8 @@ export class CompactedLog {
         this.#counters = { ...this.#counters, skipped: this.#counters.skipped + 1 };
         return result;
       }
-      if (result.kind === "damaged")
-        throw this.#met(new FileCorruption(result.path, result.position, result.what));
+      if (result.kind === "corrupt")
+        throw this.#reportCorrupt(new FileCorruption(result.path, result.position, result.what));
       await hardState.update({ compactedTo: order.index });
       this.#counters = withRun(this.#counters, result.counters);
       await this.#adopt(result.manifest);
@@ -272,7 +272,7 @@ export class CompactedLog {
     });
   }
 
-  /** Verifies about the next `maxBytes`; new corruption is in `damage` afterwards. */
+  /** Verifies about the next `maxBytes`; new corruption is in `corruption` afterwards. */
   async scrub(maxBytes: number): Promise<{ readonly bytes: number; readonly roundEnded: boolean }> {
     const file = this.#scrubber.next(this.#manifest.files);
     try {
@@ -286,7 +286,7 @@ export class CompactedLog {
       return { bytes, roundEnded: false };
     } catch (thrown) {
       if (!(thrown instanceof FileCorruption)) throw thrown;
-      this.#met(thrown);
+      this.#reportCorrupt(thrown);
       if (file === undefined) return { bytes: 0, roundEnded: true };
       this.#scrubber.skip(file);
       return { bytes: maxBytes, roundEnded: false };
@@ -299,7 +299,7 @@ export class CompactedLog {
    * @throws LogError (rejects) CORRUPT when the files must be whole and are not
    */
   async exportFiles(only: "whole" | "intact" = "whole"): Promise<CompactedExport> {
-    const [first] = this.damage;
+    const [first] = this.corruption;
     if (first !== undefined && (only === "whole" || this.#lostManifest !== undefined))
       throw corruptionError(first);
     const intact = this.#manifest.files.filter((file) => !this.#isCorrupt(file));
@@ -368,7 +368,7 @@ export class CompactedLog {
     files: readonly CompactedFile[],
     from: Offset,
     maxBytes: number,
-  ): Promise<{ readonly at: number; readonly frames: FoundFrames } | undefined> {
+  ): Promise<{ readonly at: number; readonly frames: CompactedFrames } | undefined> {
     this.#checkManifestIsKnown();
     for (let at = firstEndingAfter(files, from); at < files.length; at++) {
       const file = files[at] as CompactedFile;
@@ -385,14 +385,18 @@ export class CompactedLog {
     try {
       return await this.#opened(file, read);
     } catch (thrown) {
-      throw thrown instanceof FileCorruption ? this.#met(thrown) : thrown;
+      throw thrown instanceof FileCorruption ? this.#reportCorrupt(thrown) : thrown;
     }
   }
 
   async #opened<T>({ name }: CompactedFile, read: (opened: File) => Promise<T>): Promise<T> {
-    const damage = this.#unusable.get(name);
-    if (damage !== undefined)
-      throw new FileCorruption(join(this.#options.directory, name), damage.position, damage.what);
+    const corruption = this.#unusable.get(name);
+    if (corruption !== undefined)
+      throw new FileCorruption(
+        join(this.#options.directory, name),
+        corruption.position,
+        corruption.what,
+      );
     return this.#files.use(name, read);
   }
 
@@ -419,21 +423,24 @@ export class CompactedLog {
   }
 
   /** Notes corruption, unless the file is no longer in use. */
-  #met({ damage }: FileCorruption): LogError {
+  #reportCorrupt({ corruption }: FileCorruption): LogError {
     const { files, index } = this.#manifest;
-    if (damage.file === manifestName(index) || files.some(({ name }) => name === damage.file)) {
-      this.#note(damage);
+    if (
+      corruption.file === manifestName(index) ||
+      files.some(({ name }) => name === corruption.file)
+    ) {
+      this.#note(corruption);
       this.#options.peerRepair?.corruptionFound();
     }
-    return corruptionError(damage);
+    return corruptionError(corruption);
   }
 
-  #note(damage: CompactedCorruption): void {
-    this.#damage.set(`${damage.file} ${damage.position}`, damage);
+  #note(corruption: CompactedCorruption): void {
+    this.#corruption.set(`${corruption.file} ${corruption.position}`, corruption);
   }
 
   #isCorrupt({ name }: CompactedFile): boolean {
-    return this.damage.some(({ file }) => file === name);
+    return this.corruption.some(({ file }) => file === name);
   }
 
   /** Names of the files without known corruption, by SHA-256. */
@@ -490,7 +497,7 @@ export class CompactedLog {
   /** Shows a `manifest` whose files were all verified: no corruption is left. */
   #become(manifest: Manifest): void {
     this.#show(manifest);
-    this.#damage.clear();
+    this.#corruption.clear();
     this.#lostManifest = undefined;
   }
 
@@ -500,7 +507,8 @@ export class CompactedLog {
     this.#segments = undefined;
     const kept = new Set(manifest.files.map(({ name }) => name));
     for (const file of before.files) if (!kept.has(file.name)) this.#reader.forget(file);
-    for (const [key, { file }] of this.#damage) if (!kept.has(file)) this.#damage.delete(key);
+    for (const [key, { file }] of this.#corruption)
+      if (!kept.has(file)) this.#corruption.delete(key);
     for (const name of this.#storedBytes.keys())
       if (!kept.has(name)) this.#storedBytes.delete(name);
   }

@@ -48,7 +48,7 @@ interface Cursor extends Place {
   readonly after: LogIndex;
 }
 
-export interface FoundFrames {
+export interface CompactedFrames {
   readonly run: FrameRun;
   readonly nextOffset: Offset;
   /** The place after the last of them. */
@@ -89,7 +89,7 @@ export class CompactedLogReader {
     from: Offset,
     maxBytes: number,
     next?: LogIndex,
-  ): Promise<FoundFrames | undefined> {
+  ): Promise<CompactedFrames | undefined> {
     const start = await this.#placeBefore(opened, file, from, next);
     const isWanted = (view: DataView, at: number) =>
       next === undefined
@@ -132,7 +132,7 @@ export class CompactedLogReader {
     return (await this.indexEntries.floor(opened, file, "offset", atMost)) ?? firstIn(file);
   }
 
-  #remember(file: IndexedFile, { end, nextOffset, run }: FoundFrames): void {
+  #remember(file: IndexedFile, { end, nextOffset, run }: CompactedFrames): void {
     if (end.position >= file.frameBytes) return;
     this.#cursors.set(`${file.name} ${nextOffset}`, { ...end, after: run.last.index });
     const oldest = this.#cursors.keys().next();
@@ -152,7 +152,7 @@ async function readFrames(
   start: Place,
   maxBytes: number,
   wanted: Wanted,
-): Promise<FoundFrames | undefined> {
+): Promise<CompactedFrames | undefined> {
   let place = start;
   let size = Math.max(maxBytes, MIN_READ_BYTES) + INDEX_ENTRY_INTERVAL_BYTES;
   while (place.position < file.frameBytes) {
@@ -206,7 +206,7 @@ class Walk {
   }
 
   /** Takes the frames from here on that fit, and at least one. */
-  take(maxBytes: number): FoundFrames {
+  take(maxBytes: number): CompactedFrames {
     const from = this.#at;
     const prevChain = this.#chain;
     const first = headerIndexAt(this.#view, from);
@@ -255,7 +255,7 @@ class Walk {
 /** The location of the first of the frames. */
 export function locationOf(
   { name }: Pick<IndexedFile, "name">,
-  { run, end }: FoundFrames,
+  { run, end }: CompactedFrames,
 ): RecordLocation {
   const [bytes] = run.chunks;
   const header = bytes && decodeHeader(bytes, 0);

@@ -35,12 +35,12 @@ export interface CompressionTask {
  * - `done`: the compressed file is beside the plain one, verified and synced, as
  *   `deflateName(path)`. The owner of the plain file then replaces it (`takeDeflated`).
  * - `larger`: it would save less than an eighth. Nothing is left.
- * - `damaged`: the plain file differs from what its footer says. Nothing is left.
+ * - `corrupt`: the plain file differs from what its footer says. Nothing is left.
  * - `noRoom`: there may not be room for both files. Nothing was written.
  */
 export type CompressionResult =
   | { readonly kind: "done"; readonly logicalBytes: number; readonly storedBytes: number }
-  | { readonly kind: "larger" | "damaged" | "noRoom" };
+  | { readonly kind: "larger" | "corrupt" | "noRoom" };
 
 /** Read and compared at once. */
 const PIECE_BYTES = 1 << 20;
@@ -59,7 +59,7 @@ export async function compressFile(
     const room = (await fileSystem.freeBytes(directoryOf(path))) - task.keepFreeBytes;
     if (room < (await file.size())) return { kind: "noRoom" };
     const plain = await readFooterOf(file);
-    if (plain === undefined) return { kind: "damaged" };
+    if (plain === undefined) return { kind: "corrupt" };
     await removeDeflated(fileSystem, path);
     const result = await write(fileSystem, plain, task.blockBytes, limiter);
     if (result.kind !== "done") await removeDeflated(fileSystem, path);
@@ -90,7 +90,7 @@ async function write(
   const file = await fileSystem.open(deflateName(plain.file.path), "create");
   try {
     const blocks = await writeBlocks(plain, logicalBytes, file, blockBytes, limiter);
-    if (blocks === undefined) return { kind: "damaged" };
+    if (blocks === undefined) return { kind: "corrupt" };
     const head = { blockBytes, logicalBytes, blocks };
     const storedBytes = storedFileBytes(head);
     if (storedBytes > logicalBytes - logicalBytes / 8) return { kind: "larger" };

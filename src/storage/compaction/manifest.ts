@@ -89,16 +89,16 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
 }
 
 /** Decodes a whole manifest file; `version`: another program's. */
-export function decodeManifest(bytes: Uint8Array): Manifest | "damaged" | "version" {
-  if (bytes.length < BODY_AT + SHA_BYTES || MAGIC.compare(bytes, 0, 8) !== 0) return "damaged";
-  if (!shaOf(bytes).equals(bytes.subarray(bytes.length - SHA_BYTES))) return "damaged";
+export function decodeManifest(bytes: Uint8Array): Manifest | "corrupt" | "version" {
+  if (bytes.length < BODY_AT + SHA_BYTES || MAGIC.compare(bytes, 0, 8) !== 0) return "corrupt";
+  if (!shaOf(bytes).equals(bytes.subarray(bytes.length - SHA_BYTES))) return "corrupt";
   const view = viewOf(bytes);
   if (view.getUint32(8, true) !== MANIFEST_VERSION) return "version";
-  if (BODY_AT + view.getUint32(12, true) + SHA_BYTES !== bytes.length) return "damaged";
+  if (BODY_AT + view.getUint32(12, true) + SHA_BYTES !== bytes.length) return "corrupt";
   const text = Buffer.from(bytes.subarray(BODY_AT, bytes.length - SHA_BYTES)).toString();
   const body: unknown = JSON.parse(text);
   const untrimmed = isPlainObject(body) ? { logStartOffset: 0, ...body } : body;
-  return isManifest(untrimmed) ? untrimmed : "damaged";
+  return isManifest(untrimmed) ? untrimmed : "corrupt";
 }
 
 function shaOf(bytes: Uint8Array): Buffer {
@@ -211,7 +211,7 @@ export async function readManifest(
       `${path}: a manifest of a version that this program does not know; ` +
         "next: start the version that wrote it; nothing was changed",
     );
-  if (manifest === "damaged" || manifest.index !== index)
+  if (manifest === "corrupt" || manifest.index !== index)
     throw new FatalError("corruption", `${path}: byte 0: the manifest is corrupt; ${NEXT}`);
   return manifest;
 }

@@ -45,7 +45,7 @@ interface Outputs {
 }
 
 /** Neighbours that are written again together, or one file that stays as it is. */
-type Group = { readonly rewritten: MergeInput[] } | { readonly kept: CompactedInput };
+type MergeGroup = { readonly rewritten: MergeInput[] } | { readonly kept: CompactedInput };
 
 interface DataFrame {
   readonly header: FrameHeader;
@@ -158,8 +158,8 @@ export class Merger {
     inputs: readonly MergeInput[],
     smallBelow: number,
     filter: RetentionFilter,
-  ): Promise<readonly Group[]> {
-    const groups: Group[] = [];
+  ): Promise<readonly MergeGroup[]> {
+    const groups: MergeGroup[] = [];
     for (const input of inputs) {
       const last = groups.at(-1);
       const large = input.kind === "compacted" && input.bytes >= smallBelow;

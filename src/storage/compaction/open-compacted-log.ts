@@ -28,7 +28,7 @@ export interface CompactedRecord {
 interface FoundCompactedLog {
   /** Absent before the first compaction, and when the named one is corrupt or absent. */
   readonly manifest: Manifest | undefined;
-  readonly damage: readonly CompactedCorruption[];
+  readonly corruption: readonly CompactedCorruption[];
   /** What compressed files take on the disk, by name. */
   readonly storedBytes: Map<string, number>;
 }
@@ -51,11 +51,11 @@ export async function findCompactedLog(
   const found = record.trusted
     ? await readAt(fileSystem, directory, names, compactedTo)
     : await readNewest(fileSystem, directory, names, notes);
-  const [damage] = found.damage;
-  if (damage !== undefined && !repairable) throw corruptionAtStart(directory, damage);
+  const [corruption] = found.corruption;
+  if (corruption !== undefined && !repairable) throw corruptionAtStart(directory, corruption);
   await remove(fileSystem, directory, names.filter(isFetchedName));
   // Only the manifest says which files are left over.
-  if (found.manifest === undefined && damage !== undefined) return found;
+  if (found.manifest === undefined && corruption !== undefined) return found;
   const leftovers = leftoversOf(names, found.manifest);
   await remove(fileSystem, directory, leftovers);
   if (leftovers.length > 0)
@@ -71,29 +71,29 @@ async function readAt(
   index: LogIndex,
 ): Promise<FoundCompactedLog> {
   const storedBytes = new Map<string, number>();
-  if (index === 0) return { manifest: undefined, damage: [], storedBytes };
+  if (index === 0) return { manifest: undefined, corruption: [], storedBytes };
   const name = manifestName(index);
   if (!names.includes(name)) {
     const why = `the hard state says that the log is compacted to entry ${index}`;
-    return { manifest: undefined, damage: [absent(name, why)], storedBytes };
+    return { manifest: undefined, corruption: [absent(name, why)], storedBytes };
   }
   let manifest: Manifest;
   try {
     manifest = await readManifest(fileSystem, directory, index);
   } catch (thrown) {
     if (!(thrown instanceof FatalError) || thrown.kind !== "corruption") throw thrown;
-    const damage = { file: name, position: 0, what: "the manifest is corrupt" };
-    return { manifest: undefined, damage: [damage], storedBytes };
+    const corruption = { file: name, position: 0, what: "the manifest is corrupt" };
+    return { manifest: undefined, corruption: [corruption], storedBytes };
   }
-  const damage: CompactedCorruption[] = [];
+  const corruption: CompactedCorruption[] = [];
   for (const file of manifest.files) {
     const found = names.includes(file.name)
-      ? await lookAt(fileSystem, directory, file)
-      : { damage: absent(file.name, `${name} names it`) };
-    if (found.damage !== undefined) damage.push(found.damage);
+      ? await inspectFile(fileSystem, directory, file)
+      : { corruption: absent(file.name, `${name} names it`) };
+    if (found.corruption !== undefined) corruption.push(found.corruption);
     if (found.storedBytes !== undefined) storedBytes.set(file.name, found.storedBytes);
   }
-  return { manifest, damage, storedBytes };
+  return { manifest, corruption, storedBytes };
 }
 
 /**
@@ -110,15 +110,15 @@ async function readNewest(
   let failure: FatalError | undefined;
   for (const index of indexes.toReversed()) {
     const found = await readAt(fileSystem, directory, names, index);
-    const [damage] = found.damage;
-    if (damage === undefined) {
+    const [corruption] = found.corruption;
+    if (corruption === undefined) {
       notes.push(`${manifestName(index)} is used: the hard state that named one was lost`);
       return found;
     }
-    failure ??= corruptionAtStart(directory, damage);
+    failure ??= corruptionAtStart(directory, corruption);
   }
   if (failure !== undefined) throw failure;
-  return { manifest: undefined, damage: [], storedBytes: new Map() };
+  return { manifest: undefined, corruption: [], storedBytes: new Map() };
 }
 
 async function remove(
@@ -146,38 +146,38 @@ export async function checkFile(
   directory: string,
   file: CompactedFile,
 ): Promise<void> {
-  const { damage } = await lookAt(fileSystem, directory, file);
-  if (damage !== undefined) throw corruptionAtStart(directory, damage);
+  const { corruption } = await inspectFile(fileSystem, directory, file);
+  if (corruption !== undefined) throw corruptionAtStart(directory, corruption);
 }
 
 interface FoundFile {
   /** Where size or footer differ from the manifest; absent: they do not. */
-  readonly damage?: CompactedCorruption | undefined;
+  readonly corruption?: CompactedCorruption | undefined;
   /** Its size on the disk; absent where it is not compressed. */
   readonly storedBytes?: number | undefined;
 }
 
-function lookAt(
+function inspectFile(
   fileSystem: FileSystem,
   directory: string,
   file: CompactedFile,
 ): Promise<FoundFile> {
-  const damaged = (position: number, what: string) => ({ file: file.name, position, what });
+  const corrupt = (position: number, what: string) => ({ file: file.name, position, what });
   return withFile(fileSystem, join(directory, file.name), "read", async (opened) => {
     const bytes = await opened.size();
     const at = Math.max(0, file.bytes - COMPACTED_FOOTER_BYTES);
     if (bytes !== file.bytes) {
       const what = `it has ${bytes} bytes, not ${file.bytes}`;
-      return { damage: damaged(Math.min(bytes, at), what) };
+      return { corruption: corrupt(Math.min(bytes, at), what) };
     }
     const footer = await readCompactedFooter(opened, bytes);
     // A file with a corrupt head counts as not compressed, so that it is compressed again.
     const storedBytes =
       (await headFaultOf(opened)) === undefined ? storedBytesOf(opened) : undefined;
     if (typeof footer === "string")
-      return { storedBytes, damage: damaged(at, "the footer is corrupt") };
+      return { storedBytes, corruption: corrupt(at, "the footer is corrupt") };
     if (FOOTER_COUNTS.some((count) => footer[count] !== file[count]))
-      return { storedBytes, damage: damaged(at, "the manifest describes another file") };
+      return { storedBytes, corruption: corrupt(at, "the manifest describes another file") };
     return { storedBytes };
   });
 }
@@ -188,8 +188,8 @@ function absent(file: string, why: string): CompactedCorruption {
   return { file, position: 0, what: `${ABSENT}, although ${why}` };
 }
 
-function corruptionAtStart(directory: string, damage: CompactedCorruption): FatalError {
-  const { file, position, what } = damage;
+function corruptionAtStart(directory: string, corruption: CompactedCorruption): FatalError {
+  const { file, position, what } = corruption;
   const place = what.startsWith(ABSENT) ? "" : `byte ${position}: `;
   return new FatalError("corruption", `${join(directory, file)}: ${place}${what}; ${NEXT}`);
 }

@@ -33,7 +33,7 @@ export type CompactionResult =
     }
   | { readonly kind: "skipped"; readonly dirtyRatio: number }
   | {
-      readonly kind: "damaged";
+      readonly kind: "corrupt";
       readonly path: string;
       readonly position: number;
       readonly what: string;
@@ -91,7 +91,7 @@ export async function runCompaction(
     await files.removeAll();
     if (!(thrown instanceof FileCorruption)) throw thrown;
     const { path, position, what } = thrown;
-    return { kind: "damaged", path, position, what };
+    return { kind: "corrupt", path, position, what };
   }
 }
 

@@ -141,7 +141,7 @@ export class FileCorruption extends Error {
     this.what = what;
   }
 
-  get damage(): CompactedCorruption {
+  get corruption(): CompactedCorruption {
     return { file: nameOf(this.path), position: this.position, what: this.what };
   }
 }

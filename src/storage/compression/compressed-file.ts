@@ -44,7 +44,7 @@ export class CompressedFile implements File {
     if (fixed.length === 0 || fixed[0] === FRAME_VERSION) return undefined;
     const bytes = await file.size();
     const length = headLength(fixed) ?? Number.POSITIVE_INFINITY;
-    const first = length <= bytes ? decodeHead(await readAt(file, 0, length)) : "damaged";
+    const first = length <= bytes ? decodeHead(await readAt(file, 0, length)) : "corrupt";
     const head = typeof first === "object" ? first : await lastHead(file, bytes, first);
     return head && new CompressedFile(file, head, bytes);
   }
@@ -121,7 +121,7 @@ export class CompressedFile implements File {
 async function lastHead(
   file: File,
   bytes: number,
-  first: "damaged" | "version",
+  first: "corrupt" | "version",
 ): Promise<Head | undefined> {
   if (first === "version") throw ofLaterVersion(file, 0);
   if (bytes < TRAILER_BYTES) return undefined;
@@ -130,7 +130,7 @@ async function lastHead(
   const position = bytes - TRAILER_BYTES - length;
   const head = decodeHead(await readAt(file, position, length));
   if (head === "version") throw ofLaterVersion(file, position);
-  return head === "damaged" || storedFileBytes(head) !== bytes ? undefined : head;
+  return head === "corrupt" || storedFileBytes(head) !== bytes ? undefined : head;
 }
 
 function ofLaterVersion({ path: file }: File, byte: number): Error {
@@ -205,11 +205,11 @@ export function headLength(fixed: Uint8Array): number | undefined {
 }
 
 /** Decodes a whole head; `version`: another program wrote it. */
-export function decodeHead(bytes: Uint8Array): Head | "damaged" | "version" {
-  if (headLength(bytes) !== bytes.length) return "damaged";
+export function decodeHead(bytes: Uint8Array): Head | "corrupt" | "version" {
+  if (headLength(bytes) !== bytes.length) return "corrupt";
   const view = viewOf(bytes);
   const crcAt = bytes.length - 4;
-  if (view.getUint32(crcAt, true) !== crc32(bytes.subarray(0, crcAt))) return "damaged";
+  if (view.getUint32(crcAt, true) !== crc32(bytes.subarray(0, crcAt))) return "corrupt";
   if (view.getUint32(8, true) !== COMPRESSION_VERSION) return "version";
   const blocks: BlockPlace[] = [];
   for (let at = HEAD_FIXED_BYTES; at < crcAt; at += PLACE_BYTES)
@@ -219,7 +219,7 @@ export function decodeHead(bytes: Uint8Array): Head | "damaged" | "version" {
     logicalBytes: readU64(view, 16),
     blocks,
   };
-  return isSound(head) ? head : "damaged";
+  return isSound(head) ? head : "corrupt";
 }
 
 function isSound(head: Head): boolean {

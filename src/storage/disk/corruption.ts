@@ -21,7 +21,7 @@ const START_EMPTY =
   "keep this data directory, start the node with an empty one, and the others bring it up to date";
 
 /** The error for corruption that was found. It names the place and the next step. */
-export function damage(place: Place, what: string, next: string = START_EMPTY): FatalError {
+export function corruptionAt(place: Place, what: string, next: string = START_EMPTY): FatalError {
   return new FatalError("corruption", `${placeText(place)}: ${what}; next: ${next}`);
 }
 

@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 import { FatalError } from "../../common/errors.ts";
-import type { ClusterIdentity, Identity, Voter } from "../types.ts";
+import type { ClusterIdentity, DiskIdentity, Voter } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
 import { IDENTITY_FILE } from "./layout.ts";
 import {
@@ -19,7 +19,7 @@ import {
  * The body: `{nodeId, diskId, forgot?, retired?, cluster?: {clusterId, voters: [{nodeId, diskId}],
  * formed, initialVersion?, firstChain?}}`. Its version is that of the whole data directory.
  */
-export const IDENTITY_FORMAT: RecordFormat<Identity> = {
+export const IDENTITY_FORMAT: RecordFormat<DiskIdentity> = {
   name: IDENTITY_FILE,
   magic: "BALSA-ID",
   version: 1,
@@ -59,10 +59,10 @@ function decodeCluster(fields: JsonFields): ClusterIdentity | undefined {
  */
 export async function openIdentity(
   fileSystem: FileSystem,
-  pair: RecordPair<Identity>,
-  fresh: Identity | undefined,
+  pair: RecordPair<DiskIdentity>,
+  fresh: DiskIdentity | undefined,
   notes: string[],
-): Promise<PairedRecord<Identity>> {
+): Promise<PairedRecord<DiskIdentity>> {
   const found = winnerOf(pair);
   const value = found?.value ?? fresh;
   if (value === undefined) throw lost(pair);
@@ -72,9 +72,9 @@ export async function openIdentity(
   return PairedRecord.open(fileSystem, pair, value);
 }
 
-function lost({ directory, paths, files }: RecordPair<Identity>): FatalError {
+function lost({ directory, paths, files }: RecordPair<DiskIdentity>): FatalError {
   const [first, second] = files.map((file) =>
-    file.kind === "damaged" ? `corrupt at byte ${file.byte} (${file.reason})` : file.kind,
+    file.kind === "corrupt" ? `corrupt at byte ${file.byte} (${file.reason})` : file.kind,
   );
   return new FatalError(
     "corruption",

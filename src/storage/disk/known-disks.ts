@@ -1,7 +1,7 @@
 import { type NodeId, Term } from "../../common/brand.ts";
 import { FIRST_CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import type { DiskProgress } from "../../common/disk-mark.ts";
-import type { Identity, KnownDisks } from "../types.ts";
+import type { DiskIdentity, KnownDisks } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
 import { KNOWN_DISKS_FILE } from "./layout.ts";
 import {
@@ -76,7 +76,7 @@ function byNode<T>(
 export async function openKnownDisks(
   fileSystem: FileSystem,
   pair: RecordPair<KnownDisks>,
-  { nodeId, cluster }: Identity,
+  { nodeId, cluster }: DiskIdentity,
   held: DiskProgress,
   notes: string[],
 ): Promise<PairedRecord<KnownDisks>> {
@@ -93,7 +93,7 @@ export async function openKnownDisks(
     marks,
     before: new Map([...others].map((other) => [other, before.get(other) ?? held])),
   };
-  if (found === undefined && pair.files.some(({ kind }) => kind === "damaged"))
+  if (found === undefined && pair.files.some(({ kind }) => kind === "corrupt"))
     notes.push(
       `neither ${pair.paths[0]} nor ${pair.paths[1]} holds a valid record: what this node ` +
         "knew of the other voters' disks is gone, and it asks them again",

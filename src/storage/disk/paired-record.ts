@@ -58,7 +58,7 @@ export async function readRecordFile<T>(
   return withFile(fileSystem, path, "read", async (file) => {
     const size = await file.size();
     if (size > MAX_RECORD_FILE_BYTES)
-      return { kind: "damaged", byte: MAX_RECORD_FILE_BYTES, reason: `it has ${size} bytes` };
+      return { kind: "corrupt", byte: MAX_RECORD_FILE_BYTES, reason: `it has ${size} bytes` };
     return decodeRecord(format, await readAt(file, 0, size));
   });
 }
@@ -73,7 +73,7 @@ export function winnerOf<T>({ files }: RecordPair<T>): Valid<T> | undefined {
 /** One sentence for each file that {@link PairedRecord.open} writes again. */
 export function repairNotes<T>({ paths, files }: RecordPair<T>): readonly string[] {
   return files.flatMap((file, which) => {
-    if (file.kind === "damaged")
+    if (file.kind === "corrupt")
       return [`${paths[which]} was corrupt at byte ${file.byte} (${file.reason}); repaired`];
     return file.kind === "absent" ? [`${paths[which]} was absent; written again`] : [];
   });
@@ -242,7 +242,7 @@ export interface RecordFormat<T> {
 /** What one of the two files holds. */
 export type RecordFile<T> =
   | { readonly kind: "absent" }
-  | { readonly kind: "damaged"; readonly byte: number; readonly reason: string }
+  | { readonly kind: "corrupt"; readonly byte: number; readonly reason: string }
   | { readonly kind: "newer"; readonly version: number }
   | { readonly kind: "valid"; readonly generation: number; readonly value: T };
 
@@ -262,27 +262,27 @@ export function encodeRecord<T>(format: RecordFormat<T>, generation: number, val
 
 export function decodeRecord<T>(format: RecordFormat<T>, bytes: Uint8Array): RecordFile<T> {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (bytes.length < BODY_AT) return damaged(bytes.length, "the file ends before its header does");
+  if (bytes.length < BODY_AT) return corrupt(bytes.length, "the file ends before its header does");
   if (buffer.toString("latin1", 0, VERSION_AT) !== format.magic)
-    return damaged(0, `it does not begin with ${format.magic}`);
+    return corrupt(0, `it does not begin with ${format.magic}`);
   if (buffer.readUInt32LE(CRC_AT) !== crcOf(buffer))
-    return damaged(CRC_AT, "its checksum does not match its bytes");
+    return corrupt(CRC_AT, "its checksum does not match its bytes");
   const version = buffer.readUInt32LE(VERSION_AT);
   if (version > format.version) return { kind: "newer", version };
   if (bytes.length !== format.fileBytes || version === 0)
-    return damaged(VERSION_AT, `version ${version} in ${bytes.length} bytes was never written`);
+    return corrupt(VERSION_AT, `version ${version} in ${bytes.length} bytes was never written`);
   return decodeBody(format, buffer);
 }
 
 function decodeBody<T>(format: RecordFormat<T>, buffer: Buffer): RecordFile<T> {
   const generation = Number(buffer.readBigUInt64LE(GENERATION_AT));
-  if (generation > MAX_STORED_NUMBER) return damaged(GENERATION_AT, "an impossible generation");
+  if (generation > MAX_STORED_NUMBER) return corrupt(GENERATION_AT, "an impossible generation");
   const bodyLength = buffer.readUInt32LE(BODY_LENGTH_AT);
   if (bodyLength > buffer.length - BODY_AT || buffer.readUInt32LE(ZERO_AT) !== 0)
-    return damaged(BODY_LENGTH_AT, "an impossible length");
+    return corrupt(BODY_LENGTH_AT, "an impossible length");
   const body = parse(buffer.toString("utf8", BODY_AT, BODY_AT + bodyLength));
   const value = body === undefined ? undefined : format.decode(body);
-  if (value === undefined) return damaged(BODY_AT, "its fields are not those of such a record");
+  if (value === undefined) return corrupt(BODY_AT, "its fields are not those of such a record");
   return { kind: "valid", generation, value };
 }
 
@@ -290,8 +290,8 @@ function crcOf(bytes: Buffer): number {
   return crc32(bytes.subarray(GENERATION_AT), crc32(bytes.subarray(0, CRC_AT)));
 }
 
-function damaged(byte: number, reason: string): RecordFile<never> {
-  return { kind: "damaged", byte, reason };
+function corrupt(byte: number, reason: string): RecordFile<never> {
+  return { kind: "corrupt", byte, reason };
 }
 
 function parse(text: string): Readonly<Record<string, unknown>> | undefined {

@@ -53,7 +53,7 @@ export class DirectorySpace {
    * calls share one measurement.
    */
   check(): Promise<DiskSpace> {
-    this.#looking ??= this.#look().finally(() => {
+    this.#looking ??= this.#measure().finally(() => {
       this.#looking = undefined;
     });
     return this.#looking;
@@ -70,7 +70,7 @@ export class DirectorySpace {
     await this.#looking?.catch(() => undefined);
   }
 
-  async #look(): Promise<DiskSpace> {
+  async #measure(): Promise<DiskSpace> {
     const { lowBytes, reserveBytes } = this.#marks;
     this.#reserved ??= await this.#isReserved();
     const free = await this.#fileSystem.freeBytes(this.#directory);

@@ -146,7 +146,7 @@ const NOTHING = new Uint8Array(0);
 
 const FAULT_WORDS = {
   cut: "is cut off",
-  damaged: "is corrupt",
+  corrupt: "is corrupt",
   version: "has a version that this program does not know",
 } as const;
 

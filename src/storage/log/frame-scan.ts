@@ -20,7 +20,7 @@ import {
   viewOf,
 } from "../../common/frame.ts";
 import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
-import { damage, FAULT_WORDS, unknownVersion } from "../disk/corruption.ts";
+import { corruptionAt, FAULT_WORDS, unknownVersion } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
 import { type IndexEntry, indexEntryOf, type SegmentStart } from "./index-entry.ts";
 
@@ -315,7 +315,7 @@ export class SegmentWalk extends FrameWalk {
     const follows = intact !== undefined && found.follows;
     if (indexEntry !== undefined && !this.#continues(indexEntry))
       return lost(
-        damage(place, `${what}, and its index entry does not continue the entry before it`),
+        corruptionAt(place, `${what}, and its index entry does not continue the entry before it`),
       );
     if (
       indexEntry !== undefined &&
@@ -323,12 +323,12 @@ export class SegmentWalk extends FrameWalk {
       follows !== (intact.chain === indexEntry.chain)
     )
       return lost(
-        damage(place, `${what}, and its header and its index entry contradict each other`),
+        corruptionAt(place, `${what}, and its header and its index entry contradict each other`),
       );
     const identity = indexEntry ?? (follows ? indexEntryOf(intact, position) : undefined);
     if (identity === undefined)
       return lost(
-        damage(
+        corruptionAt(
           place,
           `${what}, and ${proof}; its index entry is corrupt too, ` +
             "so it is unknown which entry it was",

@@ -167,15 +167,15 @@ export function indexEntrySeed(start: SegmentStart): number {
   return viewOf(encodeIndexHeader(start)).getUint32(HEADER_CRC_AT, true);
 }
 
-/** `cut`: too short. `damaged`: the checksum is wrong. `version`: written by another version. */
-export type IndexHeaderFault = "cut" | "damaged" | "version";
+/** `cut`: too short. `corrupt`: the checksum is wrong. `version`: written by another version. */
+export type IndexHeaderFault = "cut" | "corrupt" | "version";
 
 export function decodeIndexHeader(bytes: Uint8Array): IndexHeader | IndexHeaderFault {
   if (bytes.length < INDEX_HEADER_BYTES) return "cut";
   const view = viewOf(bytes);
   const crc = view.getUint32(HEADER_CRC_AT, true);
-  if (crc !== crc32(bytes.subarray(0, HEADER_CRC_AT))) return "damaged";
-  if (MAGIC.compare(bytes, 0, MAGIC.length) !== 0) return "damaged";
+  if (crc !== crc32(bytes.subarray(0, HEADER_CRC_AT))) return "corrupt";
+  if (MAGIC.compare(bytes, 0, MAGIC.length) !== 0) return "corrupt";
   if (view.getUint32(VERSION_AT, true) !== INDEX_VERSION) return "version";
   if (view.getUint32(INDEX_ENTRY_BYTES_AT, true) !== INDEX_ENTRY_BYTES) return "version";
   return {

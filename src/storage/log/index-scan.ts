@@ -1,5 +1,5 @@
 import { viewOf } from "../../common/frame.ts";
-import { damage, unknownVersion } from "../disk/corruption.ts";
+import { corruptionAt, unknownVersion } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
 import {
   decodeIndexHeader,
@@ -52,12 +52,12 @@ export async function scanIndexEntries(
   const fault = typeof header !== "string" ? undefined : faultWords(header, file === undefined);
   const start = typeof header === "string" ? expected : header;
   if (start === undefined)
-    throw damage(place, `${fault}, and nothing else says where the segment begins`);
+    throw corruptionAt(place, `${fault}, and nothing else says where the segment begins`);
   const rest = bytes.subarray(Math.min(INDEX_HEADER_BYTES, filled), filled);
   return { path, start, headerFault: fault, fileBytes, ...readIndexEntries(rest, start) };
 }
 
-function faultWords(fault: "cut" | "damaged", absent: boolean): string {
+function faultWords(fault: "cut" | "corrupt", absent: boolean): string {
   if (absent) return "the file is absent";
   return fault === "cut" ? "the header is cut off" : "the header does not match its checksum";
 }

@@ -6,7 +6,7 @@ import type { LogStart, SegmentStatus } from "../types.ts";
 import type { LogContents, Segment } from "./log-contents.ts";
 import type { SealedRepair } from "./rebuild.ts";
 import type { Sealer } from "./sealer.ts";
-import type { CompactedRecord, ResetRecord, SegmentFiles } from "./segment-files.ts";
+import type { PrefixRemoval, ResetRecord, SegmentFiles } from "./segment-files.ts";
 import type { LogWriter } from "./writer.ts";
 
 /**
@@ -38,7 +38,7 @@ export class LogStartMover {
   }
 
   /** As `WriteAheadLog.truncatePrefix`. */
-  async truncate(to: LogIndex, recorded: CompactedRecord): Promise<readonly SegmentStatus[]> {
+  async truncate(to: LogIndex, recorded: PrefixRemoval): Promise<readonly SegmentStatus[]> {
     assert(
       to <= this.#files.snapshotIndex(recorded),
       "only what a durable snapshot covers may be deleted",
@@ -114,7 +114,7 @@ export class LogStartMover {
     return gone;
   }
 
-  async #removeFiles(gone: readonly Segment[], recorded: CompactedRecord): Promise<void> {
+  async #removeFiles(gone: readonly Segment[], recorded: PrefixRemoval): Promise<void> {
     const { first } = this.#contents.segments;
     if (gone.length === 0) return recorded.snapshot && this.#files.record(recorded);
     assert(first !== undefined, "the active segment is never deleted");

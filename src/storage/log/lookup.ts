@@ -15,7 +15,7 @@ import {
   viewOf,
 } from "../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES } from "../../common/limits.ts";
-import { damage } from "../disk/corruption.ts";
+import { corruptionAt } from "../disk/corruption.ts";
 import type { FrameRun, RecordLocation } from "../types.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import type { IndexEntryKey, IndexEntryPages } from "./index-pages.ts";
@@ -195,7 +195,10 @@ export class Lookup {
     });
     if (!segments.holds(segment)) return [];
     if (footer === undefined || typeof footer === "string")
-      throw damage({ file, byte: segment.frameBytes }, "the footer does not match its checksum");
+      throw corruptionAt(
+        { file, byte: segment.frameBytes },
+        "the footer does not match its checksum",
+      );
     return footer.nonData.map(({ index }) => index);
   }
 

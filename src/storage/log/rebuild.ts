@@ -2,7 +2,7 @@ import type { LogIndex } from "../../common/brand.ts";
 import { decodeFrame, type Frame, FrameBlock, viewOf } from "../../common/frame.ts";
 import { removeDeflated } from "../compression/compressed-file.ts";
 import { copyBytes } from "../disk/files.ts";
-import { damage } from "../disk/corruption.ts";
+import { corruptionAt } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
 import type { FaultyEntry, LogListener } from "../types.ts";
 import { SegmentWalk } from "./frame-scan.ts";
@@ -191,7 +191,7 @@ async function rebuildLog(
       }
       const { frameBytes, lastIndex, lastChain } = segment;
       if (walk.index !== lastIndex + 1 || walk.position !== frameBytes || walk.chain !== lastChain)
-        throw damage(
+        throw corruptionAt(
           { file: path, byte: walk.position, index: walk.index },
           "the frames do not end where the footer says",
         );
@@ -216,7 +216,7 @@ async function footerOf(
     typeof before !== "object" ||
     (footer !== undefined && Buffer.compare(footer, encodeFooter(before)) === 0);
   if (footer === undefined || !same)
-    throw damage(
+    throw corruptionAt(
       { file: old.path, byte: frameBytes },
       "each frame is intact, but together they do not match the footer's SHA-256",
     );

@@ -191,23 +191,23 @@ function footerLength(trailer: Uint8Array): number | undefined {
   return length < FIXED_BYTES + FOOTER_TRAILER_BYTES ? undefined : length;
 }
 
-/** `damaged`: no footer, or a wrong checksum. `version`: written by another version. */
-export type FooterFault = "damaged" | "version";
+/** `corrupt`: no footer, or a wrong checksum. `version`: written by another version. */
+export type FooterFault = "corrupt" | "version";
 
 /** Decodes bytes that are exactly one footer, and verifies its checksum. */
 export function decodeFooter(bytes: Uint8Array): Footer | FooterFault {
   const trailerAt = bytes.length - FOOTER_TRAILER_BYTES;
-  if (trailerAt < FIXED_BYTES || MAGIC.compare(bytes, 0, 8) !== 0) return "damaged";
-  if (footerLength(bytes.subarray(trailerAt)) !== bytes.length) return "damaged";
+  if (trailerAt < FIXED_BYTES || MAGIC.compare(bytes, 0, 8) !== 0) return "corrupt";
+  if (footerLength(bytes.subarray(trailerAt)) !== bytes.length) return "corrupt";
   const view = viewOf(bytes);
   const crc = crc32(bytes.subarray(0, trailerAt + 4));
-  if (view.getUint32(trailerAt + 4, true) !== crc) return "damaged";
+  if (view.getUint32(trailerAt + 4, true) !== crc) return "corrupt";
   if (view.getUint32(8, true) !== FOOTER_VERSION) return "version";
   if (view.getUint32(12, true) !== BLOCK_BYTES) return "version";
   const runs = view.getUint32(104, true);
   const nonData = view.getUint32(108, true);
   const blocks = view.getUint32(112, true);
-  if (FIXED_BYTES + 16 * runs + 8 * nonData + 4 * blocks !== trailerAt) return "damaged";
+  if (FIXED_BYTES + 16 * runs + 8 * nonData + 4 * blocks !== trailerAt) return "corrupt";
   return readFields(bytes, view, runs, nonData, blocks);
 }
 
@@ -259,11 +259,11 @@ export async function readFooter(
   let end = await readAt(file, fileBytes - firstBytes, firstBytes);
   const length = footerLength(end.subarray(Math.max(0, end.length - FOOTER_TRAILER_BYTES)));
   if (length === undefined) return undefined;
-  if (length > fileBytes) return "damaged";
+  if (length > fileBytes) return "corrupt";
   if (length > end.length) end = await readAt(file, fileBytes - length, length);
   const footer = decodeFooter(end.subarray(end.length - length));
   if (typeof footer === "string") return footer;
-  return footer.frameBytes + length === fileBytes ? footer : "damaged";
+  return footer.frameBytes + length === fileBytes ? footer : "corrupt";
 }
 
 /** Collects what the footer says of a segment, frame by frame. */

@@ -65,7 +65,7 @@ export function compareSegmentNames(
 }
 
 /** What is recorded together with the removal of a prefix. */
-export interface CompactedRecord {
+export interface PrefixRemoval {
   readonly snapshot?: EntryId;
   readonly compactedTo?: LogIndex;
 }
@@ -145,11 +145,11 @@ export class SegmentFiles {
   }
 
   /** Last entry of the newest snapshot, recorded or about to be. */
-  snapshotIndex({ snapshot }: CompactedRecord): LogIndex {
+  snapshotIndex({ snapshot }: PrefixRemoval): LogIndex {
     return (snapshot ?? this.#named().current.snapshot)?.index ?? (0 as LogIndex);
   }
 
-  async record(recorded: CompactedRecord | { readonly journal: boolean }): Promise<void> {
+  async record(recorded: PrefixRemoval | { readonly journal: boolean }): Promise<void> {
     await this.#named().update(recorded);
   }
 
@@ -160,7 +160,7 @@ export class SegmentFiles {
   async dropCompactedLog(
     stems: readonly string[],
     next: SegmentRef,
-    recorded: CompactedRecord,
+    recorded: PrefixRemoval,
   ): Promise<void> {
     await this.#named().update({ ...recorded, firstSegment: next });
     await this.#remove(stems.flatMap((stem) => [this.logPath(stem), this.indexPath(stem)]));

@@ -14,7 +14,7 @@ import type {
   RecordLocation,
   SegmentStatus,
 } from "../types.ts";
-import { EntryRepair } from "./entry-repair.ts";
+import { EntryRewriter } from "./entry-rewriter.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { IndexEntryPages } from "./index-pages.ts";
 import type { LogContents } from "./log-contents.ts";
@@ -23,9 +23,9 @@ import { LogStartMover } from "./log-start.ts";
 import { assertFollows } from "./log-tail.ts";
 import { Lookup } from "./lookup.ts";
 import { SealedRepair } from "./rebuild.ts";
-import { Scrubber } from "./scrubber.ts";
+import { SegmentVerifier } from "./segment-verifier.ts";
 import { Sealer } from "./sealer.ts";
-import type { CompactedRecord, ResetRecord, SegmentFiles } from "./segment-files.ts";
+import type { PrefixRemoval, ResetRecord, SegmentFiles } from "./segment-files.ts";
 import { type Journaling, LogWriter } from "./writer.ts";
 
 /**
@@ -41,10 +41,10 @@ export class WriteAheadLog {
   readonly #sealedRepair: SealedRepair;
   readonly #sealer: Sealer;
   readonly #writer: LogWriter;
-  readonly #repair: EntryRepair;
+  readonly #repair: EntryRewriter;
   readonly #startMover: LogStartMover;
   readonly #lookup: Lookup;
-  readonly #scrubber: Scrubber;
+  readonly #scrubber: SegmentVerifier;
   readonly #journaling: Journaling | undefined;
 
   /**
@@ -65,7 +65,7 @@ export class WriteAheadLog {
     const sealer = new Sealer(contents, reader, halt, listener);
     const writer = new LogWriter(contents, files, sealer, halt, listener, journaling);
     this.#journaling = journaling;
-    const repair = new EntryRepair(contents, reader, sealedRepair, writer, halt);
+    const repair = new EntryRewriter(contents, reader, sealedRepair, writer, halt);
     this.#contents = contents;
     this.#files = files;
     this.#halt = halt;
@@ -83,9 +83,9 @@ export class WriteAheadLog {
       checkpoints,
     );
     this.#lookup = new Lookup(contents, files, indexEntries, reader);
-    this.#scrubber = new Scrubber(contents, files, indexEntries, reader, sealedRepair);
+    this.#scrubber = new SegmentVerifier(contents, files, indexEntries, reader, sealedRepair);
     contents.onCorrupt = (entries) => {
-      listener.damaged(entries);
+      listener.corruptionFound(entries);
       repair.repairFromMemory(entries);
     };
     contents.onRepaired = () => sealer.sealNext();
@@ -172,7 +172,7 @@ export class WriteAheadLog {
    */
   async truncatePrefix(
     to: LogIndex,
-    recorded: CompactedRecord = {},
+    recorded: PrefixRemoval = {},
   ): Promise<readonly SegmentStatus[]> {
     return this.#halt.stopped ? [] : this.#halt.guard(this.#startMover.truncate(to, recorded));
   }
@@ -314,7 +314,7 @@ export class WriteAheadLog {
 
   /**
    * Verifies about `maxBytes` more of the sealed segments, round and round, and reports corrupt
-   * entries to `damaged`. Resolves with the bytes verified, and whether a round ended.
+   * entries to `corruptionFound`. Resolves with the bytes verified, and whether a round ended.
    */
   async scrub(maxBytes: number): Promise<{ readonly bytes: number; readonly roundEnded: boolean }> {
     if (this.#halt.stopped) return { bytes: 0, roundEnded: true };

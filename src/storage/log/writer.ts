@@ -38,7 +38,7 @@ export interface Journaling {
 }
 
 /** Entries to write, or other work on the files. */
-type Work = Group | (() => Promise<void>);
+type Work = WriteGroup | (() => Promise<void>);
 
 /**
  * First half of a group commit: carries out appends and cuts in the order of the calls. While one
@@ -54,9 +54,9 @@ export class LogWriter {
   readonly #indexEntries: IndexEntryWriter;
   readonly #journaling: Journaling | undefined;
   readonly #work: Work[] = [];
-  #current: Group | undefined;
+  #current: WriteGroup | undefined;
   /** Entries that only the journal has. */
-  #journaled: Group | undefined;
+  #journaled: WriteGroup | undefined;
   #cancelSettling: Cancel | undefined;
   #run: Promise<void> | undefined;
 
@@ -149,7 +149,7 @@ export class LogWriter {
   }
 
   /** Takes as many of the waiting entries as one group may hold. */
-  #takeGroup(waiting: Group): Group {
+  #takeGroup(waiting: WriteGroup): WriteGroup {
     const { segment, first } = waiting;
     if (isEmptyGroup(waiting)) return waiting;
     const last = this.#contents.cache.lastWithin(first, waiting.last, MAX_OWN_BYTES);
@@ -158,7 +158,7 @@ export class LogWriter {
     return { segment, first, last };
   }
 
-  async #writeGroup(group: Group): Promise<void> {
+  async #writeGroup(group: WriteGroup): Promise<void> {
     this.#current = group;
     const { segment } = group;
     if (!isEmptyGroup(group)) segment.files ??= await this.#roll(segment);
@@ -174,14 +174,14 @@ export class LogWriter {
   }
 
   /** Absent where the group must go into its segment at once. */
-  #journalingFor({ segment, first, last }: Group): Journaling | undefined {
+  #journalingFor({ segment, first, last }: WriteGroup): Journaling | undefined {
     // A sealed segment always has a successor with an entry.
     if (segment.diskBytes === 0) return undefined;
     const bytes = this.#contents.cache.byteLength(first, last);
     return this.#journaling?.journal.hasRoomFor(bytes) === true ? this.#journaling : undefined;
   }
 
-  async #writeToJournal(group: Group, { journal, scheduler }: Journaling): Promise<void> {
+  async #writeToJournal(group: WriteGroup, { journal, scheduler }: Journaling): Promise<void> {
     const { cache } = this.#contents;
     // Earlier entries are durable first: in the journal, or in the segment with index entries.
     if (this.#contents.durable < group.first - 1) await this.#indexEntries.idle();
@@ -199,7 +199,7 @@ export class LogWriter {
   }
 
   /** The entries that only the journal has, and `group`, which follows them. */
-  #withJournaled(group: Group): Group {
+  #withJournaled(group: WriteGroup): WriteGroup {
     const before = this.#journaled;
     this.#journaled = undefined;
     if (before === undefined || isEmptyGroup(before)) return group;
@@ -217,7 +217,7 @@ export class LogWriter {
     this.#journaled = undefined;
   }
 
-  async #writeFrames(group: Group, files: FilePair | undefined): Promise<void> {
+  async #writeFrames(group: WriteGroup, files: FilePair | undefined): Promise<void> {
     const { cache } = this.#contents;
     const { segment, first } = group;
     assert(files !== undefined, "frames are written into a segment that exists");
@@ -273,8 +273,8 @@ class IndexEntryWriter {
   readonly #halt: LogHalt;
   readonly #listener: LogListener;
   readonly #journal: Journal | undefined;
-  #waiting: Group[] = [];
-  #writing: Group[] = [];
+  #waiting: WriteGroup[] = [];
+  #writing: WriteGroup[] = [];
   #run: Promise<void> | undefined;
 
   constructor(
@@ -292,7 +292,7 @@ class IndexEntryWriter {
   }
 
   /** The frames of `group` are synced. */
-  add(group: Group): void {
+  add(group: WriteGroup): void {
     this.#waiting.push(group);
     this.#run ??= this.#drain();
   }
@@ -349,7 +349,7 @@ class IndexEntryWriter {
 }
 
 /** Groups that wait at the same time belong to one segment and follow each other. */
-function extentOf(groups: readonly Group[]): Group | undefined {
+function extentOf(groups: readonly WriteGroup[]): WriteGroup | undefined {
   const first = groups[0];
   if (first === undefined || isEmptyGroup(first)) return undefined;
   let last = first.last;
@@ -361,18 +361,18 @@ function extentOf(groups: readonly Group[]): Group | undefined {
 }
 
 /** Entries of one segment on their way to disk together. */
-interface Group {
+interface WriteGroup {
   readonly segment: OpenSegment;
   readonly first: LogIndex;
   /** Falls when the suffix is truncated meanwhile. Below `first` the group is empty. */
   last: LogIndex;
 }
 
-function isEmptyGroup(group: Group): boolean {
+function isEmptyGroup(group: WriteGroup): boolean {
   return group.last < group.first;
 }
 
 /** Removes the entries from `from` on, which were cut off. */
-function shrinkGroup(group: Group, from: LogIndex): void {
+function shrinkGroup(group: WriteGroup, from: LogIndex): void {
   if (group.last >= from) group.last = (from - 1) as LogIndex;
 }

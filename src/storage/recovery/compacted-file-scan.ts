@@ -101,7 +101,7 @@ class CompactedCheck {
       this.#findings.push(otherVersion({ file: this.#file.path, byte: at, what }));
       return;
     }
-    const facts = this.#listed ?? (footer === "damaged" ? undefined : footer);
+    const facts = this.#listed ?? (footer === "corrupt" ? undefined : footer);
     if (facts === undefined) {
       this.#corrupt(at, "it does not end in an intact footer");
       return;
@@ -112,7 +112,7 @@ class CompactedCheck {
     if (this.#findings.length === 0 && first !== undefined && last !== undefined)
       await this.#checkFooter(facts, footer, at, first, last);
     // Only all frames together say what the footer must be; its own checksum needs none of them.
-    else if (footer === "damaged") this.#corrupt(at, "the footer does not match its checksum");
+    else if (footer === "corrupt") this.#corrupt(at, "the footer does not match its checksum");
   }
 
   async #checkFrames({ frameBytes }: Facts): Promise<void> {
@@ -160,7 +160,7 @@ class CompactedCheck {
   /** The frames, the index entries, and what the file covers determine each byte of the footer. */
   async #checkFooter(
     { baseOffset, nextOffset, lastIndex }: Facts,
-    footer: CompactedFooter | "damaged",
+    footer: CompactedFooter | "corrupt",
     at: number,
     first: FrameHeader,
     last: FrameHeader,
@@ -189,7 +189,7 @@ class CompactedCheck {
     const listed = this.#listed;
     if (listed === undefined || this.#findings.length > 0) return;
     const other = FOOTER_COUNTS.find(
-      (name) => footer === "damaged" || footer[name] !== listed[name],
+      (name) => footer === "corrupt" || footer[name] !== listed[name],
     );
     if (other !== undefined) this.#corrupt(at, `its manifest has another ${other}`);
     else if (hash.update(found).digest("hex") !== listed.sha256)

@@ -145,9 +145,9 @@ function manifestIn(
     findings.push(otherVersion({ file, byte: 8, what: "a manifest of another version" }));
     return undefined;
   }
-  const fault = found === "damaged" ? faultIn(bytes) : faultOf(found, index);
+  const fault = found === "corrupt" ? faultIn(bytes) : faultOf(found, index);
   if (fault !== undefined) findings.push(corruptManifest({ file, ...fault }));
-  return found === "damaged" ? undefined : found;
+  return found === "corrupt" ? undefined : found;
 }
 
 interface Fault {

@@ -331,7 +331,7 @@ export interface RepairFinding {
 }
 
 /** An offline repair: what it works on, and what it has found. */
-export class Repair {
+export class OfflineRepair {
   readonly fileSystem: FileSystem;
   /** False: nothing is written. */
   readonly apply: boolean;

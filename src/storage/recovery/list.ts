@@ -226,20 +226,20 @@ async function describeManifest(
   const decoded = decodeManifest(content);
   const of = { path: manifest, kind: "manifest", index, bytes: content.length } as const;
   if (decoded === "version") return [{ ...of, damage: "a version that is not known here" }];
-  if (decoded === "damaged") return [{ ...of, damage: "byte 0: it does not match its SHA-256" }];
+  if (decoded === "corrupt") return [{ ...of, damage: "byte 0: it does not match its SHA-256" }];
   const damage =
     decoded.index === index ? undefined : `it is the manifest of entry ${decoded.index}`;
   const files = decoded.files.map(async (file): Promise<SnapshotFile> => {
     const { name, bytes, lastIndex } = file;
     const path = join(directoryOf(manifest), name);
-    const damage = await damageOf(fileSystem, path, file, deep);
+    const damage = await corruptionOf(fileSystem, path, file, deep);
     return { path, kind: "compacted", index: lastIndex, bytes, damage };
   });
   return [{ ...of, damage, manifest: decoded }, ...(await Promise.all(files))];
 }
 
 /** Why a compacted file is not the one that its manifest lists; absent: no difference was found. */
-async function damageOf(
+async function corruptionOf(
   fileSystem: FileSystem,
   path: string,
   { bytes, sha256 }: CompactedFile,

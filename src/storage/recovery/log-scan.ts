@@ -1,7 +1,7 @@
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { storedBytesOf } from "../compression/inflating-file-system.ts";
-import { absent, damage, unknownVersion } from "../disk/corruption.ts";
+import { absent, corruptionAt, unknownVersion } from "../disk/corruption.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
 import { readIndexHeader, type SegmentStart } from "../log/index-entry.ts";
@@ -63,7 +63,7 @@ export function takeInventory(
   const [stray] = dropped;
   // What the manifest left behind it was covered by a snapshot, whatever is in it.
   if (stray !== undefined && firstSegment.firstIndex > (manifest.snapshot?.index ?? 0) + 1)
-    throw damage(
+    throw corruptionAt(
       { file: join(directory, `${stray.stem}.log`), byte: 0 },
       "the segment is older than the oldest one that the hard state names",
       "move it out of log/ and start the node again",
@@ -195,7 +195,7 @@ function readSegmentEnd(
     const fileBytes = await file.size();
     const footer = await readFooter(file, fileBytes);
     if (footer === "version") throw unknownVersion({ file: file.path, byte: 0 }, "the footer is");
-    if (footer === undefined || footer === "damaged") return undefined;
+    if (footer === undefined || footer === "corrupt") return undefined;
     const segment = new SealedSegment(stem, footer, fileBytes, storedBytesOf(file));
     return { kind: "sealed", footer, index, segment };
   });
@@ -269,11 +269,11 @@ function checkContinuity(options: LookOptions, extents: readonly Extent[]): void
     const place = { file, byte: 0, index: extent.firstIndex };
     const previous = extents[at - 1];
     if (!isNamedAs(extent.stem, extent, previous))
-      throw damage(place, "the file's name does not fit the entries in it");
+      throw corruptionAt(place, "the file's name does not fit the entries in it");
     if (previous === undefined) {
       if (start !== undefined) checkFirst(file, extent, start);
     } else if (!continues(extent, startAfter(previous)))
-      throw damage(place, `the segment does not continue ${previous.stem}.log`);
+      throw corruptionAt(place, `the segment does not continue ${previous.stem}.log`);
   }
 }
 
@@ -287,7 +287,7 @@ function checkNamed(
   const { stem, firstIndex, baseOffset } = extent;
   if (firstIndex === named.firstIndex && baseOffset === named.baseOffset) return;
   const file = join(directory, `${stem}.log`);
-  throw damage(
+  throw corruptionAt(
     { file, byte: 0, index: firstIndex },
     `the hard state names the segment that begins with entry ${named.firstIndex}`,
   );
@@ -301,7 +301,7 @@ function checkFirst(file: string, extent: Extent, start: SegmentStart): void {
         "next: start the node with the data directory that goes with its identity",
     );
   if (!continues(extent, start))
-    throw damage(
+    throw corruptionAt(
       { file, byte: 0, index: extent.firstIndex },
       `the segment does not continue the checkpoint of entry ${start.firstIndex - 1}`,
     );

@@ -80,7 +80,7 @@ function describe<T>(
       return undefined;
     case "absent":
       return unusableRecord("absent", { file: path, what: "absent" }, lost);
-    case "damaged":
+    case "corrupt":
       return unusableRecord("damaged", { file: path, byte: file.byte, what: file.reason }, lost);
     case "newer":
       return otherVersion({ file: path, byte: 8, what: `format version ${file.version}` });

@@ -1,7 +1,7 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { type FatalError, LogError } from "../../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../../common/limits.ts";
-import { damage } from "../disk/corruption.ts";
+import { corruptionAt } from "../disk/corruption.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { copyBytes, removeIfPresent } from "../disk/files.ts";
@@ -298,7 +298,7 @@ export async function emptyLeftovers(
   ]);
   for (const { path, emptyBytes } of files)
     if ((await withFile(fileSystem, path, "read", (file) => file.size())) > emptyBytes)
-      throw damage(
+      throw corruptionAt(
         { file: path, byte: emptyBytes },
         "the segment holds entries, but the hard state names no such segment",
       );
@@ -401,7 +401,7 @@ async function emptyJournal(
 }
 
 function unusable(file: string, { byte = 0, what }: JournalFault): FatalError {
-  return damage({ file, byte }, what);
+  return corruptionAt({ file, byte }, what);
 }
 
 /** Absent where the disk has no room for a journal: the log works without it. */

@@ -10,7 +10,7 @@ import { rebuildIndex } from "../log/rebuild.ts";
 import { encodeFooter, SegmentStatistics } from "../log/sealed-segment.ts";
 import { SegmentFiles } from "../log/segment-files.ts";
 import type { LogStart } from "../types.ts";
-import type { Repair } from "./finding.ts";
+import type { OfflineRepair } from "./finding.ts";
 import {
   type Inventory,
   lookAtParts,
@@ -34,7 +34,7 @@ import { indexBytes } from "./segment-scan.ts";
  * @param checkpoints where each intact checkpoint stands.
  */
 export async function repairLog(
-  repair: Repair,
+  repair: OfflineRepair,
   directory: string,
   findManifest: () => Promise<LogManifest>,
   chainSeed: number,
@@ -72,7 +72,7 @@ export async function repairLog(
 }
 
 async function repairLeftovers(
-  repair: Repair,
+  repair: OfflineRepair,
   directory: string,
   inventory: Inventory,
 ): Promise<void> {
@@ -88,7 +88,7 @@ async function repairLeftovers(
 }
 
 /** Reports what a start will repair: it must write frames again before their index entries. */
-function reportActive(repair: Repair, part: OpenPart): void {
+function reportActive(repair: OfflineRepair, part: OpenPart): void {
   reportFaulty(repair, part);
   const { log, scan } = part;
   const { path: indexPath } = scan.indexEntries;
@@ -104,7 +104,7 @@ function reportActive(repair: Repair, part: OpenPart): void {
  * @param laterSealed a later segment has a footer, so this one had one too.
  */
 async function repairClosed(
-  repair: Repair,
+  repair: OfflineRepair,
   disk: SegmentFiles,
   part: OpenPart,
   laterSealed: boolean,
@@ -123,7 +123,7 @@ async function repairClosed(
     repair.report("start", log.path, `${rest} bytes of an unfinished footer are cut off`);
 }
 
-function reportFaulty(repair: Repair, { log, scan }: OpenPart): void {
+function reportFaulty(repair: OfflineRepair, { log, scan }: OpenPart): void {
   for (const { position: byte, index, term, what } of scan.faulty)
     repair.report("peers", log.path, what, { byte, index, term });
 }
@@ -147,7 +147,7 @@ async function repairIndex(disk: SegmentFiles, { scan, log, index }: OpenPart): 
 }
 
 /** The footer is a function of the frames, all of which are intact. */
-async function repairFooter(repair: Repair, { scan, log }: OpenPart): Promise<void> {
+async function repairFooter(repair: OfflineRepair, { scan, log }: OpenPart): Promise<void> {
   const { segment, indexEntries } = scan;
   const { frameBytes } = segment.indexEntries;
   const what = "the footer is corrupt; rebuilt from the frames";
@@ -165,7 +165,7 @@ async function repairFooter(repair: Repair, { scan, log }: OpenPart): Promise<vo
 
 /** Reads every byte of a sealed segment, and writes its index again where that is corrupt. */
 async function repairSealed(
-  repair: Repair,
+  repair: OfflineRepair,
   disk: SegmentFiles,
   { segment, footer, index }: SealedPart,
 ): Promise<void> {
@@ -202,7 +202,7 @@ async function repairSealed(
 
 /** Reads all frames, and reports those that are corrupt. */
 async function readFrames(
-  repair: Repair,
+  repair: OfflineRepair,
   path: string,
   walk: SegmentWalk,
 ): Promise<SegmentStatistics> {
@@ -221,7 +221,7 @@ async function readFrames(
 
 /** Writes compressed files again, plain, of which one head is corrupt. */
 export async function repairCompressed(
-  repair: Repair,
+  repair: OfflineRepair,
   directory: string,
   names: readonly string[],
 ): Promise<void> {

@@ -13,7 +13,7 @@ import {
   isCorruptHead,
   isCorruption,
   noCounts,
-  Repair,
+  OfflineRepair,
   type RepairFinding,
   type VerifyFinding,
 } from "./finding.ts";
@@ -38,7 +38,7 @@ export async function repairDataDirectory(
   if ((await fileSystem.list(path)) === undefined) throw ioError("repair", path, "ENOENT");
   const lock = apply ? await fileSystem.lock(path) : undefined;
   try {
-    const repair = new Repair(fileSystem, apply);
+    const repair = new OfflineRepair(fileSystem, apply);
     await repairAll(repair, path);
     return repair.found;
   } finally {
@@ -46,7 +46,7 @@ export async function repairDataDirectory(
   }
 }
 
-async function repairAll(repair: Repair, path: string): Promise<void> {
+async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
   const { fileSystem } = repair;
   const names = (await fileSystem.list(path)) ?? [];
   const noIdentity = "it is unknown which node this disk belongs to: put a copy of the file back";
@@ -84,7 +84,7 @@ async function repairAll(repair: Repair, path: string): Promise<void> {
 }
 
 /** The next start moves the entries of the journal into the log, and begins a new one. */
-async function reportJournal(repair: Repair, path: string): Promise<void> {
+async function reportJournal(repair: OfflineRepair, path: string): Promise<void> {
   for (const found of await checkJournal(repair.fileSystem, path)) {
     const { file, byte, what, next } = found;
     if (isCorruption(found)) repair.report("stuck", file, `${what}; next: ${next}`, { byte });
@@ -99,7 +99,7 @@ async function reportJournal(repair: Repair, path: string): Promise<void> {
  * @param compactedTo what the hard state says; absent where it is lost.
  */
 async function repairCompactedLog(
-  repair: Repair,
+  repair: OfflineRepair,
   directory: string,
   compactedTo: LogIndex | undefined,
 ): Promise<void> {
@@ -116,7 +116,10 @@ async function repairCompactedLog(
   await remove(repair, directory, unfinished);
 }
 
-function reportCompacted(repair: Repair, { kind, file, byte, index, what, next }: VerifyFinding) {
+function reportCompacted(
+  repair: OfflineRepair,
+  { kind, file, byte, index, what, next }: VerifyFinding,
+) {
   const place = { byte, index };
   if (kind === "torn")
     repair.report("start", file, `${what}; the next start takes care of it`, place);
@@ -131,7 +134,10 @@ function reportCompacted(repair: Repair, { kind, file, byte, index, what, next }
  * says what was in it.
  * @returns where the intact ones stand.
  */
-async function repairCheckpoints(repair: Repair, directory: string): Promise<readonly LogStart[]> {
+async function repairCheckpoints(
+  repair: OfflineRepair,
+  directory: string,
+): Promise<readonly LogStart[]> {
   const { fileSystem } = repair;
   const names = (await fileSystem.list(directory)) ?? [];
   const checks = checkCheckpoints(fileSystem, directory, names, noCounts());
@@ -153,7 +159,7 @@ async function repairCheckpoints(repair: Repair, directory: string): Promise<rea
 }
 
 async function remove(
-  { fileSystem, apply }: Repair,
+  { fileSystem, apply }: OfflineRepair,
   directory: string,
   files: readonly string[],
 ): Promise<void> {
@@ -168,7 +174,7 @@ async function remove(
  * @returns the value that counts; absent when it is lost.
  */
 async function repairRecord<T>(
-  repair: Repair,
+  repair: OfflineRepair,
   pair: RecordPair<T>,
   lost: string,
 ): Promise<T | undefined> {

@@ -108,7 +108,7 @@ class SegmentCheck {
     const { indexPath: file, header } = this.#summary;
     if (header === "version")
       this.#findings.push(otherVersion({ file, byte: 0, what: "a header of another version" }));
-    else if (header === "cut" || header === "damaged") {
+    else if (header === "cut" || header === "corrupt") {
       const what = header === "cut" ? "the header is cut off" : "the header is corrupt";
       this.#findings.push(corruptIndexHeader({ file, byte: 0, what }));
     }
@@ -187,7 +187,7 @@ class SegmentCheck {
   #checkIndexEntries({ index: next }: SegmentWalk): void {
     const { header } = this.#summary;
     const indexEntries = this.#indexEntries;
-    if (indexEntries === undefined || (typeof header === "string" && header !== "damaged")) return;
+    if (indexEntries === undefined || (typeof header === "string" && header !== "corrupt")) return;
     const { start, path: file, proven, fileBytes } = indexEntries;
     const durable = this.#footer !== undefined || this.#neighbours.nextFirstIndex !== undefined;
     const count = next - start.firstIndex;

@@ -1,7 +1,7 @@
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import type { HeadFault } from "../compression/compressed-file.ts";
 import { headFaultOf, storedBytesOf } from "../compression/inflating-file-system.ts";
-import { damage } from "../disk/corruption.ts";
+import { corruptionAt } from "../disk/corruption.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { readAt, unlessDeleted } from "../disk/files.ts";
 import { join } from "../disk/layout.ts";
@@ -75,7 +75,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
     nextFirstIndex !== undefined &&
     (segment.lastIndex + 1 > nextFirstIndex || indexEntries.proven > count)
   )
-    throw damage(
+    throw corruptionAt(
       { file: log.path, byte: frameBytes, index: nextFirstIndex },
       "two segments hold the same entry",
     );
@@ -91,7 +91,7 @@ function checkIndexEntry(
   if (indexEntry === undefined) return;
   const { index, term } = indexEntry;
   if (isSameEntry(indexEntry, indexEntries.indexEntry(index))) return;
-  throw damage(
+  throw corruptionAt(
     { file, byte: indexEntryPosition(start, index), index, term },
     "the index entry does not describe the frame in the log, though both are intact",
   );

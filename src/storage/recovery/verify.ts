@@ -20,7 +20,7 @@ import { lookAtJournal, lostGroup } from "../log/journal.ts";
 import { logOrigin, startBehind } from "../log/log-tail.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
 import { isUnfinishedCheckpoint, parseCheckpointName } from "../snapshots/checkpoint-file.ts";
-import type { HardStateRecord, Identity } from "../types.ts";
+import type { HardStateRecord, DiskIdentity } from "../types.ts";
 import { dumpFrames } from "./dump.ts";
 import { checkCompacted } from "./compacted-file-scan.ts";
 import { checkCompactedLog, checkManifest } from "./compacted-scan.ts";
@@ -229,7 +229,7 @@ function manifestOf(pair: RecordPair<StoredHardState>): HardStateRecord | undefi
   return winnerOf(pair)?.value.record;
 }
 
-function originOf(identity: RecordPair<Identity>): SegmentStart | undefined {
+function originOf(identity: RecordPair<DiskIdentity>): SegmentStart | undefined {
   const cluster = winnerOf(identity)?.value.cluster;
   return cluster && startBehind(logOrigin(initialChain(cluster)));
 }

@@ -4,7 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import type { RemoteSegment } from "../../common/remote-segment.ts";
 import {
   CompactedLogReader,
-  type FoundFrames,
+  type CompactedFrames,
   type IndexedFile,
   locationOf,
   type ReadableFile,
@@ -143,7 +143,7 @@ export class RemoteLog {
     offset: Offset,
     maxBytes: number,
     next?: LogIndex,
-  ): Promise<{ readonly segment: RemoteSegment; readonly frames: FoundFrames }> {
+  ): Promise<{ readonly segment: RemoteSegment; readonly frames: CompactedFrames }> {
     const segment = (next && this.#segmentWith(next)) ?? this.#holding(offset);
     assert(segment !== undefined, `offset ${offset} is read where the store does not hold it`);
     const frames = await this.#using(segment, async (opened, file) => {
@@ -155,7 +155,7 @@ export class RemoteLog {
         (last?.index ?? 0) > segment.lastIndex
       )
         throw new FileCorruption(segment.object, 0, "it does not hold what it should");
-      return found as FoundFrames;
+      return found as CompactedFrames;
     });
     return { segment, frames };
   }

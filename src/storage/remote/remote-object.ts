@@ -133,7 +133,7 @@ export async function verifyObject(
   if (segment.firstIndex === 1) return footer;
   const checkpoint = await store.get(object, position, MAX_CHECKPOINT_BYTES);
   const found = decodeCheckpoint(checkpoint ?? new Uint8Array(0));
-  if (found.kind !== "damaged") return footer;
+  if (found.kind !== "corrupt") return footer;
   throw new FileCorruption(object, position + found.byte, `its checkpoint: ${found.reason}`);
 }
 

@@ -38,7 +38,7 @@ const ZERO_AT = 52;
 type CheckpointFile =
   | { readonly kind: "valid"; readonly checkpoint: Checkpoint }
   | { readonly kind: "newer"; readonly version: number }
-  | { readonly kind: "damaged"; readonly byte: number; readonly reason: string };
+  | { readonly kind: "corrupt"; readonly byte: number; readonly reason: string };
 
 export function encodeCheckpoint({ start, state }: Checkpoint): Uint8Array {
   const end = CHECKPOINT_HEADER_BYTES + state.length;
@@ -61,21 +61,21 @@ export function encodeCheckpoint({ start, state }: Checkpoint): Uint8Array {
 export function decodeCheckpoint(bytes: Uint8Array): CheckpointFile {
   const end = bytes.length - CHECKPOINT_SUM_BYTES;
   if (end < CHECKPOINT_HEADER_BYTES)
-    return damaged(bytes.length, "the file ends before its header and its checksum do");
+    return corrupt(bytes.length, "the file ends before its header and its checksum do");
   if (MAGIC.compare(bytes, 0, MAGIC.length) !== 0)
-    return damaged(0, `it does not begin with ${MAGIC.toString()}`);
+    return corrupt(0, `it does not begin with ${MAGIC.toString()}`);
   if (Buffer.compare(sumOf(bytes.subarray(0, end)), bytes.subarray(end)) !== 0)
-    return damaged(end, "its SHA-256 does not match its bytes");
+    return corrupt(end, "its SHA-256 does not match its bytes");
   const view = viewOf(bytes);
   const version = view.getUint32(VERSION_AT, true);
   if (version > CHECKPOINT_VERSION) return { kind: "newer", version };
   if (version !== CHECKPOINT_VERSION)
-    return damaged(VERSION_AT, `version ${version} was never written`);
+    return corrupt(VERSION_AT, `version ${version} was never written`);
   if (view.getUint32(STATE_LENGTH_AT, true) !== end - CHECKPOINT_HEADER_BYTES)
-    return damaged(STATE_LENGTH_AT, "an impossible length");
-  if (view.getUint32(ZERO_AT, true) !== 0) return damaged(ZERO_AT, "bytes that should be zero");
+    return corrupt(STATE_LENGTH_AT, "an impossible length");
+  if (view.getUint32(ZERO_AT, true) !== 0) return corrupt(ZERO_AT, "bytes that should be zero");
   const start = startIn(view);
-  if (start === undefined) return damaged(NUMBERS_AT, "an impossible number");
+  if (start === undefined) return corrupt(NUMBERS_AT, "an impossible number");
   const state = Uint8Array.from(bytes.subarray(CHECKPOINT_HEADER_BYTES, end));
   return { kind: "valid", checkpoint: { start, state } };
 }
@@ -96,8 +96,8 @@ function sumOf(bytes: Uint8Array): Uint8Array {
   return createHash("sha256").update(bytes).digest();
 }
 
-function damaged(byte: number, reason: string): CheckpointFile {
-  return { kind: "damaged", byte, reason };
+function corrupt(byte: number, reason: string): CheckpointFile {
+  return { kind: "corrupt", byte, reason };
 }
 
 const NAME = /^(\d{20})\.checkpoint(\.tmp)?$/;
@@ -140,20 +140,20 @@ export async function readCheckpoint(
   const bytes = await readWhole(fileSystem, path);
   if (bytes === undefined) {
     const reason = `it has more than ${MAX_CHECKPOINT_BYTES} bytes`;
-    const found: CheckpointFile = { kind: "damaged", byte: MAX_CHECKPOINT_BYTES, reason };
+    const found: CheckpointFile = { kind: "corrupt", byte: MAX_CHECKPOINT_BYTES, reason };
     return { bytes: new Uint8Array(0), found };
   }
   const found = decodeCheckpoint(bytes);
   if (found.kind !== "valid" || found.checkpoint.start.last.index === index)
     return { bytes, found };
   const reason = `it is the checkpoint of entry ${found.checkpoint.start.last.index}`;
-  return { bytes, found: { kind: "damaged", byte: 16, reason } };
+  return { bytes, found: { kind: "corrupt", byte: 16, reason } };
 }
 
 /** Why a file cannot be used; absent: it is intact. */
 export function faultIn(found: CheckpointFile): string | undefined {
   if (found.kind === "valid") return undefined;
-  if (found.kind === "damaged") return `byte ${found.byte}: ${found.reason}`;
+  if (found.kind === "corrupt") return `byte ${found.byte}: ${found.reason}`;
   return `byte 8: format version ${found.version}, which this program does not know`;
 }
 

@@ -21,7 +21,7 @@ const LOOKS_AT_ONCE = 16;
 
 /** Whether there is a checkpoint of that entry, and no corruption in it is known. */
 export function isIntact(checkpoints: Pick<CheckpointStore, "list">, index: LogIndex): boolean {
-  return checkpoints.list().some((one) => one.index === index && one.damage === undefined);
+  return checkpoints.list().some((one) => one.index === index && one.corruption === undefined);
 }
 
 /**
@@ -56,12 +56,12 @@ export class CheckpointStore {
     const indexes = names.flatMap((name) => parseCheckpointName(name) ?? []);
     for (let at = 0; at < indexes.length; at += LOOKS_AT_ONCE) {
       const some = indexes.slice(at, at + LOOKS_AT_ONCE);
-      const looks = await Promise.all(some.map((index) => store.#look(index)));
+      const looks = await Promise.all(some.map((index) => store.#readAndCheck(index)));
       for (const [of, { found }] of looks.entries()) {
-        const damage = faultIn(found);
+        const corruption = faultIn(found);
         const path = store.#path(some[of] as LogIndex);
-        if (damage !== undefined)
-          notes.push(`${path}: ${damage}; kept until it can be written again`);
+        if (corruption !== undefined)
+          notes.push(`${path}: ${corruption}; kept until it can be written again`);
       }
     }
     for (const name of names.filter(isUnfinishedCheckpoint)) {
@@ -85,7 +85,7 @@ export class CheckpointStore {
     return this.#jobs.run(async () => {
       for (const { index } of [...this.list()].reverse()) {
         if (index > atMost) continue;
-        const { found } = await this.#look(index);
+        const { found } = await this.#readAndCheck(index);
         if (found.kind === "valid") return found.checkpoint;
       }
       return undefined;
@@ -128,28 +128,31 @@ export class CheckpointStore {
     return join(this.#directory, checkpointName(index));
   }
 
-  async #look(index: LogIndex): Promise<ReadCheckpoint> {
+  async #readAndCheck(index: LogIndex): Promise<ReadCheckpoint> {
     const read = await readCheckpoint(this.#fileSystem, this.#path(index), index);
     this.#know(index, read.bytes.length, faultIn(read.found));
     return read;
   }
 
-  #know(index: LogIndex, bytes: number, damage: string | undefined): void {
-    this.#known.set(index, { file: checkpointName(index), index, bytes, damage });
+  #know(index: LogIndex, bytes: number, corruption: string | undefined): void {
+    this.#known.set(index, { file: checkpointName(index), index, bytes, corruption });
   }
 
   async #intact(index: LogIndex): Promise<ReadCheckpoint> {
-    const read = await this.#look(index);
-    const damage = faultIn(read.found);
-    if (damage === undefined) return read;
-    const place = `${this.#path(index)}: ${damage}`;
+    const read = await this.#readAndCheck(index);
+    const corruption = faultIn(read.found);
+    if (corruption === undefined) return read;
+    const place = `${this.#path(index)}: ${corruption}`;
     throw new LogError("CORRUPT", `${place}; next: nothing, the node writes it again when it can`);
   }
 
   async #save(checkpoint: Checkpoint): Promise<void> {
     const { index } = checkpoint.start.last;
     const bytes = encodeCheckpoint(checkpoint);
-    if (this.#known.has(index) && Buffer.compare((await this.#look(index)).bytes, bytes) === 0)
+    if (
+      this.#known.has(index) &&
+      Buffer.compare((await this.#readAndCheck(index)).bytes, bytes) === 0
+    )
       return;
     const fileSystem = this.#fileSystem;
     await fileSystem.makeDirectory(this.#directory);
@@ -159,7 +162,9 @@ export class CheckpointStore {
   }
 
   async #prune(keeps: (index: LogIndex) => boolean): Promise<void> {
-    const going = this.list().filter(({ index, damage }) => damage === undefined && !keeps(index));
+    const going = this.list().filter(
+      ({ index, corruption }) => corruption === undefined && !keeps(index),
+    );
     for (const { index } of going) {
       this.#known.delete(index);
       await this.#fileSystem.unlink(this.#path(index));

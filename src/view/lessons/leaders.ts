@@ -106,7 +106,7 @@ export const KILL_THE_LEADER: Lesson = {
   onRealNodes: true,
   sources: [
     { file: "src/raft/election.ts", section: "5.2" },
-    { file: "src/raft/log-view.ts", section: "5.4.1" },
+    { file: "src/raft/log.ts", section: "5.4.1" },
   ],
 };
 

@@ -22,7 +22,7 @@ class TurnsOfCheckpoints {
       file: `${index}`,
       index: LogIndex(index),
       bytes: 1,
-      damage: undefined,
+      corruption: undefined,
     }));
   }
 
@@ -71,7 +71,7 @@ function trimmedWhileCompacting() {
   const [first, last] = [segments[0], segments.at(-2)];
   if (first === undefined || last === undefined) throw new Error("there are segments");
   const state = {
-    keys: [],
+    encryptionKeys: [],
     settings: settingsOf({ cleanupPolicy: "compact,delete", segmentBytes: first.bytes }),
     logStartOffset: Offset(0),
     ...{ snapshot: { index: last.lastIndex, timestamp: 1 }, periods: [] },
@@ -88,7 +88,7 @@ function trimmedWhileCompacting() {
         reject(new LogError("ABORTED", "given up"));
       });
     });
-  const checkpoints = segments.map(({ lastIndex: index }) => ({ index, damage: undefined }));
+  const checkpoints = segments.map(({ lastIndex: index }) => ({ index, corruption: undefined }));
   const context = testReplicaContext({
     log: {
       segments: () => segments,
@@ -109,7 +109,7 @@ function trimmedWhileCompacting() {
     compacted: {
       segments: () => [],
       upTo: { index: LogIndex(0), nextOffset: Offset(0) },
-      damage: [],
+      corruption: [],
       counters: { bytesWritten: 0, recordsDropped: 0 },
       compact,
     },

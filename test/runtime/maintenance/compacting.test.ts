@@ -53,7 +53,7 @@ describe("compaction", () => {
     const [ours, theirs] = [await cluster.records(node), await cluster.records(leader)];
     const newest = (records: typeof ours) => new Map(records.map(({ key, value }) => [key, value]));
     expect(newest(ours)).toEqual(newest(theirs));
-    expect(node.lifecycle.outlook()[0]).toMatchObject({ reason: "compacted" });
+    expect(node.lifecycle.retentionStatus()[0]).toMatchObject({ reason: "compacted" });
   });
 
   /** An operator who wants it compacted now lowers the ratio; that alone must do. */
@@ -127,7 +127,7 @@ describe("compaction", () => {
     );
     await cluster.until("nothing is compacted any more", () =>
       cluster.nodes.every((node) =>
-        node.lifecycle.outlook().every(({ reason }) => reason !== "compacted"),
+        node.lifecycle.retentionStatus().every(({ reason }) => reason !== "compacted"),
       ),
     );
     await cluster.agreed();

@@ -14,7 +14,7 @@ const NOTHING_LEAVES: Leaving = { upTo: 0 as LogIndex, all: false };
 
 const NOTHING_COMPACTED = {
   manifest: undefined,
-  damage: [],
+  corruption: [],
   segments: () => [],
   takeDeflated: () => Promise.resolve(false),
 };
@@ -102,13 +102,13 @@ describe("the compression of cold files", () => {
   });
 
   it("does not try a file again that gets no smaller or is corrupt", async () => {
-    for (const kind of ["larger", "damaged"] as const) {
+    for (const kind of ["larger", "corrupt"] as const) {
       const { log, traced, untilDone, names } = bench(() => ({ kind }));
       await untilDone();
       await untilDone();
       expect(names()).toEqual(log.all.slice(0, 3).map(({ file }) => file));
       expect(log.taken).toEqual([]);
-      expect(traced.length).toBe(kind === "damaged" ? 3 : 0);
+      expect(traced.length).toBe(kind === "corrupt" ? 3 : 0);
     }
   });
 

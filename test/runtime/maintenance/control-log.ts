@@ -89,12 +89,12 @@ export class ControlLog {
   }
 }
 
-/** Checkpoints at these entries, of a log of trims; those in `damaged` cannot be read. */
+/** Checkpoints at these entries, of a log of trims; those in `corrupt` cannot be read. */
 export function checkpointsAt(
   indexes: readonly number[],
-  damaged: readonly number[] = [],
+  corrupt: readonly number[] = [],
 ): CheckpointStore {
-  const all = [...indexes, ...damaged].sort((a, b) => a - b);
+  const all = [...indexes, ...corrupt].sort((a, b) => a - b);
   const newest = (atMost: LogIndex) => {
     const at = indexes.findLast((index) => index <= atMost);
     return Promise.resolve(at === undefined ? undefined : checkpointOf(at));
@@ -104,7 +104,7 @@ export function checkpointsAt(
       file: `${index}`,
       index: LogIndex(index),
       bytes: 1,
-      damage: damaged.includes(index) ? "byte 3: rotten" : undefined,
+      corruption: corrupt.includes(index) ? "byte 3: rotten" : undefined,
     }));
   return { list, newest } as unknown as CheckpointStore;
 }

@@ -15,7 +15,7 @@ function told(cluster: SmallCluster, host: SimHost, event: string): readonly Tra
 }
 
 /** The second segment's first frame, and what makes a boot read all of it: the footer. */
-function damage(host: SimHost, { footer }: { readonly footer: boolean }): void {
+function corruptOnDisk(host: SimHost, { footer }: { readonly footer: boolean }): void {
   const path = [...logFiles(host).keys()][1] ?? "";
   host.disk.flip(path, 120);
   if (footer) host.disk.flip(path, host.disk.readFile(path).length - 10);
@@ -45,7 +45,7 @@ async function expectEqualEnd(cluster: SmallCluster, host: SimHost): Promise<voi
   expect(kept.length).toBeGreaterThan(0);
   await cluster.fill(3);
   await cluster.agreed();
-  await cluster.until("nothing is damaged any more", () => {
+  await cluster.until("nothing is corrupt any more", () => {
     const { raft } = host.node?.status() ?? {};
     return raft?.firstFaulty === undefined && raft?.durableIndex === raft?.lastIndex;
   });
@@ -67,7 +67,7 @@ describe("a follower with a corrupt entry that all other logs have deleted", () 
     await cluster.simulation.runFor(1000);
     const host = await cluster.follower();
     cluster.simulation.kill(host);
-    damage(host, { footer: true });
+    corruptOnDisk(host, { footer: true });
     await cluster.result(removeCheckpoints(host));
     const leader = await cluster.leader();
     await cluster.result(leader.lifecycle.changeSettings({ retentionBytes: 6000 }));
@@ -85,7 +85,7 @@ describe("a follower with a corrupt entry that all other logs have deleted", () 
     await cluster.fill(60);
     await cluster.agreed();
     cluster.simulation.kill(host);
-    damage(host, { footer: true });
+    corruptOnDisk(host, { footer: true });
     const leader = await cluster.leader();
     const changes = { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } as const;
     await cluster.result(
@@ -119,7 +119,7 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
     await cluster.agreed();
     for (const one of [host, longest]) cluster.simulation.kill(one);
     host.disk.clearFaults();
-    damage(host, { footer: true });
+    corruptOnDisk(host, { footer: true });
     for (const one of [host, shorter]) await cluster.restarted(one);
     expect(host.node?.status().raft?.firstFaulty).toBeLessThan(begins(shorter));
     await cluster.append("after", "all");

@@ -233,7 +233,9 @@ describe("a follower that was away while the log shrank", () => {
     cluster.simulation.kill(host);
     await cluster.fill(50);
     const leader = await cluster.leader();
-    const held = leader.lifecycle.outlook().filter(({ reason }) => reason.startsWith("held back"));
+    const held = leader.lifecycle
+      .retentionStatus()
+      .filter(({ reason }) => reason.startsWith("held back"));
     expect(held[0]?.explanation).toMatch(/^n\d does not have it yet; 16 KiB wait at most$/);
     await cluster.fill(150);
     expect(leader.status().logStartOffset).toBeGreaterThan(20);

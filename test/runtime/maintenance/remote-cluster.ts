@@ -40,8 +40,8 @@ export class RemoteCluster extends SmallCluster {
   /** The segments in the store, as the leader reports them. */
   remote(): { readonly segments: readonly object[] } {
     const [node] = this.nodes;
-    const outlook = node?.lifecycle.outlook() ?? [];
-    return { segments: outlook.filter(({ object }) => object !== undefined) };
+    const statuses = node?.lifecycle.retentionStatus() ?? [];
+    return { segments: statuses.filter(({ object }) => object !== undefined) };
   }
 
   async offsetsOf(node: LogNode): Promise<readonly number[]> {

@@ -38,7 +38,7 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
       sources: [
         {
           nodeId: leader.nodeId,
-          segments: async () => leader.lifecycle.outlook().map(({ segment }) => segment),
+          segments: async () => leader.lifecycle.retentionStatus().map(({ segment }) => segment),
           read: (file, position) => leader.readFile(file, position),
         },
       ],
@@ -99,7 +99,7 @@ describe("a log whose old part is in the remote storage", () => {
     // One object that is missing delays none of the others.
     await cluster.fill(60);
     const ownObjects = () =>
-      node.lifecycle.outlook().filter(({ object }) => object?.startsWith(newId));
+      node.lifecycle.retentionStatus().filter(({ object }) => object?.startsWith(newId));
     await cluster.until("all others are copied", () => ownObjects().length > before.length);
     cluster.store.objects.set(first, lost);
     expect(await cluster.offsetsOf(node)).toEqual(upTo(160));
@@ -109,7 +109,7 @@ describe("a log whose old part is in the remote storage", () => {
     cluster.simulation.kill(n1);
     node = await cluster.restarted(n1);
     await cluster.until("the new cluster has copies of its own", () =>
-      node.lifecycle.outlook().every(copied),
+      node.lifecycle.retentionStatus().every(copied),
     );
     expect(objectsOf(cluster, clusterId).toSorted()).toEqual(before.toSorted());
     for (const name of before) cluster.store.objects.delete(name);

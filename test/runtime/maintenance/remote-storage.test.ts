@@ -188,7 +188,7 @@ describe("a log with remote storage", () => {
     expect(index).toBeGreaterThan(60);
     await cluster.until("the store has all of it", () =>
       leader.lifecycle
-        .outlook()
+        .retentionStatus()
         .some(({ object, segment }) => segment.lastIndex === index && object !== undefined),
     );
     await cluster.simulation.runFor(20_000);

@@ -81,13 +81,13 @@ describe("the retention status of a segment", () => {
   it("comes from a closed list, compacted segments first", () => {
     const compacted = segmentsOf(3).slice(0, 1);
     const segments = segmentsOf(3).slice(1);
-    const outlook = retentionStatusOf({
+    const statuses = retentionStatusOf({
       ...inputOf({ compacted, segments, compactedTo: LogIndex(10), snapshot: mark(10) }),
       settings: settingsOf({ cleanupPolicy: "compact" }),
       pinnedFrom: undefined,
     });
-    expect(outlook[0]).toMatchObject({ reason: "compacted", segment: compacted[0] });
-    for (const { reason } of outlook) expect(SEGMENT_REASONS).toContain(reason);
+    expect(statuses[0]).toMatchObject({ reason: "compacted", segment: compacted[0] });
+    for (const { reason } of statuses) expect(SEGMENT_REASONS).toContain(reason);
   });
 
   it("includes the time at which it expires by age", () => {

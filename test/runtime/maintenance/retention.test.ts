@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import {
   decideRetention,
-  type FollowerView,
+  type FollowerPosition,
   MAX_HELD_BACK_SEGMENTS,
   type RetentionInput,
 } from "../../../src/runtime/replica/maintenance/retention.ts";
@@ -18,7 +18,7 @@ function proposals(changes: Partial<RetentionInput>) {
   };
 }
 
-const follower = (matchIndex: number, live = true): FollowerView => ({
+const follower = (matchIndex: number, live = true): FollowerPosition => ({
   peer: "n2",
   matchIndex: LogIndex(matchIndex),
   live,

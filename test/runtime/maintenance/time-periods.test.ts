@@ -93,7 +93,7 @@ describe("a log whose clocks were 30 days ahead", () => {
       (node.status().segments[0]?.baseOffset ?? 0) > 20 && node.lifecycle.snapshots().index > 0;
     await clocks.until("all have compacted", () => clocks.nodes.every(compactedAll));
     for (const node of clocks.nodes) {
-      const files = node.lifecycle.outlook().map(({ segment }) => segment);
+      const files = node.lifecycle.retentionStatus().map(({ segment }) => segment);
       expect(files.every((file) => file.firstTimestamp <= file.lastTimestamp)).toBe(true);
       expect(await clocks.offsetAt(node, since)).toBeGreaterThanOrEqual(12);
     }

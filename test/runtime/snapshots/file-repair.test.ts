@@ -16,7 +16,7 @@ const MANIFEST = { ...NOT_COMPACTED, index: LogIndex(9), nextOffset: Offset(90) 
 
 /** A node whose log starts after entry `start`. Only the peer `has` gives it files. */
 function bench({ start = 0, peers = ["n2", "n3"], low = false } = {}) {
-  const damage: CompactedCorruption[] = [];
+  const corruption: CompactedCorruption[] = [];
   const checkpoints: CheckpointStatus[] = [];
   const traced: string[] = [];
   const requests: string[] = [];
@@ -26,17 +26,17 @@ function bench({ start = 0, peers = ["n2", "n3"], low = false } = {}) {
   const contentOf = ({ kind }: FileWanted) =>
     kind === "checkpoint" ? encodeCheckpoint(someCheckpoint(start)) : encodeManifest(MANIFEST);
   const compacted = {
-    damage,
+    corruption,
     upTo: MANIFEST,
     manifest: MANIFEST,
     lacking: () => (low ? [{ sha256: "", bytes: 1 }] : []),
-    repair: () => Promise.resolve(void damage.splice(0)),
+    repair: () => Promise.resolve(void corruption.splice(0)),
   };
   const directory = {
     checkpoints: {
       list: () => checkpoints,
       save: ({ start: { last } }: Checkpoint) => {
-        checkpoints.push({ file: "", index: last.index, bytes: 0, damage: undefined });
+        checkpoints.push({ file: "", index: last.index, bytes: 0, corruption: undefined });
         return Promise.resolve();
       },
     },
@@ -73,23 +73,23 @@ function bench({ start = 0, peers = ["n2", "n3"], low = false } = {}) {
     due?.();
     await turns(40);
   };
-  return { repair, damage, traced, requests, pauses, state, pass };
+  return { repair, corruption, traced, requests, pauses, state, pass };
 }
 
 describe("the repair of files at the beginning of the log", () => {
   it("asks no peer while nothing is corrupt", async () => {
     const { repair, requests, pass } = bench();
-    repair.look();
+    repair.repairIfCorrupt();
     await pass();
     expect(requests).toEqual([]);
   });
 
   it("asks one peer after the other, and then lets the log maintenance continue", async () => {
-    const { repair, damage, requests, traced, state, pass } = bench();
-    damage.push(CORRUPTION);
+    const { repair, corruption, requests, traced, state, pass } = bench();
+    corruption.push(CORRUPTION);
     state.has = "n3";
-    repair.look();
-    repair.look();
+    repair.repairIfCorrupt();
+    repair.repairIfCorrupt();
     await pass();
     expect(requests).toEqual(["n2 manifest", "n3 manifest"]);
     expect(traced).toEqual(["snapshot.damaged", "snapshot.mended"]);
@@ -97,9 +97,9 @@ describe("the repair of files at the beginning of the log", () => {
   });
 
   it("asks less and less often while no peer has the files", async () => {
-    const { repair, damage, requests, pauses, pass } = bench();
-    damage.push(CORRUPTION);
-    repair.look();
+    const { repair, corruption, requests, pauses, pass } = bench();
+    corruption.push(CORRUPTION);
+    repair.repairIfCorrupt();
     for (let i = 0; i < 7; i++) await pass();
     expect(pauses).toEqual([1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]);
     expect(requests).toHaveLength(14);
@@ -108,10 +108,10 @@ describe("the repair of files at the beginning of the log", () => {
   });
 
   it("traces once why it is delayed", async () => {
-    const { repair, damage, traced, state, pass } = bench({ low: true });
-    damage.push(CORRUPTION);
+    const { repair, corruption, traced, state, pass } = bench({ low: true });
+    corruption.push(CORRUPTION);
     state.has = "n2";
-    repair.look();
+    repair.repairIfCorrupt();
     for (let i = 0; i < 3; i++) await pass();
     expect(traced).toEqual(["snapshot.damaged", "upkeep.delayed"]);
   });
@@ -119,16 +119,16 @@ describe("the repair of files at the beginning of the log", () => {
   it("fetches the checkpoint at the start of the log", async () => {
     const { repair, requests, state, pass } = bench({ start: 12 });
     state.has = "n2";
-    repair.look();
+    repair.repairIfCorrupt();
     await pass();
     expect(requests).toEqual(["n2 checkpoint"]);
     expect(state.resumed).toBe(1);
   });
 
   it("only traces the corruption on a node without peers", async () => {
-    const { repair, damage, traced, requests, pauses, pass } = bench({ peers: [] });
-    damage.push(CORRUPTION);
-    repair.look();
+    const { repair, corruption, traced, requests, pauses, pass } = bench({ peers: [] });
+    corruption.push(CORRUPTION);
+    repair.repairIfCorrupt();
     await pass();
     expect([traced, requests, pauses]).toEqual([["snapshot.damaged"], [], []]);
   });

@@ -13,7 +13,7 @@ function bench() {
   const failures: unknown[] = [];
   const state = {
     upTo: 9,
-    damage: undefined as LogError | undefined,
+    corruption: undefined as LogError | undefined,
     exports: 0,
     released: 0,
     gone: false,
@@ -42,7 +42,7 @@ function bench() {
     fail: (thrown) => failures.push(thrown),
     directory: {
       checkpoints: {
-        list: () => [{ file: "c", index: LogIndex(4), bytes: 3, damage: undefined }],
+        list: () => [{ file: "c", index: LogIndex(4), bytes: 3, corruption: undefined }],
         readFile: () => Promise.resolve(Buffer.from("abc")),
       },
     },
@@ -52,7 +52,7 @@ function bench() {
       },
       exportFiles: () => {
         state.exports++;
-        return state.damage ? Promise.reject(state.damage) : Promise.resolve(exported());
+        return state.corruption ? Promise.reject(state.corruption) : Promise.resolve(exported());
       },
     },
   });
@@ -96,9 +96,9 @@ describe("the file server", () => {
 
   it("serves nothing where the log is not compacted, or its manifest is lost", async () => {
     const { manifest, state, failures } = bench();
-    state.damage = new LogError("CORRUPT", "9.manifest: byte 0: absent");
+    state.corruption = new LogError("CORRUPT", "9.manifest: byte 0: absent");
     expect(await manifest()).toBeUndefined();
-    state.damage = undefined;
+    state.corruption = undefined;
     state.upTo = 0;
     expect(await manifest()).toBeUndefined();
     expect(failures).toEqual([]);

@@ -52,7 +52,7 @@ function bench(readFile = readCheckpoint, files: readonly ExportedFile[] = []) {
       exportFiles: () => Promise.resolve({ index: LogIndex(6), files, release }),
     },
   });
-  const sender = new SnapshotSender(context, pins, { look: () => void seen.repairs++ });
+  const sender = new SnapshotSender(context, pins, { repairIfCorrupt: () => void seen.repairs++ });
   const requested = (from: string, index: number, times = 1) => {
     for (let i = 0; i < times; i++) sender.requested(from, LogIndex(index));
   };
@@ -121,7 +121,7 @@ describe("the snapshot sender", () => {
   });
 
   it("posts no last entry and starts a repair when its files are corrupt", async () => {
-    const corrupt = () => Promise.reject(new LogError("CORRUPT", "6.checkpoint is damaged"));
+    const corrupt = () => Promise.reject(new LogError("CORRUPT", "6.checkpoint is corrupt"));
     const { sender, posted, failed, pins, seen } = bench(corrupt);
     sender.send({ to: "n2", term: Term(4) });
     await until(() => posted.length === 1);

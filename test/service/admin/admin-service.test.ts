@@ -171,7 +171,7 @@ describe("changes", () => {
     one.node.lifecycle.snapshot = {
       index: LogIndex(41),
       checkpoints: [],
-      damaged: [],
+      corrupt: [],
       transfers: [],
     };
     expect(await one.admin.call("Trim", { beforeOffset: 7 })).toEqual({ logStartOffset: 7 });
@@ -235,10 +235,10 @@ describe("the status of the log", () => {
     one.node.lifecycle.snapshot = {
       index: LogIndex(9),
       checkpoints: [
-        { file: "a.checkpoint", index: LogIndex(4), bytes: 300, damage: "byte 3" },
-        { file: "b.checkpoint", index: LogIndex(9), bytes: 310, damage: undefined },
+        { file: "a.checkpoint", index: LogIndex(4), bytes: 300, corruption: "byte 3" },
+        { file: "b.checkpoint", index: LogIndex(9), bytes: 310, corruption: undefined },
       ],
-      damaged: [{ file: "0-9.compacted", position: 8, what: "a frame is damaged" }],
+      corrupt: [{ file: "0-9.compacted", position: 8, what: "a frame is damaged" }],
       transfers: [{ peer: "n3", direction: "sending", bytes: 5, totalBytes: 10 }],
     };
     expect(await one.admin.call("Snapshots", {})).toEqual({

@@ -7,7 +7,7 @@ import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { systemClock } from "../../../src/common/system-ports.ts";
 import { hashOfToken } from "../../../src/service/access.ts";
-import { Access } from "../../../src/service/access.ts";
+import { AccessControl } from "../../../src/service/access.ts";
 import { type HttpService, startHttp } from "../../../src/service/http.ts";
 import { startService } from "../../../src/service/server.ts";
 import { TestAuthority } from "../../support/certificates.ts";
@@ -27,7 +27,7 @@ interface Served extends AsyncDisposable {
 
 /** Two nodes with HTTP ports; the first leads. */
 async function serve(
-  options: { access?: Access; scheduler?: ManualScheduler; connections?: number } = {},
+  options: { access?: AccessControl; scheduler?: ManualScheduler; connections?: number } = {},
 ): Promise<Served> {
   const { access, scheduler, connections } = options;
   const cluster = await startFakeCluster(2, access);
@@ -188,8 +188,8 @@ describe("POST /records", () => {
     // Not 409: nothing can be written twice.
     expect(await first).toMatchObject({ status: 503, body: { outcome: "unknown" } });
     // The first three are in the log of the next leader.
-    const { id = 0, epoch = 0 } = leader.names.find("producer", "import-1") ?? {};
-    await leader.names.move(id, epoch, Offset(3));
+    const { id = 0, epoch = 0 } = leader.cursors.find("producer", "import-1") ?? {};
+    await leader.cursors.move(id, epoch, Offset(3));
     leader.autoCommit = true;
     leader.lead(3);
     expect(await post(named, "a\nb\nc\nd")).toMatchObject({
@@ -202,7 +202,7 @@ describe("POST /records", () => {
 
   it("reports a request that is shorter than what the log knows under its name", async () => {
     await using served = await serve();
-    await served.cluster.node("n1").names.open("producer", "known", { next: 3 });
+    await served.cluster.node("n1").cursors.open("producer", "known", { next: 3 });
     expect(await post(`${served.urls[0]}?producer=known`, "a")).toMatchObject({
       status: 200,
       body: { duplicates: 1, beyondInput: 2, warning: expect.stringContaining("another input") },
@@ -328,7 +328,7 @@ describe("POST /records of a file as people write it", () => {
 
   it("gives a blank line no sequence", async () => {
     await using served = await serve();
-    await served.cluster.node("n1").names.open("producer", "known", { next: 2 });
+    await served.cluster.node("n1").cursors.open("producer", "known", { next: 2 });
     const text = '{"value":"a"}\n\n{"value":"b"}\n\n{"value":"c"}\n';
     const answer = await post(`${served.urls[0]}?producer=known`, text, NDJSON);
     expect(answer.body).toMatchObject({ records: 3, duplicates: 2 });
@@ -341,7 +341,7 @@ describe("POST /records of a file as people write it", () => {
     expect((await named("producer=M%FCller")).body["message"]).toContain("%FC in the address");
     expect((await named("producer=a&producer=b")).body["message"]).toContain("several values");
     await named("producer=M%C3%BCller?100%");
-    expect(served.cluster.node("n1").names.find("producer", "Müller?100%")).toBeDefined();
+    expect(served.cluster.node("n1").cursors.find("producer", "Müller?100%")).toBeDefined();
   });
 });
 
@@ -491,7 +491,7 @@ describe("records over HTTP", () => {
     revoked: new Set<string>(),
   };
   const access = () => {
-    const made = new Access(undefined, { clock: systemClock, log: () => undefined });
+    const made = new AccessControl(undefined, { clock: systemClock, log: () => undefined });
     made.rules = rules;
     return made;
   };

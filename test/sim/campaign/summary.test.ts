@@ -5,7 +5,7 @@ import {
   neverReached,
   type Summary,
 } from "../../../src/sim/campaign/summary.ts";
-import { RARE_STATE_NAMES } from "../../../src/sim/rare-states/names.ts";
+import { RARE_STATE_NAMES } from "../../../src/sim/rare-states/list.ts";
 
 const found = (seed: number): Summary => ({
   ...EMPTY_SUMMARY,

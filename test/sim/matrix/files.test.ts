@@ -2,9 +2,9 @@ import { describe, expect, it } from "vitest";
 import { type ClusterImage, prepareImage } from "../../../src/sim/matrix/cluster-image.ts";
 import {
   countFiles,
-  damagesOf,
+  faultsOf,
   corruptionText,
-  type FileCorruption,
+  type InflictedFault,
   type FileCorruptionKind,
   type FileOutcome,
   runFileCell,
@@ -26,11 +26,11 @@ const EVERY_BESIDE = 211;
  */
 const WITH_A_STORY = [27, 109];
 
-function sampleOf(image: ClusterImage, kind: FileCorruptionKind): readonly FileCorruption[] {
-  return damagesOf(image, "n1", kind).filter((damage, number) => {
-    const every = damage.file.includes("/log/") ? EVERY_IN_LOG : EVERY_ELSEWHERE;
+function sampleOf(image: ClusterImage, kind: FileCorruptionKind): readonly InflictedFault[] {
+  return faultsOf(image, "n1", kind).filter((fault, number) => {
+    const every = fault.file.includes("/log/") ? EVERY_IN_LOG : EVERY_ELSEWHERE;
     const [sealed] = image.sealedFiles;
-    if (damage.kind === "flip" && damage.file === sealed && WITH_A_STORY.includes(damage.position))
+    if (fault.kind === "flip" && fault.file === sealed && WITH_A_STORY.includes(fault.position))
       return true;
     return kind === "missing" || number % every === 0;
   });
@@ -54,15 +54,15 @@ describe("corruption of files beside the log, and of compressed ones", () => {
     "is repaired from the other nodes, or from the log: %s %s",
     async (kind, file, allowed) => {
       const image = await prepareImage(kind);
-      const damages = (["flip", "cut"] as const).flatMap((how) =>
-        damagesOf(image, "n1", how).filter(
-          (damage, number) => file.test(damage.file) && number % EVERY_BESIDE === 0,
+      const faults = (["flip", "cut"] as const).flatMap((how) =>
+        faultsOf(image, "n1", how).filter(
+          (fault, number) => file.test(fault.file) && number % EVERY_BESIDE === 0,
         ),
       );
-      expect(damages.length).toBeGreaterThan(1);
-      for (const [seed, damage] of damages.entries()) {
-        const { failure, outcome } = await runFileCell(image, damage, seed + 1);
-        expect({ failure, damage: corruptionText(damage) }).toMatchObject({ failure: undefined });
+      expect(faults.length).toBeGreaterThan(1);
+      for (const [seed, fault] of faults.entries()) {
+        const { failure, outcome } = await runFileCell(image, fault, seed + 1);
+        expect({ failure, fault: corruptionText(fault) }).toMatchObject({ failure: undefined });
         expect(allowed).toContain(outcome);
       }
     },
@@ -74,11 +74,11 @@ describe("corruption of files beside the log, and of compressed ones", () => {
     // two nodes had sealed the one before: "…61.log is not the same on n2 and n3".
     const image = await prepareImage("compacted");
     const file = `data/snapshots/${"27".padStart(20, "0")}.manifest`;
-    const number = damagesOf(image, "n1", "flip").findIndex(
-      (damage) => damage.kind === "flip" && damage.file === file && damage.position === 146,
+    const number = faultsOf(image, "n1", "flip").findIndex(
+      (fault) => fault.kind === "flip" && fault.file === file && fault.position === 146,
     );
-    const damage: FileCorruption = { kind: "flip", file, position: 146 };
-    const { failure, outcome } = await runFileCell(image, damage, number + 1);
+    const fault: InflictedFault = { kind: "flip", file, position: 146 };
+    const { failure, outcome } = await runFileCell(image, fault, number + 1);
     expect({ failure, outcome }).toEqual({ failure: undefined, outcome: "repaired" });
   });
 
@@ -94,10 +94,10 @@ describe("corruption of files beside the log, and of compressed ones", () => {
       ...given,
       transport: delegating(given.transport, { fetchPiece }),
     });
-    const [damage] = damagesOf(image, "n1", "flip").filter((one) => file.test(one.file));
-    if (damage === undefined) throw new Error("there is such a file");
+    const [fault] = faultsOf(image, "n1", "flip").filter((one) => file.test(one.file));
+    if (fault === undefined) throw new Error("there is such a file");
     const mute = { ...image, options: { ...image.options, ports } };
-    expect((await runFileCell(mute, damage, 1)).failure).toMatch(/did not recover/);
+    expect((await runFileCell(mute, fault, 1)).failure).toMatch(/did not recover/);
   });
 
   it.each(["trimmed", "compacted"] as const)(
@@ -105,8 +105,8 @@ describe("corruption of files beside the log, and of compressed ones", () => {
     async (kind) => {
       const image = await prepareImage(kind);
       const results = [];
-      for (const [seed, damage] of damagesOf(image, "n1", "missing").entries())
-        results.push(await runFileCell(image, damage, seed + 1));
+      for (const [seed, fault] of faultsOf(image, "n1", "missing").entries())
+        results.push(await runFileCell(image, fault, seed + 1));
       const { failures, reported } = countFiles(results);
       expect(failures).toEqual([]);
       expect(reported).toBe(0);
@@ -140,8 +140,8 @@ describe("corruption of the files of one node", () => {
     async (kind) => {
       const image = await prepareImage();
       const results = [];
-      for (const [seed, damage] of sampleOf(image, kind).entries())
-        results.push(await runFileCell(image, damage, seed + 1));
+      for (const [seed, fault] of sampleOf(image, kind).entries())
+        results.push(await runFileCell(image, fault, seed + 1));
       const { cells, clean, repaired, halt, failures } = countFiles(results);
       expect(failures).toEqual([]);
       expect(clean + repaired + halt).toBe(cells);

@@ -42,9 +42,9 @@ describe("a read that fails", () => {
       const { disk, compacted } = await smallLog();
       disk.fault({ operation: "read", path, effect: "fail" });
       await expect(scrubRound(compacted)).rejects.toMatchObject({ name: "FatalError", kind: "io" });
-      expect(compacted.damage).toEqual([]);
+      expect(compacted.corruption).toEqual([]);
       await scrubRound(compacted);
-      expect(compacted.damage).toEqual([]);
+      expect(compacted.corruption).toEqual([]);
     },
   );
 });
@@ -53,15 +53,15 @@ describe("a flipped byte", () => {
   it("in a compacted file is found by the scrubber, and is never served", async () => {
     const { disk, compacted, file, records } = await smallLog();
     await scrubRound(compacted);
-    expect(compacted.damage).toEqual([]);
+    expect(compacted.corruption).toEqual([]);
     const { length } = disk.readFile(file);
     for (let byte = 0; byte < length; byte++) {
-      const damaged = disk.fork();
-      damaged.flip(file, byte, 0x10);
+      const corrupt = disk.fork();
+      corrupt.flip(file, byte, 0x10);
       const hardState = Object.assign(new FakeHardState(), {
         current: { compactedTo: compacted.upTo.index },
       });
-      const opened = await openOn(damaged.mount(), hardState).catch((error: unknown) => error);
+      const opened = await openOn(corrupt.mount(), hardState).catch((error: unknown) => error);
       if (opened instanceof Error) {
         expect(opened).toMatchObject({ name: "FatalError", kind: "corruption" });
         expect(opened.message).toContain(file);
@@ -73,8 +73,8 @@ describe("a flipped byte", () => {
       if (seen instanceof Error) expect(seen).toMatchObject({ code: "CORRUPT" });
       else expect(seen).toEqual(records);
       await scrubRound(again);
-      expect(again.damage.length).toBeGreaterThan(0);
-      for (const { file: name, position } of again.damage) {
+      expect(again.corruption.length).toBeGreaterThan(0);
+      for (const { file: name, position } of again.corruption) {
         expect(file).toContain(name);
         expect(position).toBeLessThanOrEqual(byte);
       }
@@ -91,7 +91,9 @@ describe("a flipped byte", () => {
       await expect(openOn(disk.mount(), hardState)).rejects.toThrow(manifest);
       if (byte % 16 === 0) {
         await scrubRound(compacted);
-        expect(compacted.damage).toMatchObject([{ position: 0, what: "the manifest is corrupt" }]);
+        expect(compacted.corruption).toMatchObject([
+          { position: 0, what: "the manifest is corrupt" },
+        ]);
       }
       disk.flip(manifest, byte);
     }
@@ -111,7 +113,7 @@ describe("a flipped byte", () => {
     expect(disk.files()).toEqual(before);
     expect(await readAll(compacted)).toEqual(records);
     expect(hardState.current.compactedTo).toBe(2);
-    expect(compacted.damage).toEqual([]);
+    expect(compacted.corruption).toEqual([]);
     disk.flip(`${LOG}/${file}`, 90);
     await compactAll(compacted, source);
     expect((await readAll(compacted)).map(({ offset }) => offset)).toEqual([2, 3, 4, 5]);
@@ -123,7 +125,7 @@ describe("a flipped byte", () => {
     source.seal(disk);
     disk.flip(file, 95);
     await expect(compactAll(compacted, source)).rejects.toMatchObject({ code: "CORRUPT" });
-    expect(compacted.damage).toMatchObject([{ position: 0 }]);
+    expect(compacted.corruption).toMatchObject([{ position: 0 }]);
   });
 });
 

@@ -37,8 +37,8 @@ async function pair(keys = 60) {
   await compactAll(twin, source);
   const records = await readAll(twin);
   const files = disk.files().filter((path) => path.startsWith(SNAPSHOTS));
-  const damaged = disk.fork();
-  return { disk, damaged, source, twin, records, files };
+  const corrupt = disk.fork();
+  return { disk, corrupt, source, twin, records, files };
 }
 
 async function openCorrupt(disk: FileSystem, twin: CompactedLog, hardState = hardStateOf(twin)) {
@@ -50,7 +50,7 @@ async function openCorrupt(disk: FileSystem, twin: CompactedLog, hardState = har
 }
 
 /** What a node does with another's files; answers the bytes that it had to be sent. */
-async function mendFrom(
+async function repairFrom(
   compacted: CompactedLog,
   twin: CompactedLog,
   fileSystem: FileSystem,
@@ -83,24 +83,24 @@ describe("a start with a corrupt file that peers can repair", () => {
   const harm: readonly (readonly [string, (disk: SimDisk, path: string) => void])[] = [
     ["is absent", (disk, path) => disk.remove(path)],
     ["lost its end", (disk, path) => disk.cut(path, disk.readFile(path).length - 10)],
-    ["has a damaged last byte", (disk, path) => disk.flip(path, disk.readFile(path).length - 1)],
+    ["has a corrupt last byte", (disk, path) => disk.flip(path, disk.readFile(path).length - 1)],
   ];
   it.each(harm)("names each file that %s, and serves nothing of it", async (_what, strike) => {
-    const { damaged, twin, records, files } = await pair();
+    const { corrupt, twin, records, files } = await pair();
     for (const path of files) {
-      const disk = damaged.fork();
+      const disk = corrupt.fork();
       strike(disk, path);
       const { compacted } = await openCorrupt(disk.mount(), twin);
-      expect(compacted.damage.map(({ file }) => `${SNAPSHOTS}/${file}`)).toEqual([path]);
+      expect(compacted.corruption.map(({ file }) => `${SNAPSHOTS}/${file}`)).toEqual([path]);
       expect(compacted.upTo).toEqual(twin.upTo);
       await expect(readAll(compacted)).rejects.toMatchObject({ code: "CORRUPT" });
       await expect(compacted.exportFiles()).rejects.toMatchObject({ code: "CORRUPT" });
       await scrubRound(compacted);
-      await mendFrom(compacted, twin, disk.mount());
-      expect(compacted.damage).toEqual([]);
+      await repairFrom(compacted, twin, disk.mount());
+      expect(compacted.corruption).toEqual([]);
       expect(await readAll(compacted)).toEqual(records);
       await scrubRound(compacted);
-      expect(compacted.damage).toEqual([]);
+      expect(compacted.corruption).toEqual([]);
       disk.kill();
       const again = await openOn(disk.mount(), hardStateOf(twin));
       expect(await readAll(again.compacted)).toEqual(records);
@@ -109,51 +109,51 @@ describe("a start with a corrupt file that peers can repair", () => {
   });
 
   it("fails when no peer can repair it", async () => {
-    const { damaged, twin, files } = await pair();
-    damaged.remove(files[0] ?? "");
-    const opened = openOn(damaged.mount(), hardStateOf(twin));
+    const { corrupt, twin, files } = await pair();
+    corrupt.remove(files[0] ?? "");
+    const opened = openOn(corrupt.mount(), hardStateOf(twin));
     await expect(opened).rejects.toThrow(`${files[0]}: absent`);
   });
 });
 
 describe("a repair", () => {
   it("fetches only the corrupt file from a node with the same files", async () => {
-    const { damaged, twin, records, files } = await pair();
-    const fileSystem = damaged.mount();
+    const { corrupt, twin, records, files } = await pair();
+    const fileSystem = corrupt.mount();
     const { compacted, met } = await openCorrupt(fileSystem, twin);
-    damaged.flip(files[1] ?? "", 200);
+    corrupt.flip(files[1] ?? "", 200);
     await scrubRound(compacted);
     expect(met()).toBe(1);
-    expect(await mendFrom(compacted, twin, fileSystem)).toBe(twin.segments()[1]?.bytes);
+    expect(await repairFrom(compacted, twin, fileSystem)).toBe(twin.segments()[1]?.bytes);
     expect(await readAll(compacted)).toEqual(records);
-    expect(damaged.files()).not.toContain(files[1]);
+    expect(corrupt.files()).not.toContain(files[1]);
   });
 
   it("takes over a compacted log that has other files and reaches further", async () => {
-    const { disk, damaged, source, twin, files } = await pair();
+    const { disk, corrupt, source, twin, files } = await pair();
     for (let i = 0; i < 60; i += 2) source.entry({ key: `k${i}`, value: "new" });
     source.seal(disk);
     await compactAll(twin, source, { segmentBytes: 3000 });
-    const fileSystem = damaged.mount();
+    const fileSystem = corrupt.mount();
     const first = Object.assign(new FakeHardState(), { current: { compactedTo: 60 } });
-    damaged.flip(files[0] ?? "", 200);
+    corrupt.flip(files[0] ?? "", 200);
     const { compacted } = await openCorrupt(fileSystem, twin, first);
     await scrubRound(compacted);
-    await mendFrom(compacted, twin, fileSystem);
+    await repairFrom(compacted, twin, fileSystem);
     expect(first.current.compactedTo).toBe(twin.upTo.index);
     expect(await readAll(compacted)).toEqual(await readAll(twin));
   });
 
   it("is refused when it reaches less far, and during an install", async () => {
-    const { damaged, disk, source, twin, records } = await pair();
-    const older = damaged.mount();
+    const { corrupt, disk, source, twin, records } = await pair();
+    const older = corrupt.mount();
     const { compacted: behind } = await openCorrupt(older, twin);
     source.entry({ key: "k0", value: "new" });
     source.seal(disk);
     await compactAll(twin, source);
-    await expect(mendFrom(twin, behind, disk.mount())).rejects.toMatchObject({ code: "ABORTED" });
+    await expect(repairFrom(twin, behind, disk.mount())).rejects.toMatchObject({ code: "ABORTED" });
     const installing = await behind.install([]);
-    await expect(mendFrom(behind, behind, older)).rejects.toMatchObject({ code: "ABORTED" });
+    await expect(repairFrom(behind, behind, older)).rejects.toMatchObject({ code: "ABORTED" });
     expect(await readAll(behind)).toEqual(records);
     installing.show();
     await installing.adopt();
@@ -161,11 +161,11 @@ describe("a repair", () => {
 
   it("is not needed when a snapshot has replaced the corrupt files", async () => {
     for (const kind of [".manifest", ".compacted"]) {
-      const { damaged, twin, records, files } = await pair();
-      damaged.remove(files.find((path) => path.endsWith(kind)) ?? "");
-      const fileSystem = damaged.mount();
+      const { corrupt, twin, records, files } = await pair();
+      corrupt.remove(files.find((path) => path.endsWith(kind)) ?? "");
+      const fileSystem = corrupt.mount();
       const { compacted } = await openCorrupt(fileSystem, twin);
-      expect(compacted.damage).toHaveLength(1);
+      expect(compacted.corruption).toHaveLength(1);
       const exported = await twin.exportFiles();
       const staged = [];
       for (const [at, { name, bytes, read }] of exported.files.entries()) {
@@ -180,7 +180,7 @@ describe("a repair", () => {
       }
       const prepared = await compacted.install(staged);
       prepared.show();
-      expect(compacted.damage).toEqual([]);
+      expect(compacted.corruption).toEqual([]);
       expect(await readAll(compacted)).toEqual(records);
       await prepared.adopt();
       await scrubRound(compacted);
@@ -189,48 +189,48 @@ describe("a repair", () => {
   });
 
   it("keeps the trim of this node when the other node has older records", async () => {
-    const { damaged, twin } = await pair();
-    const fileSystem = damaged.mount();
+    const { corrupt, twin } = await pair();
+    const fileSystem = corrupt.mount();
     const { compacted } = await openCorrupt(fileSystem, twin);
     const [, second] = compacted.segments();
     const start = second?.baseOffset as Offset;
     await compacted.trim(start);
-    await mendFrom(compacted, twin, fileSystem);
+    await repairFrom(compacted, twin, fileSystem);
     expect(compacted.heldFrom).toBe(start);
   });
 
   it("deletes a fetched file that does not have the requested bytes", async () => {
-    const { damaged, twin, files } = await pair();
-    damaged.flip(files[0] ?? "", 200);
-    const fileSystem = damaged.mount();
+    const { corrupt, twin, files } = await pair();
+    corrupt.flip(files[0] ?? "", 200);
+    const fileSystem = corrupt.mount();
     const { compacted } = await openCorrupt(fileSystem, twin);
     await scrubRound(compacted);
     const staged = new FetchedFiles(fileSystem, SNAPSHOTS);
     const [file] = twin.manifest === undefined ? [] : compacted.lacking(twin.manifest);
-    if (file === undefined) throw new Error("a file is damaged");
+    if (file === undefined) throw new Error("a file is corrupt");
     const zeros = () => Promise.resolve(new Uint8Array(file.bytes));
     expect(await staged.fetch(file, zeros)).toBe(false);
     expect(await staged.fetch(file, () => Promise.resolve(undefined))).toBe(false);
     expect(staged.paths.size).toBe(0);
-    expect(damaged.files().filter((path) => path.includes("mending"))).toEqual([]);
+    expect(corrupt.files().filter((path) => path.includes("mending"))).toEqual([]);
     const { manifest } = twin;
     if (manifest === undefined) throw new Error("the twin is whole");
     await expect(compacted.repair(manifest, staged.paths)).rejects.toMatchObject({
       code: "CORRUPT",
     });
-    expect(compacted.damage).toHaveLength(1);
+    expect(compacted.corruption).toHaveLength(1);
   });
 
   it("exports no corrupt file, and no compaction reads one", async () => {
-    const { damaged, source, twin, files } = await pair();
-    damaged.flip(files[0] ?? "", 200);
-    const { compacted } = await openCorrupt(damaged.mount(), twin);
+    const { corrupt, source, twin, files } = await pair();
+    corrupt.flip(files[0] ?? "", 200);
+    const { compacted } = await openCorrupt(corrupt.mount(), twin);
     await scrubRound(compacted);
     const given = await compacted.exportFiles("intact");
-    expect(given.files.map(({ name }) => name)).not.toContain(compacted.damage[0]?.file);
+    expect(given.files.map(({ name }) => name)).not.toContain(compacted.corruption[0]?.file);
     await given.release();
     source.entry({ key: "k0", value: "new" });
-    source.seal(damaged);
+    source.seal(corrupt);
     const order = compacted.compact(orderTo(source), source.segments.slice(1));
     await expect(order).rejects.toMatchObject({ code: "CORRUPT" });
   });
@@ -238,22 +238,22 @@ describe("a repair", () => {
 
 describe("a repair that a crash interrupts", () => {
   const begin = async () => {
-    const { damaged, twin, records, files } = await pair(16);
-    damaged.flip(files[0] ?? "", 200);
-    return { damaged, twin, records };
+    const { corrupt, twin, records, files } = await pair(16);
+    corrupt.flip(files[0] ?? "", 200);
+    return { corrupt, twin, records };
   };
 
   /** Stopped at every boundary; afterwards a start finds the corruption, or the whole of it. */
   async function survives(wrap = (fileSystem: FileSystem) => fileSystem): Promise<number> {
-    const { damaged, twin, records } = await begin();
+    const { corrupt, twin, records } = await begin();
     const run = async (mounted: FileSystem, hardState: FakeHardState): Promise<void> => {
       const fileSystem = wrap(mounted);
       const { compacted } = await openCorrupt(fileSystem, twin, hardState);
       await scrubRound(compacted);
-      await mendFrom(compacted, twin, fileSystem);
+      await repairFrom(compacted, twin, fileSystem);
     };
     const seen = new Set<string>();
-    const runs = everyBoundary(() => hardStateOf(twin), run, damaged);
+    const runs = everyBoundary(() => hardStateOf(twin), run, corrupt);
     for await (const { label, disk, notes: hardState } of runs)
       for (const outcome of crashOutcomes(disk, LIMITS)) {
         const state = outcome.disk.files().map((path) => [path, outcome.disk.readFile(path)]);
@@ -264,11 +264,11 @@ describe("a repair that a crash interrupts", () => {
         const { compacted } = await openCorrupt(fileSystem, twin, hardState);
         const where = `stopped ${label}; ${outcome.label}`;
         // No file is missing, and nothing but the bytes that were flipped is wrong.
-        expect(compacted.damage, where).toEqual([]);
+        expect(compacted.corruption, where).toEqual([]);
         expect(compacted.upTo, where).toEqual(twin.upTo);
         await scrubRound(compacted);
-        expect([0, 1], where).toContain(compacted.damage.length);
-        if (compacted.damage.length > 0) await mendFrom(compacted, twin, fileSystem);
+        expect([0, 1], where).toContain(compacted.corruption.length);
+        if (compacted.corruption.length > 0) await repairFrom(compacted, twin, fileSystem);
         expect(await readAll(compacted), where).toEqual(records);
       }
     return seen.size;

@@ -201,12 +201,12 @@ describe("an installed compacted log", () => {
     const file = follower.compacted.segments()[0]?.file ?? "";
     follower.disk.flip(`${SNAPSHOTS}/${file}`, 100);
     await expect(readAll(follower.compacted)).rejects.toMatchObject({ code: "CORRUPT" });
-    expect(follower.compacted.damage).toHaveLength(1);
+    expect(follower.compacted.corruption).toHaveLength(1);
     const prepared = await follower.compacted.install(
       await stage(leader.compacted, follower.fileSystem),
     );
     await prepared.adopt();
-    expect(follower.compacted.damage).toEqual([]);
+    expect(follower.compacted.corruption).toEqual([]);
     expect(await readAll(follower.compacted)).toEqual(await readAll(leader.compacted));
     expect(follower.disk.files()).not.toContain(`${SNAPSHOTS}/${file}`);
   });

@@ -60,7 +60,7 @@ describe("compressing a file", () => {
     for (let byte = 0; byte < plain.length; byte += 3) {
       const harmed = disk.fork();
       harmed.flip(path, byte);
-      expect(await compress(harmed.mount(), path)).toEqual({ kind: "damaged" });
+      expect(await compress(harmed.mount(), path)).toEqual({ kind: "corrupt" });
       expect(besideOf(harmed)).toEqual([]);
     }
   });

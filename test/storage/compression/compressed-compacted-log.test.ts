@@ -78,7 +78,7 @@ describe("a compressed compacted file", () => {
     }
     expect(await readAll(compacted)).toEqual(made.records);
     await scrubRound(compacted);
-    expect(compacted.damage).toEqual([]);
+    expect(compacted.corruption).toEqual([]);
     const exported = await compacted.exportFiles();
     for (const { bytes, read } of exported.files) {
       const into = new Uint8Array(bytes + 1);
@@ -110,7 +110,7 @@ describe("a compressed compacted file", () => {
       else expect(seen).toMatchObject({ code: "CORRUPT" });
       await scrubRound(compacted);
       // With a corrupt head nothing is lost, and it is to be compressed again.
-      if (compacted.damage.length === 0) {
+      if (compacted.corruption.length === 0) {
         expect(seen).toEqual(made.records);
         const plain = compacted.segments().filter(({ storedBytes }) => storedBytes === undefined);
         expect(plain).toHaveLength(1);
@@ -135,7 +135,7 @@ describe("compressing the files of a compacted log", () => {
           made.records,
         );
         await scrubRound(compacted);
-        expect(compacted.damage).toEqual([]);
+        expect(compacted.corruption).toEqual([]);
         const left = outcome.disk.files().filter((path) => path.endsWith(".deflate"));
         expect(left, `stopped ${label}; ${outcome.label}`).toEqual([]);
       }

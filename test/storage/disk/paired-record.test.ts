@@ -8,7 +8,7 @@ import {
   encodeRecord,
   type RecordFormat,
 } from "../../../src/storage/disk/paired-record.ts";
-import type { Identity } from "../../../src/storage/types.ts";
+import type { DiskIdentity } from "../../../src/storage/types.ts";
 
 const hardState: StoredHardState = {
   record: {
@@ -25,7 +25,7 @@ const hardState: StoredHardState = {
   trusted: true,
 };
 
-const identity: Identity = {
+const identity: DiskIdentity = {
   nodeId: "n1",
   diskId: "0123456789abcdef0123456789abcdef",
   cluster: {
@@ -102,7 +102,7 @@ describe("a record file", () => {
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const flipped = bytes.slice();
       flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      if (decodeRecord(HARD_STATE_FORMAT, flipped).kind !== "damaged")
+      if (decodeRecord(HARD_STATE_FORMAT, flipped).kind !== "corrupt")
         expect.fail(`bit ${bit} went unseen`);
     }
   });
@@ -110,14 +110,14 @@ describe("a record file", () => {
   it("is corrupt at every other length", () => {
     const bytes = encodeRecord(HARD_STATE_FORMAT, 300, hardState);
     for (let length = 0; length < bytes.length; length++)
-      if (decodeRecord(HARD_STATE_FORMAT, bytes.subarray(0, length)).kind !== "damaged")
+      if (decodeRecord(HARD_STATE_FORMAT, bytes.subarray(0, length)).kind !== "corrupt")
         expect.fail(`length ${length} went unseen`);
     const longer = Buffer.concat([bytes, Buffer.alloc(1)]);
-    expect(decodeRecord(HARD_STATE_FORMAT, longer).kind).toBe("damaged");
+    expect(decodeRecord(HARD_STATE_FORMAT, longer).kind).toBe("corrupt");
   });
 
   it("is corrupt if it consists of zeros", () => {
-    expect(decodeRecord(HARD_STATE_FORMAT, new Uint8Array(512)).kind).toBe("damaged");
+    expect(decodeRecord(HARD_STATE_FORMAT, new Uint8Array(512)).kind).toBe("corrupt");
   });
 
   it.each([
@@ -136,7 +136,7 @@ describe("a record file", () => {
       encode: (value) => ({ ...HARD_STATE_FORMAT.encode(value), ...wrong }),
     };
     const found = decodeRecord(HARD_STATE_FORMAT, encodeRecord(format, 1, hardState));
-    expect(found).toMatchObject({ kind: "damaged", byte: 32 });
+    expect(found).toMatchObject({ kind: "corrupt", byte: 32 });
   });
 
   it("of a newer version is not reported as corrupt, whatever its size", () => {
@@ -144,13 +144,13 @@ describe("a record file", () => {
     const bytes = encodeRecord(newer, 1, hardState);
     expect(decodeRecord(HARD_STATE_FORMAT, bytes)).toEqual({ kind: "newer", version: 9 });
     bytes[600] = 1;
-    expect(decodeRecord(HARD_STATE_FORMAT, bytes).kind).toBe("damaged");
+    expect(decodeRecord(HARD_STATE_FORMAT, bytes).kind).toBe("corrupt");
   });
 
   it("of another kind is corrupt", () => {
     const bytes = encodeRecord(IDENTITY_FORMAT, 1, identity);
     expect(decodeRecord(HARD_STATE_FORMAT, bytes)).toMatchObject({
-      kind: "damaged",
+      kind: "corrupt",
       reason: "it does not begin with BALSA-HS",
     });
   });

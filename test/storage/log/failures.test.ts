@@ -132,7 +132,7 @@ describe("corruption that a read finds", () => {
         message: expect.stringMatching(/^0+\.log: byte 148 \(entry 2, term 1\) is corrupt/),
       });
     }
-    expect(heard.damage).toMatchObject([{ index: 2, term: 1, position: 148 }]);
+    expect(heard.corruption).toMatchObject([{ index: 2, term: 1, position: 148 }]);
     expect(heard.failures).toEqual([]);
   });
 });

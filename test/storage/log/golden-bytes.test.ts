@@ -122,13 +122,13 @@ describe("the bytes of version 1", () => {
   it("of a later version are not reported as corrupt", () => {
     const header = encodeIndexHeader(START);
     header[8] = 2;
-    expect(decodeIndexHeader(header)).toBe("damaged");
+    expect(decodeIndexHeader(header)).toBe("corrupt");
     sum(header, 44);
     expect(decodeIndexHeader(header)).toBe("version");
 
     const footer = encodeFooter(FOOTER);
     footer[8] = 2;
-    expect(decodeFooter(footer)).toBe("damaged");
+    expect(decodeFooter(footer)).toBe("corrupt");
     sum(footer, footer.length - 12);
     expect(decodeFooter(footer)).toBe("version");
 

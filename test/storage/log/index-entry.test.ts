@@ -100,7 +100,7 @@ describe("the header of an index", () => {
     const bytes = encodeIndexHeader(START);
     expect(decodeIndexHeader(bytes)).toEqual({ ...START, crc: SEED });
     expect(decodeIndexHeader(bytes.subarray(0, 47))).toBe("cut");
-    expect(decodeIndexHeader(changed(0, 0))).toBe("damaged");
+    expect(decodeIndexHeader(changed(0, 0))).toBe("corrupt");
     expect(decodeIndexHeader(changed(8, 2))).toBe("version");
     expect(decodeIndexHeader(changed(12, 64))).toBe("version");
   });

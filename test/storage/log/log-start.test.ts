@@ -320,7 +320,7 @@ describe("a log that is reset to a snapshot", () => {
     await opened.data.close();
     const again = await openLog(disk.mount());
     expect((await again.log.read(LogIndex(42), 1, LogIndex(49))).first).toBe(42);
-    expect(again.heard.damage).toEqual([]);
+    expect(again.heard.corruption).toEqual([]);
   });
 
   it("starts from the checkpoint of this log, not from one that a crash left", async () => {

@@ -57,14 +57,14 @@ async function survivesEveryCrash(
       const key = `${digestOf(outcome.disk)} ${[...told.repaired].join()}`;
       if (seen.has(key)) continue;
       seen.add(key);
-      await expectMendable(outcome.disk, made, told).catch((cause: unknown) => {
+      await expectRepairable(outcome.disk, made, told).catch((cause: unknown) => {
         throw new Error(`stopped ${label}; ${outcome.label}`, { cause });
       });
     }
   return seen.size;
 }
 
-async function expectMendable(disk: SimDisk, made: Made, told: Told): Promise<void> {
+async function expectRepairable(disk: SimDisk, made: Made, told: Told): Promise<void> {
   const { frames, committed = 0 } = made;
   const { log, heard, data: directory } = await openLog(disk.mount());
   expect(disk.files().filter((path) => path.endsWith(".repair"))).toEqual([]);

@@ -35,7 +35,7 @@ async function read(log: WriteAheadLog, index: number): Promise<Buffer> {
 }
 
 /** The log of `made`, opened, with bytes of `entries` flipped in the file of their segment. */
-async function damaged(made: Made, entries: readonly number[]) {
+async function corrupt(made: Made, entries: readonly number[]) {
   for (const index of entries) {
     const base = index <= 4 ? 0 : index <= 8 ? 8 : 16;
     const path = `${LOG}/${String(base).padStart(20, "0")}.log`;
@@ -47,7 +47,7 @@ async function damaged(made: Made, entries: readonly number[]) {
 describe("repair", () => {
   it("writes an entry of the active segment in place, durably", async () => {
     const made = await oneSegment();
-    const { log, data: directory } = await damaged(made, [2, 4]);
+    const { log, data: directory } = await corrupt(made, [2, 4]);
     expect(indexes(log.faulty)).toEqual([2, 4]);
     await log.repair(frameAt(made.frames, 4));
     expect(indexes(log.faulty)).toEqual([2]);
@@ -61,7 +61,7 @@ describe("repair", () => {
   it("writes the same sealed file again, and leaves no other file", async () => {
     const made = await threeSegments(2);
     const before = logFiles(made.disk);
-    const { log, heard } = await damaged(made, [1, 3]);
+    const { log, heard } = await corrupt(made, [1, 3]);
     expect(log.faulty).toEqual([]);
     await scrubRound(log);
     expect(indexes(log.faulty)).toEqual([1, 3]);
@@ -75,7 +75,7 @@ describe("repair", () => {
 
   it("repairs one entry of a sealed file while another one is still corrupt", async () => {
     const made = await threeSegments(2);
-    const { log } = await damaged(made, [1, 3]);
+    const { log } = await corrupt(made, [1, 3]);
     await scrubRound(log);
     await log.repair(frameAt(made.frames, 1));
     expect(indexes(log.faulty)).toEqual([3]);
@@ -85,17 +85,17 @@ describe("repair", () => {
 
   it("finds other corruption in the sealed file that it writes again", async () => {
     const made = await threeSegments(2);
-    const { log, heard } = await damaged(made, [1, 3]);
+    const { log, heard } = await corrupt(made, [1, 3]);
     await expect(read(log, 1)).rejects.toMatchObject({ code: "CORRUPT" });
     expect(indexes(log.faulty)).toEqual([1]);
     await log.repair(frameAt(made.frames, 1));
     expect(indexes(log.faulty)).toEqual([3]);
-    expect(indexes(heard.damage)).toEqual([1, 3]);
+    expect(indexes(heard.corruption)).toEqual([1, 3]);
   });
 
   it("does not disturb reads that have the old file open", async () => {
     const made = await threeSegments(2);
-    const { log } = await damaged(made, [1]);
+    const { log } = await corrupt(made, [1]);
     await expect(read(log, 1)).rejects.toMatchObject({ code: "CORRUPT" });
     const mended = log.repair(frameAt(made.frames, 1));
     for (let round = 0; round < 50; round++)
@@ -114,7 +114,7 @@ describe("repair", () => {
 
   it("refuses bytes that are not exactly that entry", async () => {
     const made = await oneSegment();
-    const { log } = await damaged(made, [2]);
+    const { log } = await corrupt(made, [2]);
     const stranger = await oneSegment();
     const otherHistory = append((await openLog((await newDisk()).mount())).log, 3, [
       data(7, 2, 60),
@@ -134,7 +134,7 @@ describe("repair", () => {
 
   it("keeps the order of appends and cuts", async () => {
     const made = await oneSegment();
-    const { log, heard } = await damaged(made, [2, 4]);
+    const { log, heard } = await corrupt(made, [2, 4]);
     const first = log.repair(frameAt(made.frames, 2));
     const last = log.repair(frameAt(made.frames, 4));
     log.truncateSuffix(4 as LogIndex);
@@ -162,7 +162,7 @@ describe("repair", () => {
   it("seals a segment once its entries are repaired", async () => {
     const made = await threeSegments(0);
     const sealed = await threeSegments(2);
-    const { log, heard } = await damaged(made, [3, 6]);
+    const { log, heard } = await corrupt(made, [3, 6]);
     log.committed(10 as LogIndex);
     expect(heard.sealed).toEqual([]);
     await log.repair(frameAt(made.frames, 6));
@@ -184,7 +184,7 @@ describe("repair", () => {
     await heard.until(() => heard.sealed.length === 2);
     disk.flip(`${FIRST}.log`, 2 * FRAME_BYTES + 100);
     await scrubRound(log);
-    expect(indexes(heard.damage)).toEqual([3]);
+    expect(indexes(heard.corruption)).toEqual([3]);
     await heard.until(() => heard.rebuilt.length > 0);
     await scrubRound(log);
     expect(log.faulty).toEqual([]);
@@ -220,7 +220,7 @@ describe("a log with corrupt entries", () => {
 
   it("accepts entries after them", async () => {
     const made = await oneSegment();
-    const first = await damaged(made, [4]);
+    const first = await corrupt(made, [4]);
     const more = append(first.log, 3, [data(9), data(10)], LARGE_SEGMENTS);
     await first.heard.until(() => first.heard.durable === 6);
     await first.data.close();
@@ -234,7 +234,7 @@ describe("a log with corrupt entries", () => {
   it("cuts them like other entries", async () => {
     for (const from of [2, 3, 4]) {
       const made = await threeSegments(0);
-      const { log, heard } = await damaged(made, [3, 6, 9]);
+      const { log, heard } = await corrupt(made, [3, 6, 9]);
       expect(indexes(log.faulty)).toEqual([3, 6, 9]);
       log.truncateSuffix(from as LogIndex);
       expect(indexes(log.faulty)).toEqual(from > 3 ? [3] : []);
@@ -249,7 +249,7 @@ describe("a log with corrupt entries", () => {
 
   it("returns the entries before and after them, and leaves them out of lists", async () => {
     const made = await threeSegments(2);
-    const { log } = await damaged(made, [2, 10]);
+    const { log } = await corrupt(made, [2, 10]);
     const run = await log.read(1 as LogIndex, 1 << 20, 10 as LogIndex);
     expect(run.last.index).toBe(1);
     expect(indexes(log.faulty)).toEqual([10]);
@@ -267,7 +267,7 @@ describe("a log with corrupt entries", () => {
 
   it("reports whether it has an entry, has it corrupt, or does not have it", async () => {
     const made = await threeSegments(2);
-    const { log } = await damaged(made, [2, 9]);
+    const { log } = await corrupt(made, [2, 9]);
     for (const { header, bytes } of made.frames) {
       const { index, term, chain } = header;
       const possession = await log.possession({ index, term, chain });
@@ -313,7 +313,7 @@ describe("the scrubber", () => {
         harmed.flip(`${LOG}/${file}`, byte);
         await scrubRound(log, 50_000);
         await scrubRound(log, 50_000);
-        expect(heard.damage.length + heard.rebuilt.length).toBe(1);
+        expect(heard.corruption.length + heard.rebuilt.length).toBe(1);
         for (const { index } of log.faulty) await log.repair(frameAt(frames, index));
         const whole = Buffer.from(disk.readFile(`${LOG}/${file}`));
         expect(whole.equals(harmed.readFile(`${LOG}/${file}`))).toBe(true);

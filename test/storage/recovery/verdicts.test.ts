@@ -5,8 +5,8 @@ import { SimDisk } from "../../../src/sim/disk/index.ts";
 import { type ClusterImage, prepareImage } from "../../../src/sim/matrix/cluster-image.ts";
 import {
   corruptionText,
-  damagesOf,
-  type FileCorruption,
+  faultsOf,
+  type InflictedFault,
   inflict,
 } from "../../../src/sim/matrix/file-cell.ts";
 import { type ImageKind, IMAGES } from "../../../src/sim/matrix/image-recipes.ts";
@@ -72,7 +72,7 @@ async function start(disk: SimDisk): Promise<Started> {
     await scrubRound(log);
     while (!(await compacted.scrub(1 << 20)).roundEnded);
     const notes = [...withoutMove(directory.notes), ...met, ...heard.rebuilt];
-    for (const { file, what } of compacted.damage) notes.push(`${file}: ${what}`);
+    for (const { file, what } of compacted.corruption) notes.push(`${file}: ${what}`);
     const cutAs = (what: string) =>
       notes.flatMap((note) => {
         const [, bytes, why, file = ""] = /^cut (\d+) bytes \((.*)\) off (.*)$/.exec(note) ?? [];
@@ -143,7 +143,7 @@ function diskOf(image: ClusterImage): SimDisk {
 
 async function disagreements(
   disk: SimDisk,
-  cases: readonly (readonly FileCorruption[])[],
+  cases: readonly (readonly InflictedFault[])[],
 ): Promise<readonly string[]> {
   const found: string[] = [];
   for (const corruptions of cases) {
@@ -175,14 +175,14 @@ describe("the verdict of `verify` is what a start does", () => {
     ),
   )("with one file corrupt: %s, %s", async (name, kind) => {
     const image = await prepareImage(name);
-    const cases = sampleOf(damagesOf(image, "n1", kind)).map((one) => [one]);
+    const cases = sampleOf(faultsOf(image, "n1", kind)).map((one) => [one]);
     expect(await disagreements(diskOf(image), cases)).toEqual([]);
   });
 
   it("with one file corrupt that a killed node left, or its journal and another one", async () => {
     const disk = await killedDisk();
     const journal = "data/journal";
-    const ofJournal: readonly FileCorruption[] = [
+    const ofJournal: readonly InflictedFault[] = [
       { kind: "missing", file: journal },
       { kind: "cut", file: journal, length: 9000 },
       // Each copy of the first group, one of the second group, and one that was never written.
@@ -193,7 +193,7 @@ describe("the verdict of `verify` is what a start does", () => {
     const others = disk
       .files()
       .filter((file) => file !== journal && file !== "data/LOCK")
-      .flatMap((file): readonly FileCorruption[] => {
+      .flatMap((file): readonly InflictedFault[] => {
         const places = Array.from(disk.readFile(file), (_, at) => at);
         return places.flatMap((at) => [
           { kind: "flip", file, position: at },
@@ -214,7 +214,7 @@ describe("the verdict of `verify` is what a start does", () => {
     const [logBytes, indexBytes] = [log, index].map(
       (file) => image.disks.get("n1")?.get(file)?.length ?? 0,
     ) as [number, number];
-    const ofIndex: readonly FileCorruption[] = [
+    const ofIndex: readonly InflictedFault[] = [
       { kind: "missing", file: index },
       ...[0, 20, 48, 60, indexBytes - 48, indexBytes - 10].map(
         (length) => ({ kind: "cut", file: index, length }) as const,
@@ -223,7 +223,7 @@ describe("the verdict of `verify` is what a start does", () => {
         (position) => ({ kind: "flip", file: index, position }) as const,
       ),
     ];
-    const ofLog: readonly FileCorruption[] = [
+    const ofLog: readonly InflictedFault[] = [
       ...[0, 10, last.position, last.position + 10, last.position + 100, logBytes + 500].map(
         (length) => ({ kind: "cut", file: log, length }) as const,
       ),

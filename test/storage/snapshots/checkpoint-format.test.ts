@@ -52,18 +52,18 @@ describe("a checkpoint file", () => {
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const flipped = bytes.slice();
       flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      if (decodeCheckpoint(flipped).kind !== "damaged") expect.fail(`bit ${bit} went unseen`);
+      if (decodeCheckpoint(flipped).kind !== "corrupt") expect.fail(`bit ${bit} went unseen`);
     }
   });
 
   it("is corrupt at every other length", () => {
     const bytes = encodeCheckpoint(checkpoint);
     for (let length = 0; length < bytes.length; length++)
-      if (decodeCheckpoint(bytes.subarray(0, length)).kind !== "damaged")
+      if (decodeCheckpoint(bytes.subarray(0, length)).kind !== "corrupt")
         expect.fail(`length ${length} went unseen`);
     for (const more of [1, 32, 512]) {
       const longer = Buffer.concat([bytes, Buffer.alloc(more)]);
-      expect(decodeCheckpoint(longer).kind).toBe("damaged");
+      expect(decodeCheckpoint(longer).kind).toBe("corrupt");
     }
   });
 
@@ -77,13 +77,13 @@ describe("a checkpoint file", () => {
     bytes.writeUInt32LE(value, at);
     const sum = createHash("sha256").update(bytes.subarray(0, -32)).digest();
     sum.copy(bytes, bytes.length - 32);
-    expect(decodeCheckpoint(bytes)).toMatchObject({ kind: "damaged" });
+    expect(decodeCheckpoint(bytes)).toMatchObject({ kind: "corrupt" });
   });
 
   it("of a newer version is distinguished from a corrupt one", () => {
     const bytes = Buffer.from(encodeCheckpoint(checkpoint));
     bytes.writeUInt32LE(9, 8);
-    expect(decodeCheckpoint(bytes).kind).toBe("damaged");
+    expect(decodeCheckpoint(bytes).kind).toBe("corrupt");
     const sum = createHash("sha256").update(bytes.subarray(0, -32)).digest();
     sum.copy(bytes, bytes.length - 32);
     expect(decodeCheckpoint(bytes)).toEqual({ kind: "newer", version: 9 });

@@ -102,7 +102,7 @@ describe("a corrupt checkpoint", () => {
       `${path(12)}: byte 58: its SHA-256 does not match its bytes; ` +
         "kept until it can be written again",
     ]);
-    expect(store.list().at(-1)).toMatchObject({ index: 12, damage: expect.any(String) });
+    expect(store.list().at(-1)).toMatchObject({ index: 12, corruption: expect.any(String) });
     expect(await store.newest(LogIndex(20))).toEqual(checkpoint(8));
     await expect(store.read(LogIndex(12))).rejects.toMatchObject({ code: "CORRUPT" });
     await expect(store.readFile(LogIndex(12))).rejects.toThrow(path(12));
@@ -112,7 +112,7 @@ describe("a corrupt checkpoint", () => {
     const store = await open(disk.mount());
     flip(disk, path(12), 3);
     expect(await store.newest(LogIndex(20))).toEqual(checkpoint(8));
-    expect(store.list().at(-1)?.damage).toMatch(/byte 0/);
+    expect(store.list().at(-1)?.corruption).toMatch(/byte 0/);
   });
 
   it("stays when others are deleted, until it is saved again", async () => {
@@ -122,13 +122,13 @@ describe("a corrupt checkpoint", () => {
     expect(store.list().map(({ index }) => index)).toEqual([8, 12]);
     await store.save(checkpoint(8));
     expect(await store.read(LogIndex(8))).toEqual(checkpoint(8));
-    expect(store.list().map(({ damage }) => damage)).toEqual([undefined, undefined]);
+    expect(store.list().map(({ corruption }) => corruption)).toEqual([undefined, undefined]);
   });
 
   it("is reported when the file has the name of another one", async () => {
     disk.put(path(16), disk.readFile(path(12)).slice());
     const store = await open(disk.mount());
-    expect(store.list().at(-1)?.damage).toMatch(/it is the checkpoint of entry 12/);
+    expect(store.list().at(-1)?.corruption).toMatch(/it is the checkpoint of entry 12/);
   });
 });
 
@@ -156,8 +156,8 @@ describe("the checkpoints are intact after a crash at any file operation of", ()
         expect(again.list(), label).toEqual(store.list());
         expect(notes, label).toEqual([]);
         expect(outcome.disk.files().filter((name) => name.endsWith(".tmp"))).toEqual([]);
-        for (const { index, damage } of store.list()) {
-          expect(damage, label).toBe(undefined);
+        for (const { index, corruption } of store.list()) {
+          expect(corruption, label).toBe(undefined);
           expect(await store.read(index), label).toEqual(checkpoint(index));
         }
         const listed = store.list().map(({ index }) => index as number);

@@ -2,7 +2,12 @@ import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { FIRST_NAMED_ID, type FrameBlock, type ProducerStamp } from "../../../common/frame.ts";
 import { checkControl } from "../../../statemachine/log-state.ts";
-import { isNameControl, type NameKind, nextAfter, NameTable } from "../../../statemachine/names.ts";
+import {
+  isCursorControl,
+  type CursorKind,
+  nextAfter,
+  CursorTable,
+} from "../../../statemachine/cursors.ts";
 import { splitBatch } from "../../../wire/record-batch.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
 import type { AppendAck, Expectation, NewestRecord } from "../../node-api.ts";
@@ -11,7 +16,7 @@ import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 /**
  * The answer to an append that does not enter the log, once all that it depends on is committed.
  */
-export type Answer = () => AppendAck | LogError;
+export type DeferredAnswer = () => AppendAck | LogError;
 
 /**
  * Decides on the leader which appends of named producers, and which with conditions, enter the log.
@@ -21,7 +26,7 @@ export type Answer = () => AppendAck | LogError;
 export class Admission {
   readonly #context: ReplicaContext;
   readonly #index: KeyIndex;
-  #names = new NameTable();
+  #cursors = new CursorTable();
   /** Absent until the first condition on a key. */
   #keys: StampedKeys | undefined;
 
@@ -31,13 +36,13 @@ export class Admission {
   }
 
   /** The named producers and groups as they will be when everything stamped is applied. */
-  get names(): NameTable {
-    return this.#names;
+  get cursors(): CursorTable {
+    return this.#cursors;
   }
 
   /** This leader begins to accept appends: all entries before are applied. */
   begin(): void {
-    this.#names = this.#context.state.names.copy();
+    this.#cursors = this.#context.state.cursors.copy();
     this.#keys = undefined;
   }
 
@@ -52,22 +57,22 @@ export class Admission {
       const frame = frames.frame(at);
       const control = checkControl(frame);
       const { timestamp } = frame.header;
-      if (control === undefined) this.#names.appended(frame.header);
-      else if (isNameControl(control)) this.#names.apply(control, timestamp);
-      else if (control.control === "time") this.#names.startPeriod(timestamp);
+      if (control === undefined) this.#cursors.appended(frame.header);
+      else if (isCursorControl(control)) this.#cursors.apply(control, timestamp);
+      else if (control.control === "time") this.#cursors.startPeriod(timestamp);
     }
   }
 
   /** Begins a group of appends that will be stamped together, after everything stamped so far. */
-  group(): GroupAdmission {
+  group(): AppendChecks {
     const keys = () => (this.#keys ??= new StampedKeys(this.#index, this.#context.log.tail));
-    return new GroupAdmission(this.#context, this.#names, keys);
+    return new AppendChecks(this.#context, this.#cursors, keys);
   }
 
   /** @throws LogError when the appends of this epoch cannot be accepted any more */
   checkEpoch(id: number, epoch: number): void {
-    if (id >= FIRST_NAMED_ID && this.#names.get(id)?.epoch !== epoch)
-      throw epochProblem(this.#names, id, epoch);
+    if (id >= FIRST_NAMED_ID && this.#cursors.get(id)?.epoch !== epoch)
+      throw epochProblem(this.#cursors, id, epoch);
   }
 }
 
@@ -77,17 +82,17 @@ export function needsAdmission({ expect, producer }: ProposedEntry): boolean {
 }
 
 /** The appends that were admitted to one group, before they are stamped. */
-export class GroupAdmission {
+export class AppendChecks {
   readonly #context: ReplicaContext;
-  readonly #names: NameTable;
+  readonly #cursors: CursorTable;
   readonly #keys: () => StampedKeys;
   readonly #next = new Map<number, number>();
   /** Offset of the group's first record. */
   readonly #baseOffset: number;
 
-  constructor(context: ReplicaContext, names: NameTable, keys: () => StampedKeys) {
+  constructor(context: ReplicaContext, cursors: CursorTable, keys: () => StampedKeys) {
     this.#context = context;
-    this.#names = names;
+    this.#cursors = cursors;
     this.#keys = keys;
     this.#baseOffset = context.log.tail.nextOffset;
   }
@@ -96,7 +101,7 @@ export class GroupAdmission {
    * @param records how many the group has before this append
    * @returns nothing if the append enters the log
    */
-  admit(append: ProposedEntry, records: number): Answer | undefined {
+  admit(append: ProposedEntry, records: number): DeferredAnswer | undefined {
     const { expect, payload, producer, recordCount } = append;
     const isNamed = producer !== undefined && producer.id >= FIRST_NAMED_ID;
     // A repetition of an append must not be refused because of its own first copy.
@@ -106,16 +111,16 @@ export class GroupAdmission {
       (expect && (this.#unexpected(expect, records) ?? this.#unexpectedKey(expect, payload)));
     if (answer !== undefined) return answer;
     if (isNamed) {
-      const { kind = "producer" } = this.#names.get(producer.id) ?? {};
+      const { kind = "producer" } = this.#cursors.get(producer.id) ?? {};
       this.#next.set(producer.id, nextAfter(kind, producer.sequence, recordCount));
     }
     return undefined;
   }
 
   /** The answer to a repetition, or to an append that its producer may not make. */
-  #known({ epoch, id, sequence }: ProducerStamp, recordCount: number): Answer | undefined {
-    const name = this.#names.get(id);
-    if (name?.epoch !== epoch) return () => epochProblem(this.#names, id, epoch);
+  #known({ epoch, id, sequence }: ProducerStamp, recordCount: number): DeferredAnswer | undefined {
+    const name = this.#cursors.get(id);
+    if (name?.epoch !== epoch) return () => epochProblem(this.#cursors, id, epoch);
     const next = this.#next.get(id) ?? name.next;
     if (name.kind === "group" ? sequence > next : sequence >= next) return undefined;
     if (nextAfter(name.kind, sequence, recordCount) > next)
@@ -124,15 +129,15 @@ export class GroupAdmission {
   }
 
   /** The answer to a group's append whose position follows records that the log does not have. */
-  #beyondEnd({ id, sequence }: ProducerStamp, records: number): Answer | undefined {
+  #beyondEnd({ id, sequence }: ProducerStamp, records: number): DeferredAnswer | undefined {
     const end = this.#baseOffset + records;
-    if (sequence <= end || this.#names.get(id)?.kind !== "group") return undefined;
+    if (sequence <= end || this.#cursors.get(id)?.kind !== "group") return undefined;
     return () => commitBeyondEnd(sequence, end);
   }
 
   /** Asked when the first copy is applied. */
-  #firstCopy(kind: NameKind, id: number, sequence: number): AppendAck | LogError {
-    const { latest = [] } = this.#context.state.names.get(id) ?? {};
+  #firstCopy(kind: CursorKind, id: number, sequence: number): AppendAck | LogError {
+    const { latest = [] } = this.#context.state.cursors.get(id) ?? {};
     const first = latest.findLast(
       (one) => one.sequence === sequence || (one.sequence < sequence && sequence < one.next),
     );
@@ -144,7 +149,7 @@ export class GroupAdmission {
     return { offset: (offset + sequence - first.sequence) as Offset, term, index, duplicate: true };
   }
 
-  #unexpected({ nextOffset }: Expectation, records: number): Answer | undefined {
+  #unexpected({ nextOffset }: Expectation, records: number): DeferredAnswer | undefined {
     const actual = this.#baseOffset + records;
     if (nextOffset === undefined || nextOffset === actual) return undefined;
     return () =>
@@ -154,7 +159,7 @@ export class GroupAdmission {
       });
   }
 
-  #unexpectedKey({ lastKeyOffset }: Expectation, payload: Uint8Array): Answer | undefined {
+  #unexpectedKey({ lastKeyOffset }: Expectation, payload: Uint8Array): DeferredAnswer | undefined {
     if (lastKeyOffset === undefined) return undefined;
     const key = splitBatch(payload)[0]?.key;
     if (key === undefined) return () => NO_KEY;
@@ -242,8 +247,8 @@ function nameOf(key: Uint8Array): string {
 const FORGOTTEN = { offset: 0, term: 0, index: 0, duplicate: true } as AppendAck;
 
 /** Why an append of `epoch`, which is not the present one, is refused. */
-function epochProblem(names: NameTable, id: number, epoch: number): LogError {
-  const { kind } = names.get(id) ?? {};
+function epochProblem(cursors: CursorTable, id: number, epoch: number): LogError {
+  const { kind } = cursors.get(id) ?? {};
   if (kind === undefined)
     return new LogError("SEQUENCE_CONFLICT", `the log has forgotten the producer ${id}`, {
       outcome: "unknown",

@@ -16,15 +16,19 @@ import { changeTo } from "../../../raft/membership.ts";
 import type { Membership, RejectReason } from "../../../raft/types.ts";
 import { type Control, encodeControl } from "../../../statemachine/control.ts";
 import { encodeMembers } from "../../../statemachine/members.ts";
-import { isNameControl, type NameControl, type NameTable } from "../../../statemachine/names.ts";
+import {
+  isCursorControl,
+  type CursorControl,
+  type CursorTable,
+} from "../../../statemachine/cursors.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
 import type { TracedEntry } from "../../../wire/raft-messages.ts";
 import type { AppendSpan } from "../../../wire/tracing.ts";
 import {
   Admission,
-  type Answer,
-  type GroupAdmission,
+  type DeferredAnswer,
+  type AppendChecks,
   needsAdmission,
   ProducerFences,
 } from "./admission.ts";
@@ -71,9 +75,9 @@ export class ProposalQueue {
   #keyLackedBy = "";
 
   /** @param gate confirms that this node still leads */
-  constructor(context: ReplicaContext, gate: ReadGate, keys: KeyIndex) {
+  constructor(context: ReplicaContext, gate: ReadGate, keyIndex: KeyIndex) {
     this.#context = context;
-    this.#admission = new Admission(context, keys);
+    this.#admission = new Admission(context, keyIndex);
     this.#gate = gate;
   }
 
@@ -147,14 +151,14 @@ export class ProposalQueue {
    * Changes the named producers and groups: `decide` gets them as they are after everything
    * stamped. Resolves with the place of the entry once it is applied. Refused off the leader.
    */
-  changeNames(decide: (names: NameTable) => NameControl): Promise<AppendAck> {
+  changeCursors(decide: (cursors: CursorTable) => CursorControl): Promise<AppendAck> {
     const changed = deferred<AppendAck>();
     // No event is being carried out then, so nothing is stamped between decision and entry.
     this.#context.scheduler.defer(() => {
       if (!this.#open) return changed.reject(this.#context.leader.refusal());
       if (this.#paused) return changed.reject(this.#context.leader.refusal("transferring"));
       try {
-        const entry = ownEntry(decide(this.#admission.names), (result) => {
+        const entry = ownEntry(decide(this.#admission.cursors), (result) => {
           if (result instanceof LogError) changed.reject(result);
           else changed.resolve(result);
         });
@@ -297,7 +301,7 @@ export class ProposalQueue {
       this.#settingsProposed = true;
       return this.#beginLog();
     }
-    const keyId = this.#context.state.keys.at(-1)?.keyId;
+    const keyId = this.#context.state.encryptionKeys.at(-1)?.keyId;
     // Such a node is about to halt; until then it must not write plain records.
     if (keyId !== undefined && !this.#context.encryption?.keyIds.includes(keyId)) return;
     // It is there already if this leader has stamped an entry that names the key.
@@ -366,9 +370,9 @@ export class ProposalQueue {
     let bytes = 0;
     const isEncrypted = this.#sealer !== undefined;
     // Absent while no append of the group needs one: most do not.
-    let admission: GroupAdmission | undefined;
+    let admission: AppendChecks | undefined;
     let records = 0;
-    let answers: { readonly answer: Answer; readonly settle: Settle }[] = [];
+    let answers: { readonly answer: DeferredAnswer; readonly settle: Settle }[] = [];
     const proposeGroup = () => {
       this.#cut = undefined;
       if (group.length > 0) this.#propose(group);
@@ -413,7 +417,7 @@ export class ProposalQueue {
    * with it, and another leader may have written more: first, everything must be committed, and a
    * majority must confirm this leader.
    */
-  #answer(answer: Answer, settle: Settle): void {
+  #answer(answer: DeferredAnswer, settle: Settle): void {
     const { leader, log, state } = this.#context;
     const lost = () => {
       const result = answer();
@@ -449,7 +453,7 @@ export class ProposalQueue {
 function ownEntry(entry: Control | "noop", settle: Settle | undefined): ProposedEntry {
   const payload = entry === "noop" ? new Uint8Array(0) : encodeControl(entry);
   const batch = { payload, recordCount: 0, producer: undefined };
-  const makesRoom = entry === "noop" || !(entry.control === "settings" || isNameControl(entry));
+  const makesRoom = entry === "noop" || !(entry.control === "settings" || isCursorControl(entry));
   return newEntry(entry === "noop" ? "noop" : "control", batch, settle, makesRoom);
 }
 

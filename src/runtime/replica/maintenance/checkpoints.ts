@@ -19,7 +19,7 @@ import { type CheckpointStore, isIntact } from "../../../storage/snapshots/check
 import type {
   Checkpoint,
   CheckpointStatus,
-  Identity,
+  DiskIdentity,
   LogStart,
   SegmentStatus,
 } from "../../../storage/types.ts";
@@ -123,7 +123,7 @@ function startAfter(log: WriteAheadLog, segment: SegmentStatus): LogStart | unde
 }
 
 /** The state before the log's first entry: what the cluster was founded with. */
-export function originOf({ cluster }: Identity): LogOrigin {
+export function originOf({ cluster }: DiskIdentity): LogOrigin {
   const { voters = [], initialVersion: clusterVersion = FIRST_CLUSTER_VERSION } = cluster ?? {};
   return { voters, clusterVersion };
 }
@@ -166,7 +166,7 @@ export interface RestoredState {
   readonly unread: readonly LogIndex[];
   /** States at the ends of segments whose checkpoint was corrupt or missing, to be saved again. */
   readonly captured: readonly { readonly index: LogIndex; readonly image: StateImage }[];
-  readonly damaged: readonly CheckpointStatus[];
+  readonly corrupt: readonly CheckpointStatus[];
 }
 
 /**
@@ -183,9 +183,9 @@ export async function restoreState(
   const start = log.start.last.index;
   // This ignores the checkpoint of a snapshot whose installation had not begun before a crash.
   const newest = await newestInLog(store, log);
-  const damaged = store.list().filter(({ damage }) => damage !== undefined);
-  if (newest === undefined && start > 0) throw lost(start, damaged);
-  const base = newest && (await replayFrom(log, store, newest, damaged));
+  const corrupt = store.list().filter(({ corruption }) => corruption !== undefined);
+  if (newest === undefined && start > 0) throw lost(start, corrupt);
+  const base = newest && (await replayFrom(log, store, newest, corrupt));
   const replayedTo = newest?.start.last.index ?? LogIndex(0);
   let state = base === undefined ? new LogState(origin) : stateAt(base);
   let behind = await allChangesBehind(log, state);
@@ -204,7 +204,7 @@ export async function restoreState(
   return {
     state,
     captured,
-    damaged,
+    corrupt,
     committed: newest?.start.last,
     changes: open,
     configurations: [state.configuration, ...open.map(configurationIn)].filter(
@@ -234,7 +234,7 @@ interface Changes {
  */
 async function* changesBehind(
   log: WriteAheadLog,
-  { appliedIndex, names }: LogState,
+  { appliedIndex, cursors }: LogState,
   leftOut: LogIndex[],
   upTo: LogIndex,
 ): AsyncGenerator<Frame, void, undefined> {
@@ -246,7 +246,7 @@ async function* changesBehind(
     found.push(frame);
   }
   // A corrupt entry may have opened the first name.
-  const hasNames = names.lastEpoch > 0 || leftOut.length > 0 || found.some(opensName);
+  const hasNames = cursors.lastEpoch > 0 || leftOut.length > 0 || found.some(opensName);
   if (!hasNames) return yield* found;
   for await (const frame of log.stateFrames(from, note)) {
     if (frame.header.index > upTo) return;
@@ -277,11 +277,11 @@ async function replayFrom(
   log: WriteAheadLog,
   store: CheckpointStore,
   newest: Checkpoint,
-  damaged: readonly CheckpointStatus[],
+  corrupt: readonly CheckpointStatus[],
 ): Promise<Checkpoint | undefined> {
   const start = log.start.last.index;
   const until = newest.start.last.index;
-  const oldest = damaged.find(({ index }) => index > start && index < until);
+  const oldest = corrupt.find(({ index }) => index > start && index < until);
   if (oldest === undefined) return newest;
   const older = notBefore(await store.newest(LogIndex(oldest.index - 1)), start);
   if (older === undefined && start > 0) return newest;
@@ -320,8 +320,10 @@ function notBefore(found: Checkpoint | undefined, start: LogIndex): Checkpoint |
   return found !== undefined && found.start.last.index >= start ? found : undefined;
 }
 
-function lost(start: LogIndex, damaged: readonly CheckpointStatus[]): FatalError {
-  const files = damaged.map(({ file, damage }) => `snapshots/${file} (${damage})`).join(", ");
+function lost(start: LogIndex, corrupt: readonly CheckpointStatus[]): FatalError {
+  const files = corrupt
+    .map(({ file, corruption }) => `snapshots/${file} (${corruption})`)
+    .join(", ");
   return new FatalError(
     "corruption",
     `the log begins after entry ${start} and no checkpoint from there on is intact: ` +

@@ -25,7 +25,7 @@ export class Cleaner {
   readonly pins: TransferPins;
   readonly #context: ReplicaContext;
   readonly #tier: Pick<RemoteTier, "covers">;
-  readonly #keys: Pick<KeyIndex, "covers">;
+  readonly #keyIndex: Pick<KeyIndex, "covers">;
   /** Absent: this node compresses nothing. */
   readonly #compressor: Compressor | undefined;
   #running: Promise<void> | undefined;
@@ -45,11 +45,11 @@ export class Cleaner {
     context: ReplicaContext,
     pins: TransferPins,
     tier: Pick<RemoteTier, "covers">,
-    keys: Pick<KeyIndex, "covers">,
+    keyIndex: Pick<KeyIndex, "covers">,
   ) {
     this.#context = context;
     this.#tier = tier;
-    this.#keys = keys;
+    this.#keyIndex = keyIndex;
     this.pins = pins;
     this.checkpointer = new Checkpointer(context, (durationMs) => {
       context.metrics.trace.checkpointed(durationMs);
@@ -210,7 +210,7 @@ export class Cleaner {
   async #pruneCheckpoints(): Promise<void> {
     const { log, directory, compacted } = this.#context;
     const store = directory.checkpoints;
-    const intact = store.list().filter(({ damage }) => damage === undefined);
+    const intact = store.list().filter(({ corruption }) => corruption === undefined);
     const kept = new Set(intact.slice(-2).map(({ index }) => index));
     kept.add(log.start.last.index);
     kept.add(compacted.upTo.index);
@@ -229,7 +229,7 @@ export class Cleaner {
     const skipped = this.#skipped?.upTo === snapshot.index && this.#skipped.ratio === ratio;
     if (snapshot.index <= compacted.upTo.index || skipped) return;
     // A compaction would stop at the corrupt file each time.
-    if (snapshot.index <= log.start.last.index || compacted.damage.length > 0) return;
+    if (snapshot.index <= log.start.last.index || compacted.corruption.length > 0) return;
     const segments = log
       .segments()
       .filter((one) => one.firstIndex > compacted.upTo.index && one.lastIndex <= snapshot.index);
@@ -240,7 +240,7 @@ export class Cleaner {
     const follows = first.firstIndex === compacted.upTo.index + 1;
     if (!follows && first.baseOffset > state.logStartOffset) return;
     // The index would miss the keys that the compaction drops. It wakes this later.
-    if (!this.#keys.covers(last.nextOffset)) return;
+    if (!this.#keyIndex.covers(last.nextOffset)) return;
     // Entries that are applied during the compaction may move the snapshot.
     const order = orderOf(state, settings);
     await this.#saveCheckpoint(last);
@@ -297,7 +297,7 @@ function orderOf(state: LogState, settings: LogSettings): CompactionOrder {
     index: snapshot.index,
     snapshotTimestamp: snapshot.timestamp,
     period: snapshot.period,
-    keyId: state.keys.at(-1)?.keyId,
+    keyId: state.encryptionKeys.at(-1)?.keyId,
     periodStarts: state.periods.map(({ index }) => index),
     logStartOffset,
     rules: {

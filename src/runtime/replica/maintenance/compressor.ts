@@ -61,9 +61,9 @@ export class Compressor {
   #coldFiles(): readonly Candidate[] {
     const { compacted, options } = this.#context;
     const directory = join(options.dataDirectory, SNAPSHOT_DIRECTORY);
-    const damaged = new Set(compacted.damage.map(({ file }) => file));
+    const corrupt = new Set(compacted.corruption.map(({ file }) => file));
     const plain = compacted.segments().filter(({ storedBytes }) => storedBytes === undefined);
-    const names = new Set(plain.map(({ file }) => file).filter((file) => !damaged.has(file)));
+    const names = new Set(plain.map(({ file }) => file).filter((file) => !corrupt.has(file)));
     return (compacted.manifest?.files ?? [])
       .filter(({ name }) => names.has(name))
       .map((file) => ({
@@ -112,7 +112,7 @@ export class Compressor {
       const { storedBytes } = result;
       if (await take(storedBytes)) tracer.trace("segment.compressed", { file, bytes, storedBytes });
     } else if (result.kind !== "noRoom") this.#refused.add(file);
-    if (result.kind === "damaged")
+    if (result.kind === "corrupt")
       tracer.trace("upkeep.delayed", { reason: `${file} is not what its footer says` });
     return result.kind;
   }

@@ -12,7 +12,7 @@ import {
   withoutDeletion,
 } from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
-import type { LogView } from "../gauges.ts";
+import type { LogStatistics } from "../gauges.ts";
 import type {
   LifecycleApi,
   SegmentRetention,
@@ -25,7 +25,7 @@ import type { RestoredState } from "./checkpoints.ts";
 import type { Cleaner } from "./cleaner.ts";
 import { type RemoteTier, remoteStorageProblem } from "./remote-tier.ts";
 import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
-import { decideRetention, type FollowerView, hasRecords } from "./retention.ts";
+import { decideRetention, type FollowerPosition, hasRecords } from "./retention.ts";
 
 /** How often the retention rules are checked without traffic; they also are at every seal. */
 const CHECK_EVERY_MS = 1000;
@@ -75,11 +75,11 @@ export class LogMaintenance implements LifecycleApi {
   }
 
   /** Writes checkpoints again that were corrupt at the start, and begins to check the rules. */
-  start({ captured, damaged }: Pick<RestoredState, "captured" | "damaged">): void {
-    for (const { file, damage } of damaged)
-      this.#context.tracer.trace("snapshot.damaged", { file, reason: damage });
+  start({ captured, corrupt }: Pick<RestoredState, "captured" | "corrupt">): void {
+    for (const { file, corruption } of corrupt)
+      this.#context.tracer.trace("snapshot.damaged", { file, reason: corruption });
     for (const { index, image } of captured)
-      if (damaged.some((one) => one.index === index))
+      if (corrupt.some((one) => one.index === index))
         this.#cleaner.checkpointer.captured(index, image);
     this.#checkLater();
     this.#cleaner.wake();
@@ -195,8 +195,8 @@ export class LogMaintenance implements LifecycleApi {
     return state.clusterVersion;
   }
 
-  outlook(select?: SegmentSelection): readonly SegmentRetention[] {
-    const { keys } = this.#context.state;
+  retentionStatus(select?: SegmentSelection): readonly SegmentRetention[] {
+    const { encryptionKeys: keys } = this.#context.state;
     const found = retentionStatusOf(this.#retentionInput(), select);
     if (keys.length === 0) return found;
     return found.map((one) => ({ ...one, keyIds: keysOf(keys, one.segment) }));
@@ -209,13 +209,13 @@ export class LogMaintenance implements LifecycleApi {
     return {
       index: recorded > state.snapshot.index ? recorded : state.snapshot.index,
       checkpoints: directory.checkpoints.list(),
-      damaged: compacted.damage,
+      corrupt: compacted.corruption,
       transfers: this.#transferring.flatMap((one) => one.transfers()),
     };
   }
 
   /** What the metrics of the log are computed from. */
-  view(): LogView {
+  view(): LogStatistics {
     const { compacted } = this.#context;
     return { input: this.#retentionInput(), snapshots: this.snapshots(), compacted };
   }
@@ -317,7 +317,7 @@ export class LogMaintenance implements LifecycleApi {
     };
   }
 
-  #followers(): readonly FollowerView[] {
+  #followers(): readonly FollowerPosition[] {
     const { core, clock } = this.#context;
     const sinceMs = clock.nowMs() - FOLLOWER_LIVE_MS;
     return core.status().peers.map(({ peer, matchIndex, lastContactMs }) => ({

@@ -8,7 +8,7 @@ import type { SegmentStatus } from "../../../storage/types.ts";
 export const MAX_HELD_BACK_SEGMENTS = 8;
 
 /** One follower, as its leader sees it. */
-export interface FollowerView {
+export interface FollowerPosition {
   readonly peer: NodeId;
   readonly matchIndex: LogIndex;
   /** The leader heard from it lately, and keeps what it lacks, up to the limit. */
@@ -34,7 +34,7 @@ export interface RetentionInput {
   readonly appliedIndex: LogIndex;
   /** The log's time; absent while clocks do not confirm it: then nothing expires by age. */
   readonly nowMs: number | undefined;
-  readonly followers: readonly FollowerView[];
+  readonly followers: readonly FollowerPosition[];
 }
 
 type RollReason = "segment.ms" | "retention.ms" | "snapshot";
@@ -167,7 +167,7 @@ function heldBack(
   going: readonly SegmentStatus[],
 ): { readonly goes: number; readonly heldFor: NodeId | undefined } {
   const live = followers.filter((follower) => follower.live);
-  const slowest = live.reduce<FollowerView | undefined>(
+  const slowest = live.reduce<FollowerPosition | undefined>(
     (slow, next) => (slow === undefined || next.matchIndex < slow.matchIndex ? next : slow),
     undefined,
   );

@@ -140,7 +140,7 @@ export class MemberChanges implements MembersApi {
   /** Called at every change of role, term, leader or readiness. */
   leaderChanged(): void {
     const { core, leader } = this.#context;
-    if (leader.role === "leader") return this.look();
+    if (leader.role === "leader") return this.advance();
     this.#learners.clear();
     const ending = this.#ending;
     this.#ending = undefined;
@@ -193,7 +193,7 @@ export class MemberChanges implements MembersApi {
 
   async isAt(nodeId: NodeId, address: string): Promise<boolean> {
     const { transport, validation } = this.#context;
-    const ours = validation.meeting(nodeId);
+    const ours = validation.handshake(nodeId);
     const answer = await transport.contact(address, ours, CONTACT_MS).catch(() => undefined);
     // Another disk is another node.
     const { diskId = answer?.identity.diskId } = validation.details(nodeId);
@@ -206,7 +206,7 @@ export class MemberChanges implements MembersApi {
   }
 
   /** Does what is due on a leader, and again soon if the members ask for it. */
-  look(): void {
+  advance(): void {
     const { core, scheduler } = this.#context;
     this.#cancel?.();
     if (!this.#proposals.open) return;
@@ -216,7 +216,7 @@ export class MemberChanges implements MembersApi {
     if (configuration.index === 0) return;
     const isQuiet = learners.length === 0 && preferred.length === 0;
     const everyMs = isQuiet ? CORRECT_EVERY_MS : LOOK_EVERY_MS;
-    this.#cancel = scheduler.after(everyMs, () => this.look());
+    this.#cancel = scheduler.after(everyMs, () => this.advance());
     this.#observe(learners, peers);
     if (outgoing !== undefined || configuration.index > commitIndex || this.#isPromoting) return;
     const corrected = correctedMembers(this.#context);

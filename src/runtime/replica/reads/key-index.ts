@@ -16,7 +16,7 @@ import { splitBatch } from "../../../wire/record-batch.ts";
 import type {
   CallOptions,
   Consistency,
-  KeysApi,
+  KeyIndexApi,
   NewestRecord,
   NodeApi,
   ReadOptions,
@@ -43,7 +43,7 @@ type Reader = Pick<LogReader, "logStartOffset" | "read">;
  * that it covers, and the index begins again when files of another node replaced what it had not
  * read.
  */
-export class KeyIndex implements KeysApi {
+export class KeyIndex implements KeyIndexApi {
   readonly #context: ReplicaContext;
   readonly #reader: Reader;
   readonly #caughtUp: () => void;
@@ -206,7 +206,7 @@ function compactionOf({ manifest, upTo }: ReplicaContext["compacted"]): string {
  * @throws LogError
  */
 export async function readNewest(
-  node: Pick<NodeApi, "keys" | "offsets" | "read">,
+  node: Pick<NodeApi, "keyIndex" | "offsets" | "read">,
   key: Uint8Array,
   consistency: Consistency,
   options: ReadOptions,
@@ -214,8 +214,8 @@ export async function readNewest(
   const { highWatermark } = await node.offsets(consistency, options);
   let end = highWatermark;
   for (let before: Offset | undefined; ; ) {
-    await node.keys.reached(end, options);
-    const offset = node.keys.newest(key)?.offset;
+    await node.keyIndex.reached(end, options);
+    const offset = node.keyIndex.newest(key)?.offset;
     // A record that is gone, and has no newer one, is a tombstone or trimmed.
     if (offset === undefined || offset === before) return { frame: undefined, highWatermark };
     const frame = await recordAt(node, offset, options);

@@ -116,7 +116,7 @@ export class LogReader {
       // A compacted file of another node may have a key that this node has not applied yet.
       const isPlain =
         encryption === undefined &&
-        state.keys.length === 0 &&
+        state.encryptionKeys.length === 0 &&
         compacted.segments().every(({ keyId }) => keyId === undefined);
       const run = isPlain ? found.run : await this.#decrypter.decrypt(found.run);
       const { nextOffset, deletionsDroppedTo = Offset(0) } = found;

@@ -70,13 +70,18 @@ export class CompactedRepair {
     this.isRefused = this.#fits(theirs);
     if (!this.isRefused) return false;
     const target = this.#repairedWith(theirs) ?? theirs;
-    const damaged = new Set(compacted.damage.map(({ file }) => file)).size;
+    const corrupt = new Set(compacted.corruption.map(({ file }) => file)).size;
     const lacking = compacted.lacking(target);
     if (!(await this.#fetch(peer, lacking))) return false;
     await compacted.repair(target, this.#files.paths);
     await this.#files.discard();
     const sentBytes = bytesOf(lacking);
-    tracer.trace("snapshot.mended", { from: peer, lastIndex: target.index, damaged, sentBytes });
+    tracer.trace("snapshot.mended", {
+      from: peer,
+      lastIndex: target.index,
+      damaged: corrupt,
+      sentBytes,
+    });
     return true;
   }
 

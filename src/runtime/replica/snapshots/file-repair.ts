@@ -40,9 +40,9 @@ export class FileRepair {
   }
 
   /** Starts a repair if anything is corrupt. */
-  look(): void {
+  repairIfCorrupt(): void {
     if (this.#stopped) return;
-    for (const { file, position, what } of this.#context.compacted.damage)
+    for (const { file, position, what } of this.#context.compacted.corruption)
       this.#traceOnce("snapshot.damaged", `byte ${position}: ${what}`, { file });
     if (this.#running || this.#context.members.peers.length === 0 || !this.#isNeeded()) return;
     this.#running = true;
@@ -66,7 +66,7 @@ export class FileRepair {
 
   #isNeeded(): boolean {
     return (
-      this.#context.compacted.damage.length > 0 ||
+      this.#context.compacted.corruption.length > 0 ||
       missingCheckpoint(this.#context.log, this.#context.directory.checkpoints) !== undefined
     );
   }
@@ -97,7 +97,7 @@ export class FileRepair {
           index !== undefined &&
           (await fetchCheckpoint(this.#context, log, checkpoints, peer, index));
         if (fetched) return true;
-        if (compacted.damage.length === 0) continue;
+        if (compacted.corruption.length === 0) continue;
         if (await this.#compactedRepair.run(peer)) return true;
         if (this.#compactedRepair.isRefused) refusals++;
       } catch (thrown) {

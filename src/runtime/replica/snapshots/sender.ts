@@ -34,14 +34,18 @@ interface Transfer {
 export class SnapshotSender {
   readonly #context: ReplicaContext;
   readonly #pins: TransferPins;
-  readonly #repair: Pick<FileRepair, "look">;
+  readonly #repair: Pick<FileRepair, "repairIfCorrupt">;
   /** By receiver. */
   readonly #transfers = new Map<NodeId, Transfer>();
   /** How often `#requestedBy` has asked for each entry. */
   readonly #requests = new Map<LogIndex, number>();
   #requestedBy: NodeId | undefined;
 
-  constructor(context: ReplicaContext, pins: TransferPins, repair: Pick<FileRepair, "look">) {
+  constructor(
+    context: ReplicaContext,
+    pins: TransferPins,
+    repair: Pick<FileRepair, "repairIfCorrupt">,
+  ) {
     this.#context = context;
     this.#pins = pins;
     this.#repair = repair;
@@ -150,7 +154,7 @@ export class SnapshotSender {
         throw thrown;
       }
     } catch (thrown) {
-      this.#repair.look();
+      this.#repair.repairIfCorrupt();
       throw thrown;
     }
   }

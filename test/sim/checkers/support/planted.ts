@@ -346,7 +346,7 @@ const CLUSTER: readonly Planted[] = [
         leaderMs: 6100,
         acknowledgedMs: 6110,
         equalMs: 6120,
-        unmended: ["n1: 00000000000000000000-27.compacted"],
+        unrepaired: ["n1: 00000000000000000000-27.compacted"],
       },
     }),
     message:

@@ -128,7 +128,7 @@ async function expectRepaired(disk: SimDisk, mount: FileSystem, bytes: Buffer): 
   expect(again.log.faulty).toEqual([]);
   expect((await readAll(again.log, 200)).equals(bytes)).toBe(true);
   await scrubRound(again.log);
-  expect(again.heard.damage).toEqual([]);
+  expect(again.heard.corruption).toEqual([]);
   expect(again.heard.rebuilt).toEqual([]);
   await again.data.close();
   disk.kill();

@@ -34,7 +34,7 @@ export const LOG = "data/log";
 export class Heard implements LogListener {
   readonly persistedEntries: EntryId[] = [];
   readonly failures: FatalError[] = [];
-  readonly damage: FaultyEntry[] = [];
+  readonly corruption: FaultyEntry[] = [];
   readonly rebuilt: string[] = [];
   readonly rolled: SegmentStatus[] = [];
   readonly sealed: SegmentStatus[] = [];
@@ -54,8 +54,8 @@ export class Heard implements LogListener {
     this.#wake();
   }
 
-  damaged(entries: readonly FaultyEntry[]): void {
-    this.damage.push(...entries);
+  corruptionFound(entries: readonly FaultyEntry[]): void {
+    this.corruption.push(...entries);
     this.#wake();
   }
 

@@ -203,7 +203,7 @@ export async function expectOneSimulation(disk: SimDisk, tracked: TrackedPrefix)
 
 function expectCheckpoints({ data: { checkpoints } }: OpenLog, tracked: TrackedPrefix): void {
   const listed = checkpoints.list();
-  for (const { file, damage } of listed) expect(damage, file).toBe(undefined);
+  for (const { file, corruption } of listed) expect(corruption, file).toBe(undefined);
   const found = listed.map(({ index }) => index);
   for (const index of tracked.saved) expect(found).toContain(index);
   for (const index of found)

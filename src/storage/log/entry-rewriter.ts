@@ -15,7 +15,7 @@ import type { LogWriter } from "./writer.ts";
 type ChainedEntry = EntryId & { readonly chain: number };
 
 /** Puts corrupt entries back, and says which entries this log has. */
-export class EntryRepair {
+export class EntryRewriter {
   readonly #contents: LogContents;
   readonly #reader: FrameReader;
   readonly #sealedRepair: SealedRepair;

@@ -9,7 +9,7 @@ type LeaderListener = (led: boolean) => void;
 type Members = Pick<ClusterMembers, "clientAddress" | "latestChange" | "voters">;
 
 /** The leader as this node sees it now, and the errors that name it to clients. */
-export class LeaderView {
+export class Leadership {
   readonly #members: Members;
   readonly #listeners: LeaderListener[] = [];
   role: Role = "follower";

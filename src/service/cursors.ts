@@ -1,7 +1,7 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../common/limits.ts";
-import type { GroupPlace, NameOpened } from "../runtime/node-api.ts";
+import type { GroupPlace, CursorOpened } from "../runtime/node-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-port.ts";
 import type {
   ForgetNameRequest,
@@ -23,7 +23,7 @@ export async function openName(
   { node }: ServiceContext,
   { holder, name, resumes }: OpenNameRequest,
 ): Promise<OpenNameResponse> {
-  const opened = await node.names.open("producer", name, { holder, resumes });
+  const opened = await node.cursors.open("producer", name, { holder, resumes });
   const { id, epoch, next, term, barrier } = opened;
   return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier };
 }
@@ -31,7 +31,7 @@ export async function openName(
 /** `Names`: what this node knows, and the end of the log, from which a group's lag follows. */
 export async function names({ node }: ServiceContext): Promise<NamesResponse> {
   const { highWatermark } = node.status();
-  const found = node.names.all().map(({ epoch, id, kind, name, next, usedMs }) => ({
+  const found = node.cursors.all().map(({ epoch, id, kind, name, next, usedMs }) => ({
     kind,
     ...(name !== undefined && { name }),
     producerId: id,
@@ -47,7 +47,7 @@ export async function seekGroup(
   { node }: ServiceContext,
   { group, nextOffset }: SeekGroupRequest,
 ): Promise<object> {
-  await node.names.seek(group, nextOffset as Offset);
+  await node.cursors.seek(group, nextOffset as Offset);
   return {};
 }
 
@@ -58,7 +58,7 @@ export async function forgetName(
 ): Promise<object> {
   if (kind !== "producer" && kind !== "group")
     throw new LogError("INVALID_ARGUMENT", `kind is "${kind}": give "producer" or "group"`);
-  await node.names.forget(kind, name);
+  await node.cursors.forget(kind, name);
   return {};
 }
 
@@ -73,7 +73,7 @@ class GroupStream {
   readonly #context: ServiceContext;
   readonly #call: Call;
   #place: GroupPlace | undefined;
-  #opened: NameOpened | undefined;
+  #opened: CursorOpened | undefined;
   #committing = false;
   /** Where to commit next, when the entry on its way is applied. */
   #wanted: { readonly next: Offset; readonly mayGoBack: boolean } | undefined;
@@ -116,7 +116,7 @@ class GroupStream {
       throw new LogError("INVALID_ARGUMENT", `lease_ms is ${leaseMs}`, {
         hint: `give a number from ${MIN_LEASE_MS} to ${MAX_LEASE_MS}`,
       });
-    this.#place = this.#context.node.names.join(group, {
+    this.#place = this.#context.node.cursors.join(group, {
       leaseMs: leaseMs || DEFAULT_LEASE_MS,
       epoch,
       first: firstOffset as Offset,
@@ -125,7 +125,7 @@ class GroupStream {
     });
   }
 
-  #activated(opened: NameOpened): void {
+  #activated(opened: CursorOpened): void {
     this.#opened = opened;
     const { epoch, id, next, term } = opened;
     const active = { producerId: id, producerEpoch: epoch, nextOffset: next, term };
@@ -142,13 +142,13 @@ class GroupStream {
     if (!this.#committing) void this.#commitWanted(this.#opened);
   }
 
-  async #commitWanted({ epoch, id }: NameOpened): Promise<void> {
+  async #commitWanted({ epoch, id }: CursorOpened): Promise<void> {
     this.#committing = true;
     try {
       while (this.#wanted !== undefined && !this.#ended) {
         const { mayGoBack, next: committed } = this.#wanted;
         this.#wanted = undefined;
-        await this.#context.node.names.move(id, epoch, committed, mayGoBack);
+        await this.#context.node.cursors.move(id, epoch, committed, mayGoBack);
         if (!this.#ended && !this.#call.write({ active: null, committed })) this.#call.pause();
       }
     } catch (thrown) {

@@ -4,7 +4,7 @@ import type { NodeApi } from "../runtime/node-api.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { Patience } from "./leader-calls.ts";
 import type { Body } from "./message.ts";
-import type { Replica } from "./replica.ts";
+import type { CommandApplier } from "./command-applier.ts";
 
 /** The longest wait for a closed segment to be sealed. */
 const SEALED_WITHIN_MS = 1000;
@@ -21,14 +21,19 @@ interface ShownSegment {
 }
 
 /** This node's segments, for `wal_segment_info`. */
-export class SegmentView {
+export class SegmentListing {
   readonly #node: Pick<NodeApi, "status">;
-  readonly #replica: Replica;
+  readonly #replica: CommandApplier;
   readonly #patience: Patience;
   readonly #clock: Clock;
   #waiting: (() => void)[] = [];
 
-  constructor(node: Pick<NodeApi, "status">, replica: Replica, patience: Patience, clock: Clock) {
+  constructor(
+    node: Pick<NodeApi, "status">,
+    replica: CommandApplier,
+    patience: Patience,
+    clock: Clock,
+  ) {
     this.#clock = clock;
     this.#node = node;
     this.#replica = replica;

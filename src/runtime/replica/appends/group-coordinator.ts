@@ -1,7 +1,7 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
-import type { GroupMember, GroupPlace, NameOpened, NamesApi } from "../../node-api.ts";
+import type { GroupMember, GroupPlace, CursorOpened, CursorsApi } from "../../node-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /** A member, and when the leader last heard from it: milliseconds of the monotonic clock. */
@@ -29,9 +29,9 @@ type Context = Pick<ReplicaContext, "clock" | "scheduler">;
  * over; what fences the old one is the epoch that the new one gets in the log. So a wrong clock
  * never lets two members commit.
  */
-export class Group {
+export class GroupCoordinator {
   readonly #context: Context;
-  readonly #names: Pick<NamesApi, "find" | "move" | "open">;
+  readonly #cursors: Pick<CursorsApi, "find" | "move" | "open">;
   readonly #name: string;
   #inheritedMs: number | undefined;
   /** The active member is the first, while it has its place. */
@@ -48,12 +48,12 @@ export class Group {
    */
   constructor(
     context: Context,
-    names: Pick<NamesApi, "find" | "move" | "open">,
+    cursors: Pick<CursorsApi, "find" | "move" | "open">,
     name: string,
     inheritedMs: number | undefined,
   ) {
     this.#context = context;
-    this.#names = names;
+    this.#cursors = cursors;
     this.#name = name;
     this.#inheritedMs = inheritedMs;
     this.#renewedMs = context.clock.nowMs();
@@ -66,7 +66,7 @@ export class Group {
   join(member: GroupMember): GroupPlace {
     const seat: Seat = { member, heardMs: this.#context.clock.nowMs() };
     this.#seats.push(seat);
-    this.#look();
+    this.#assignPlace();
     return {
       heard: () => {
         seat.heardMs = this.#context.clock.nowMs();
@@ -75,7 +75,7 @@ export class Group {
       },
       leave: () => {
         this.#remove(seat);
-        this.#look();
+        this.#assignPlace();
       },
     };
   }
@@ -84,10 +84,10 @@ export class Group {
   #renew(nowMs: number): void {
     if (nowMs - this.#renewedMs < RENEW_EVERY_MS) return;
     this.#renewedMs = nowMs;
-    const group = this.#names.find("group", this.#name);
+    const group = this.#cursors.find("group", this.#name);
     if (group === undefined) return;
     // Moves nothing: a group never goes back. A failure is made good by the next sign of life.
-    this.#names.move(group.id, group.epoch, Offset(0)).catch(() => (this.#renewedMs = 0));
+    this.#cursors.move(group.id, group.epoch, Offset(0)).catch(() => (this.#renewedMs = 0));
   }
 
   /** All members have to join again. */
@@ -106,10 +106,10 @@ export class Group {
   }
 
   /** Gives the place of the active member to another one, if it is free or its lease has ended. */
-  #look(): void {
+  #assignPlace(): void {
     this.#cancel?.();
     if (this.#next !== undefined) return;
-    const { epoch } = this.#names.find("group", this.#name) ?? {};
+    const { epoch } = this.#cursors.find("group", this.#name) ?? {};
     const waiting = this.#seats.filter((seat) => seat !== this.#active);
     // The member that was active under the last leader goes on, if it comes back in time.
     const shortestLease = waiting.toSorted((a, b) => a.member.leaseMs - b.member.leaseMs)[0];
@@ -119,7 +119,7 @@ export class Group {
     const untilMs =
       this.#active === undefined ? this.#freeAtMs(next, epoch) : nextLookMs(this.#active, nowMs);
     if (untilMs <= nowMs) this.#open(next);
-    else this.#cancel = this.#context.scheduler.after(untilMs - nowMs, () => this.#look());
+    else this.#cancel = this.#context.scheduler.after(untilMs - nowMs, () => this.#assignPlace());
   }
 
   #freeAtMs({ member }: Seat, epoch: number | undefined): number {
@@ -129,7 +129,7 @@ export class Group {
 
   #open(next: Seat): void {
     this.#next = next;
-    this.#names.open("group", this.#name, { first: next.member.first }).then(
+    this.#cursors.open("group", this.#name, { first: next.member.first }).then(
       (opened) => this.#opened(next, opened),
       (thrown: unknown) => {
         if (this.#next === next) this.end(LogError.from(thrown));
@@ -137,7 +137,7 @@ export class Group {
     );
   }
 
-  #opened(next: Seat, opened: NameOpened): void {
+  #opened(next: Seat, opened: CursorOpened): void {
     // All had to leave meanwhile.
     if (this.#next !== next) return;
     this.#inheritedMs = undefined;
@@ -159,7 +159,7 @@ export class Group {
           hint: "nothing was heard of this one for longer than its lease: join again",
         }),
       );
-    this.#look();
+    this.#assignPlace();
   }
 }
 

@@ -1,14 +1,14 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
-import { LogView, previous } from "../../src/raft/log-view.ts";
+import { RaftLog, previous } from "../../src/raft/log.ts";
 
 const at = LogIndex;
 const one = Term(1);
 
-function logOf(terms: readonly number[], prev = { index: 0, term: 0 }): LogView {
+function logOf(terms: readonly number[], prev = { index: 0, term: 0 }): RaftLog {
   const runs = terms.map((term) => ({ term: Term(term), count: 1 }));
-  return new LogView({ prev: { index: at(prev.index), term: Term(prev.term) }, runs });
+  return new RaftLog({ prev: { index: at(prev.index), term: Term(prev.term) }, runs });
 }
 
 /** The same log as a plain list of terms: slow, and obviously right. */
@@ -190,7 +190,7 @@ describe("a log view", () => {
   });
 });
 
-function agree(log: LogView, { terms, durable, prev }: NaiveLog): void {
+function agree(log: RaftLog, { terms, durable, prev }: NaiveLog): void {
   const { [prev - 1]: prevTerm = 0 } = terms;
   expect(log.prev).toEqual({ index: prev, term: prevTerm });
   expect(log.lastIndex).toBe(terms.length);

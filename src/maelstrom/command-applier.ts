@@ -23,7 +23,7 @@ interface CatchUp {
  * This node's copy of the state machines. It applies the node's committed log and resolves the
  * results of commands that requests wait for.
  */
-export class Replica {
+export class CommandApplier {
   readonly machines = new StateMachines();
   readonly #log: LocalLog;
   readonly #scheduler: Scheduler;

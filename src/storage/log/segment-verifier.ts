@@ -12,7 +12,7 @@ import type { SegmentFiles } from "./segment-files.ts";
 const PIECE_BYTES = 1 << 20;
 
 /** Verifies every byte of the sealed segments, round and round. */
-export class Scrubber {
+export class SegmentVerifier {
   readonly #contents: LogContents;
   readonly #files: SegmentFiles;
   readonly #indexEntries: IndexEntryPages;

@@ -13,7 +13,7 @@ interface Run {
  * The log as consensus needs it: the term of each index, and how far the log reaches and is stored.
  * It keeps one run for each term, so its size does not grow with the number of entries.
  */
-export class LogView {
+export class RaftLog {
   readonly configurations: Configurations;
   #prev: EntryId;
   #runs: Run[] = [];

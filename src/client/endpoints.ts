@@ -17,7 +17,7 @@ const LEADER_ERRORS: ReadonlySet<ErrorCode> = new Set([
  * The members' addresses, and which of them leads. Those that members name are added, so one
  * reachable endpoint is enough to begin, and all of them may be replaced later.
  */
-export class ClusterView {
+export class Endpoints {
   /** The addresses that the program gave. */
   readonly endpoints: readonly string[];
   #addresses: string[];

@@ -1,12 +1,12 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { Cancel } from "../../common/ports.ts";
-import type { Meeting } from "../../transport/peer-transport.ts";
+import type { Handshake } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
 
-/** What is said at a meeting, and what follows from the answer (`PeerValidation`). */
+/** What is said at a handshake, and what follows from the answer (`PeerValidation`). */
 interface Validation {
-  meeting(peer: NodeId): Meeting;
-  met(theirs: Meeting): Promise<void>;
+  handshake(peer: NodeId): Handshake;
+  handshakeAnswered(theirs: Handshake): Promise<void>;
   isSettled(peer: NodeId): boolean;
 }
 
@@ -31,7 +31,7 @@ interface PeerSchedule {
 }
 
 /** Asks every other member, at its address, for its mark of this node's disk. */
-export class PeerMeetings {
+export class Handshakes {
   readonly #context: NodeContext;
   readonly #validation: Validation;
   readonly #peers = new Map<NodeId, PeerSchedule>();
@@ -107,20 +107,20 @@ export class PeerMeetings {
     schedule.isAsking = true;
     schedule.again = false;
     schedule.askedMs = clock.nowMs();
-    const sent = this.#validation.meeting(peer);
+    const sent = this.#validation.handshake(peer);
     transport
       .meet(peer, sent, ASK_TIMEOUT_MS)
       .catch(() => undefined)
       .then(async (answer) => {
         // A node that was removed meanwhile may come back on another disk.
         const isCurrent = this.#running && this.#peers.get(peer) === schedule;
-        if (answer !== undefined && isCurrent) await this.#validation.met(answer);
+        if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);
         const isThere =
           answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;
         if (!isThere && !this.#validation.isSettled(peer)) members.missed(peer);
         schedule.isAsking = false;
         // The peer waits to hear that this node has compared its disk.
-        const hasNews = this.#validation.meeting(peer).compared !== sent.compared;
+        const hasNews = this.#validation.handshake(peer).compared !== sent.compared;
         this.#askAfter(peer, schedule, this.#delayMs(peer, schedule, schedule.again || hasNews));
       })
       .catch(fail);

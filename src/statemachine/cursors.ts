@@ -14,11 +14,11 @@ export const REMEMBERED_APPENDS = 5;
 export const MAX_NAME_BYTES = 200;
 
 const NAME_KINDS = ["producer", "group"] as const;
-export type NameKind = (typeof NAME_KINDS)[number];
+export type CursorKind = (typeof NAME_KINDS)[number];
 
 /** A named producer or a group, as an entry opened it. */
-export interface OpenedName {
-  readonly kind: NameKind;
+export interface OpenedCursor {
+  readonly kind: CursorKind;
   /** The producer id of its appends: {@link FIRST_NAMED_ID} or above. */
   readonly id: number;
   /**
@@ -39,7 +39,8 @@ export interface OpenedName {
   readonly next: number;
 }
 
-export interface Name extends OpenedName {
+/** A named producer or a consumer group: a name with an epoch and a position. */
+export interface Cursor extends OpenedCursor {
   /** Timestamp of its latest entry. */
   readonly usedMs: number;
   /** Oldest first. */
@@ -47,11 +48,11 @@ export interface Name extends OpenedName {
 }
 
 /** The entries without records that change the table. */
-export type NameControl =
+export type CursorControl =
   /** A program opened a named producer, or became the active member of a group. */
   | {
       readonly control: "open";
-      readonly opened: OpenedName;
+      readonly opened: OpenedCursor;
       /** The ids that give way to it. Absent in cluster version 5: all that have expired. */
       readonly forgets?: readonly number[];
     }
@@ -65,43 +66,43 @@ export type NameControl =
   /** The named producer or group of this id is deleted. */
   | { readonly control: "forget"; readonly id: number };
 
-type Opening = Extract<NameControl, { control: "open" }>;
+type Opening = Extract<CursorControl, { control: "open" }>;
 
 /** An append of a named producer or group: its sequences, and where its first record is. */
 export interface RememberedAppend {
   readonly sequence: number;
-  /** The value of {@link OpenedName.next} after it. */
+  /** The value of {@link OpenedCursor.next} after it. */
   readonly next: number;
   readonly offset: Offset;
   readonly index: LogIndex;
   readonly term: Term;
 }
 
-/** What an append with this stamp makes of {@link OpenedName.next}. */
-export function nextAfter(kind: NameKind, sequence: number, recordCount: number): number {
+/** What an append with this stamp makes of {@link OpenedCursor.next}. */
+export function nextAfter(kind: CursorKind, sequence: number, recordCount: number): number {
   return kind === "group" ? sequence : sequence + recordCount;
 }
 
 /** Whether the name was last used more than {@link NAME_EXPIRATION_MS} before `timestamp`. */
-export function hasExpired({ usedMs }: Name, timestamp: number): boolean {
+export function hasExpired({ usedMs }: Cursor, timestamp: number): boolean {
   return usedMs + NAME_EXPIRATION_MS < timestamp;
 }
 
 /**
- * The named producers and groups of a log. The table depends on its entries alone, so it survives
+ * The cursors of a log: its named producers and consumer groups. The table depends on its entries alone, so it survives
  * leaders, restarts, snapshots and compaction.
  */
-export class NameTable {
-  readonly #names: Map<number, Name>;
+export class CursorTable {
+  readonly #cursors: Map<number, Cursor>;
   #lastEpoch: number;
 
-  constructor(names: readonly Name[] = [], lastEpoch = 0) {
-    this.#names = new Map(names.map((name) => [name.id, name]));
+  constructor(cursors: readonly Cursor[] = [], lastEpoch = 0) {
+    this.#cursors = new Map(cursors.map((name) => [name.id, name]));
     this.#lastEpoch = lastEpoch;
   }
 
-  copy(): NameTable {
-    return new NameTable(this.all(), this.#lastEpoch);
+  copy(): CursorTable {
+    return new CursorTable(this.all(), this.#lastEpoch);
   }
 
   /** The epoch of the latest opening; 0: the log has never had a name. */
@@ -110,62 +111,62 @@ export class NameTable {
   }
 
   get size(): number {
-    return this.#names.size;
+    return this.#cursors.size;
   }
 
-  all(): readonly Name[] {
-    return [...this.#names.values()];
+  all(): readonly Cursor[] {
+    return [...this.#cursors.values()];
   }
 
-  get(id: number): Name | undefined {
-    return this.#names.get(id);
+  get(id: number): Cursor | undefined {
+    return this.#cursors.get(id);
   }
 
-  find(kind: NameKind, hash: string): Name | undefined {
-    for (const name of this.#names.values())
+  find(kind: CursorKind, hash: string): Cursor | undefined {
+    for (const name of this.#cursors.values())
       if (name.hash === hash && name.kind === kind) return name;
     return undefined;
   }
 
   /** Applies an entry with this timestamp. */
-  apply(change: NameControl, timestamp: number): void {
+  apply(change: CursorControl, timestamp: number): void {
     if (change.control === "open") this.#open(change, timestamp);
-    else if (change.control === "forget") this.#names.delete(change.id);
+    else if (change.control === "forget") this.#cursors.delete(change.id);
     else {
-      const name = this.#names.get(change.id);
+      const name = this.#cursors.get(change.id);
       if (name?.epoch === change.epoch)
-        this.#names.set(change.id, { ...name, next: change.next, usedMs: timestamp });
+        this.#cursors.set(change.id, { ...name, next: change.next, usedMs: timestamp });
     }
   }
 
   #open({ forgets, opened }: Opening, timestamp: number): void {
     const expired = () => this.all().filter((name) => hasExpired(name, timestamp));
     for (const id of forgets ?? expired().map((name) => name.id))
-      if (id !== opened.id) this.#names.delete(id);
+      if (id !== opened.id) this.#cursors.delete(id);
     this.#lastEpoch = Math.max(this.#lastEpoch, opened.epoch);
-    const { latest = [] } = this.#names.get(opened.id) ?? {};
-    this.#names.set(opened.id, { ...opened, usedMs: timestamp, latest });
+    const { latest = [] } = this.#cursors.get(opened.id) ?? {};
+    this.#cursors.set(opened.id, { ...opened, usedMs: timestamp, latest });
   }
 
   /** Takes over a data entry of a named producer or group. */
   appended({ baseOffset, index, producer, recordCount, term, timestamp }: FrameHeader): void {
-    const name = producer && this.#names.get(producer.id);
+    const name = producer && this.#cursors.get(producer.id);
     if (name === undefined || name.epoch !== producer?.epoch) return;
     const { sequence } = producer;
     const next = nextAfter(name.kind, sequence, recordCount);
     const append = { sequence, next, offset: baseOffset, index, term };
     const latest = [...name.latest, append].slice(-REMEMBERED_APPENDS);
-    this.#names.set(name.id, { ...name, next, usedMs: timestamp, latest });
+    this.#cursors.set(name.id, { ...name, next, usedMs: timestamp, latest });
   }
 
   /** The log's time went back: ages are counted from here. */
   startPeriod(timestamp: number): void {
-    for (const name of this.#names.values())
-      if (name.usedMs > timestamp) this.#names.set(name.id, { ...name, usedMs: timestamp });
+    for (const name of this.#cursors.values())
+      if (name.usedMs > timestamp) this.#cursors.set(name.id, { ...name, usedMs: timestamp });
   }
 }
 
-export function isNameControl(control: { readonly control: string }): control is NameControl {
+export function isCursorControl(control: { readonly control: string }): control is CursorControl {
   return ["open", "position", "forget"].includes(control.control);
 }
 
@@ -174,8 +175,8 @@ export function nameControlFields({ forgets, opened }: Opening): object {
   return { control: "open", ...(forgets && { forgets }), opened: openedFields(opened) };
 }
 
-/** Absent where the fields of an entry are none of a {@link NameControl}. */
-export function nameControlOf(fields: Record<string, unknown>): NameControl | undefined {
+/** Absent where the fields of an entry are none of a {@link CursorControl}. */
+export function nameControlOf(fields: Record<string, unknown>): CursorControl | undefined {
   const { control, epoch, forgets, id, next } = fields;
   if (control === "forget" && isCount(id)) return { control, id };
   if (control === "position" && isCount(id) && isCount(epoch) && isCount(next))
@@ -186,12 +187,12 @@ export function nameControlOf(fields: Record<string, unknown>): NameControl | un
   return areIds ? { control: "open", opened, forgets } : undefined;
 }
 
-function openedFields(opened: OpenedName): OpenedName {
+function openedFields(opened: OpenedCursor): OpenedCursor {
   const { encrypted, epoch, hash, holder, id, kind, name, next } = opened;
   return { encrypted, epoch, hash, holder, id, kind, name, next };
 }
 
-function openedOf(value: unknown): OpenedName | undefined {
+function openedOf(value: unknown): OpenedCursor | undefined {
   const fields = (value ?? {}) as Record<string, unknown>;
   const { encrypted, epoch, hash, holder, id, kind, name, next } = fields;
   const isKind = NAME_KINDS.some((known) => known === kind);
@@ -200,29 +201,31 @@ function openedOf(value: unknown): OpenedName | undefined {
   if (!isCount(next) || !isCount(holder)) return undefined;
   if (typeof hash !== "string" || typeof name !== "string" || typeof encrypted !== "boolean")
     return undefined;
-  return { kind: kind as NameKind, id, epoch, hash, name, encrypted, holder, next };
+  return { kind: kind as CursorKind, id, epoch, hash, name, encrypted, holder, next };
 }
 
 /** The table in a checkpoint: sorted, so that equal tables have equal bytes. */
-export function namesFields(table: NameTable): object {
+export function namesFields(table: CursorTable): object {
   const sorted = table.all().toSorted((one, other) => one.id - other.id);
-  const names = sorted.map(({ latest, usedMs, ...opened }) => ({
+  const cursors = sorted.map(({ latest, usedMs, ...opened }) => ({
     ...openedFields(opened),
     latest: latest.map((one) => [one.sequence, one.next, one.offset, one.index, one.term]),
     usedMs,
   }));
-  return { lastEpoch: table.lastEpoch, names };
+  return { lastEpoch: table.lastEpoch, names: cursors };
 }
 
 /** Absent where the value is no such table. */
-export function namesOfFields(value: unknown): NameTable | undefined {
+export function namesOfFields(value: unknown): CursorTable | undefined {
   const { lastEpoch, names: rows } = (value ?? {}) as Record<string, unknown>;
   if (!isCount(lastEpoch) || !Array.isArray(rows)) return undefined;
-  const names = rows.map(nameOf);
-  return names.every((name) => name !== undefined) ? new NameTable(names, lastEpoch) : undefined;
+  const cursors = rows.map(nameOf);
+  return cursors.every((name) => name !== undefined)
+    ? new CursorTable(cursors, lastEpoch)
+    : undefined;
 }
 
-function nameOf(value: unknown): Name | undefined {
+function nameOf(value: unknown): Cursor | undefined {
   const opened = openedOf(value);
   const { latest, usedMs } = (value ?? {}) as Record<string, unknown>;
   if (opened === undefined || !isCount(usedMs) || !Array.isArray(latest)) return undefined;

@@ -8,20 +8,20 @@ import {
   hasExpired,
   MAX_NAME_BYTES,
   MAX_NAMES,
-  type Name,
-  type NameKind,
-  type NameTable,
-  type OpenedName,
-} from "../../../statemachine/names.ts";
+  type Cursor,
+  type CursorKind,
+  type CursorTable,
+  type OpenedCursor,
+} from "../../../statemachine/cursors.ts";
 import { commitBeyondEnd } from "./admission.ts";
-import { Group } from "./group.ts";
+import { GroupCoordinator } from "./group-coordinator.ts";
 import type {
   GroupMember,
   GroupPlace,
-  NameOpened,
-  NameOpening,
-  NamesApi,
-  NameStatus,
+  CursorOpened,
+  CursorOpening,
+  CursorsApi,
+  CursorStatus,
 } from "../../node-api.ts";
 import type { ProposalQueue } from "./proposals.ts";
 import type { ReadGate } from "../reads/reads.ts";
@@ -31,14 +31,14 @@ import type { ReplicaContext } from "../replica-context.ts";
 const MAX_EPOCH = 0xffff_ffff;
 
 /**
- * Named producers and groups. Every change is an entry of the log, so it holds for all later
+ * Changes cursors: named producers and groups. Every change is an entry of the log, so it holds for all later
  * leaders.
  */
-export class Names implements NamesApi {
+export class Cursors implements CursorsApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #gate: ReadGate;
-  readonly #groups = new Map<string, Group>();
+  readonly #groups = new Map<string, GroupCoordinator>();
   #ledSinceMs = 0;
   /** The first epoch that this node has given out since then. */
   #firstOwnEpoch = Number.POSITIVE_INFINITY;
@@ -50,27 +50,27 @@ export class Names implements NamesApi {
     this.#gate = gate;
   }
 
-  async open(kind: NameKind, name: string, opening: NameOpening = {}): Promise<NameOpened> {
+  async open(kind: CursorKind, name: string, opening: CursorOpening = {}): Promise<CursorOpened> {
     this.#checkName(kind, name);
     const hash = hashOf(kind, name);
     const isCounted = [opening.first, opening.next].every((at = 0) => at <= MAX_RECEIVED_NUMBER);
     if (!isCounted) throw new LogError("INVALID_ARGUMENT", "the position is too large");
-    let opened: OpenedName | undefined;
-    const { offset, term } = await this.#proposals.changeNames((names) => {
-      const known = names.find(kind, hash);
+    let opened: OpenedCursor | undefined;
+    const { offset, term } = await this.#proposals.changeCursors((cursors) => {
+      const known = cursors.find(kind, hash);
       const { first = 0, holder = 0, resumes = false } = opening;
       if (resumes && known !== undefined && known.holder !== holder) throw taken(name);
-      const forgets = known === undefined ? this.#makeRoom(names, kind) : [];
-      if (names.lastEpoch >= MAX_EPOCH)
+      const forgets = known === undefined ? this.#makeRoom(cursors, kind) : [];
+      if (cursors.lastEpoch >= MAX_EPOCH)
         throw new LogError("BACKPRESSURE", "names were opened too often in this log");
-      const epoch = names.lastEpoch + 1;
+      const epoch = cursors.lastEpoch + 1;
       const id = known?.id ?? FIRST_NAMED_ID + epoch;
       const text = this.#textOf(name, hash);
       const next = opening.next ?? known?.next ?? first;
       opened = { kind, id, epoch, hash, holder, ...text, next };
       return { control: "open", opened, ...(this.#namesLast && { forgets }) };
     });
-    const { id, epoch, next: continues } = opened as OpenedName;
+    const { id, epoch, next: continues } = opened as OpenedCursor;
     this.#firstOwnEpoch = Math.min(this.#firstOwnEpoch, epoch);
     return { id, epoch, next: continues, term, barrier: offset };
   }
@@ -79,8 +79,8 @@ export class Names implements NamesApi {
     const { log } = this.#context;
     // A leader that was replaced and does not know it may lack records that the member has read.
     if (!mayGoBack && next > log.tail.nextOffset) await this.#gate.pass();
-    await this.#proposals.changeNames((names) => {
-      const name = names.get(id);
+    await this.#proposals.changeCursors((cursors) => {
+      const name = cursors.get(id);
       if (name?.epoch !== epoch) throw replaced();
       // A seek may have put the group beyond the end.
       if (!mayGoBack && next > Math.max(name.next, log.tail.nextOffset))
@@ -91,9 +91,9 @@ export class Names implements NamesApi {
     });
   }
 
-  async forget(kind: NameKind, name: string): Promise<void> {
-    await this.#proposals.changeNames((names) => {
-      const known = names.find(kind, hashOf(kind, name));
+  async forget(kind: CursorKind, name: string): Promise<void> {
+    await this.#proposals.changeCursors((cursors) => {
+      const known = cursors.find(kind, hashOf(kind, name));
       if (known === undefined) throw unknownName(kind, name);
       return { control: "forget", id: known.id };
     });
@@ -106,7 +106,8 @@ export class Names implements NamesApi {
     const { epoch = 0 } = this.find("group", name) ?? {};
     if (member.epoch !== 0 && member.epoch !== epoch) throw replaced();
     const inheritedMs = epoch < this.#firstOwnEpoch ? this.#ledSinceMs : undefined;
-    const group = this.#groups.get(name) ?? new Group(this.#context, this, name, inheritedMs);
+    const group =
+      this.#groups.get(name) ?? new GroupCoordinator(this.#context, this, name, inheritedMs);
     this.#groups.set(name, group);
     const place = group.join(member);
     const leave = () => {
@@ -133,12 +134,12 @@ export class Names implements NamesApi {
     this.#groups.clear();
   }
 
-  all(): readonly NameStatus[] {
-    return this.#context.state.names.all().map((name) => this.#statusOf(name));
+  all(): readonly CursorStatus[] {
+    return this.#context.state.cursors.all().map((name) => this.#statusOf(name));
   }
 
-  find(kind: NameKind, name: string): NameStatus | undefined {
-    const found = this.#context.state.names.find(kind, hashOf(kind, name));
+  find(kind: CursorKind, name: string): CursorStatus | undefined {
+    const found = this.#context.state.cursors.find(kind, hashOf(kind, name));
     return found && this.#statusOf(found);
   }
 
@@ -148,20 +149,20 @@ export class Names implements NamesApi {
     this.#groups.delete(name);
   }
 
-  #statusOf({ encrypted, hash, holder: _, name, ...status }: Name): NameStatus {
+  #statusOf({ encrypted, hash, holder: _, name, ...status }: Cursor): CursorStatus {
     const { encryption } = this.#context;
     return { ...status, name: encrypted ? encryption?.openName(name, hash) : name };
   }
 
   /** The name as the log has it: encrypted, if the records are. */
-  #textOf(name: string, hash: string): Pick<OpenedName, "encrypted" | "name"> {
+  #textOf(name: string, hash: string): Pick<OpenedCursor, "encrypted" | "name"> {
     const { encryption, random, state } = this.#context;
-    const keyId = state.keys.at(-1)?.keyId;
+    const keyId = state.encryptionKeys.at(-1)?.keyId;
     if (keyId === undefined || encryption === undefined) return { name, encrypted: false };
     return { name: encryption.sealName(keyId, random, name, hash), encrypted: true };
   }
 
-  #checkName(kind: NameKind, name: string): void {
+  #checkName(kind: CursorKind, name: string): void {
     const bytes = Buffer.byteLength(name);
     if (bytes === 0 || bytes > MAX_NAME_BYTES)
       throw new LogError(
@@ -182,8 +183,8 @@ export class Names implements NamesApi {
    * The ids that give way to a new name: none while there is room, and never a group that lasts.
    * @throws LogError when the table is full
    */
-  #makeRoom(names: NameTable, kind: NameKind): readonly number[] {
-    const others = names.all().filter((name) => name.kind === kind);
+  #makeRoom(cursors: CursorTable, kind: CursorKind): readonly number[] {
+    const others = cursors.all().filter((name) => name.kind === kind);
     if (others.length < MAX_NAMES) return [];
     const oldest = others.reduce((one, other) => (other.usedMs < one.usedMs ? other : one));
     const lasts = kind === "group" && this.#namesLast;
@@ -195,11 +196,11 @@ export class Names implements NamesApi {
   }
 }
 
-function hashOf(kind: NameKind, name: string): string {
+function hashOf(kind: CursorKind, name: string): string {
   return createHash("sha256").update(`${kind} ${name}`).digest("hex").slice(0, 32);
 }
 
-function unknownName(kind: NameKind, name: string): LogError {
+function unknownName(kind: CursorKind, name: string): LogError {
   return new LogError("INVALID_ARGUMENT", `the log knows no ${kind} "${name}"`, {
     hint: `balsa ${kind} list shows the ${kind}s`,
   });

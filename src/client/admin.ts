@@ -1,18 +1,17 @@
 import { LogError } from "../common/errors.ts";
-import {
-  type ChangeMemberRequest,
-  type ChangeSettingsRequest,
-  MILLION,
-  type SegmentsResponse,
-  type SnapshotsResponse,
-  UNLIMITED_SETTINGS,
-  type WireCheckpoint,
-  type WireLogSettings,
-  type WireMember,
-  type WireSegmentOutlook,
-  type WireTransfer,
-  type WireVoters,
+import type {
+  ChangeMemberRequest,
+  ChangeSettingsRequest,
+  SegmentsResponse,
+  SnapshotsResponse,
+  WireCheckpoint,
+  WireLogSettings,
+  WireMember,
+  WireSegmentOutlook,
+  WireTransfer,
+  WireVoters,
 } from "../wire/admin-messages.ts";
+import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import type { Channel, RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
 import type {
   NamesResponse,

@@ -59,8 +59,8 @@ function verifiedByCommit({ log }: RaftState, { prevLogIndex }: AppendEntries): 
 
 /**
  * Appends the entries that this log does not have. Entries that it has stay, and so do the entries
- * after them: the message may be old or repeated (Figure 2). Only an entry with another term at the same
- * index is deleted, with all entries that follow it (section 5.3).
+ * after them: the message may be old or repeated (Figure 2). Only an entry with another term at
+ * the same index is deleted, with all entries that follow it (section 5.3).
  *
  * @returns the last entry of the message; its prevLogIndex if it has none.
  */

@@ -6,7 +6,8 @@ import type { AccessRules } from "../runtime/config/access-file.ts";
 import { type Right, RIGHTS } from "../runtime/config/keys.ts";
 import type { GuardedCall, PortGuard } from "../wire/grpc-port.ts";
 import type { Connection } from "../wire/port.ts";
-import type { AdminService, LogService } from "../wire/protos.ts";
+import type { AdminService } from "../wire/admin-messages.ts";
+import type { LogService } from "../wire/log-messages.ts";
 
 /** What access files hold of a token. */
 export function hashOfToken(token: string): Buffer {

@@ -4,13 +4,12 @@ import { settingText } from "../runtime/config/quantity.ts";
 import type { ImmutableFile } from "../runtime/node-api.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type * as admin from "../wire/admin-messages.ts";
-import {
-  type ChangeSettingsRequest,
-  MILLION,
-  UNLIMITED_SETTINGS,
-  type WireLogSettings,
+import type {
+  ChangeSettingsRequest,
+  WireLogSettings,
+  SegmentsRequest,
 } from "../wire/admin-messages.ts";
-import type { SegmentPage } from "../wire/log-messages.ts";
+import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { pageOf } from "../wire/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 import { metricsText } from "./metrics-text.ts";
@@ -61,7 +60,7 @@ export function transferLeadership(
 
 export function segments(
   { node }: ServiceContext,
-  page: SegmentPage,
+  page: SegmentsRequest,
 ): Promise<admin.SegmentsResponse> {
   const { logStartOffset, highWatermark } = node.status();
   const statuses = node.lifecycle.retentionStatus((all) => pageOf(all, page));

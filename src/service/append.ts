@@ -12,7 +12,7 @@ import type {
   OpenProducer,
   StreamedAppend,
 } from "../wire/log-messages.ts";
-import type { Received } from "../wire/protos.ts";
+import type { Received } from "../wire/method.ts";
 import { countRecords } from "../wire/record-batch.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { ServiceContext } from "./context.ts";

@@ -12,7 +12,7 @@ import type {
   OpenNameResponse,
   SeekGroupRequest,
 } from "../wire/log-messages.ts";
-import type { Received } from "../wire/protos.ts";
+import type { Received } from "../wire/method.ts";
 import type { ServiceContext } from "./context.ts";
 
 const MIN_LEASE_MS = 100;

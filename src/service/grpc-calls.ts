@@ -15,7 +15,8 @@ import type {
   ServerStream,
 } from "../wire/call-port.ts";
 import { CLUSTER_ID_KEY } from "../wire/calls.ts";
-import { adminService, logService, type Method } from "../wire/protos.ts";
+import { adminService, logService } from "../wire/protos.ts";
+import type { Method } from "../wire/method.ts";
 import { endStream, respond } from "../wire/status.ts";
 import type { NodeService } from "./handlers.ts";
 

@@ -10,7 +10,7 @@ import {
   type Handlers,
   type ServerCall,
 } from "../wire/call-port.ts";
-import type { Received } from "../wire/protos.ts";
+import type { Received } from "../wire/method.ts";
 import * as admin from "./admin.ts";
 import { append, appendStream, PendingAppends } from "./append.ts";
 import {

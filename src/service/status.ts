@@ -14,7 +14,7 @@ import type {
   WireNodeView,
   WireTraceEvent,
 } from "../wire/log-messages.ts";
-import type { Received } from "../wire/protos.ts";
+import type { Received } from "../wire/method.ts";
 import { pageOf } from "../wire/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 

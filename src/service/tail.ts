@@ -4,7 +4,7 @@ import { type Deferred, deferred } from "../common/promises.ts";
 import type { ReadAnswer } from "../runtime/node-api.ts";
 import { accept, type ServerStream } from "../wire/call-port.ts";
 import type { TailRequest, TailResponse } from "../wire/log-messages.ts";
-import type { Received } from "../wire/protos.ts";
+import type { Received } from "../wire/method.ts";
 import { MAX_TAIL_PENDING_BYTES, type ServiceContext } from "./context.ts";
 import { selectionOf } from "./keys.ts";
 import {

@@ -1,7 +1,7 @@
 import type { LogIndex, Term } from "../common/brand.ts";
 import type { AppendEntries, AppendEntriesResult } from "../raft/messages.ts";
-import { varintSize, writeVarint } from "../wire/protobuf.ts";
-import { ENTRIES_TAGS, raftService } from "../wire/protos.ts";
+import { encodeAppendEntries } from "../wire/codecs/append-entries.ts";
+import { raftService } from "../wire/protos.ts";
 import type {
   AppendEntriesRequest,
   AppendEntriesResponse,
@@ -9,56 +9,6 @@ import type {
 } from "../wire/raft-messages.ts";
 import { unlessZero } from "./call-codec.ts";
 import type { PeerMessage } from "./peer-transport.ts";
-
-/**
- * Encodes an AppendEntries with its frames. protobufjs would need the chunks in one piece first:
- * one more copy of everything that is replicated.
- */
-export function encodeAppendEntries(
-  message: AppendEntries,
-  frames: readonly Uint8Array[],
-  prevChain: number,
-  clockMs = 0,
-): Buffer {
-  const numbers: readonly (readonly [tag: number, value: number])[] = [
-    [ENTRIES_TAGS.term, message.term],
-    [ENTRIES_TAGS.prevLogIndex, message.prevLogIndex],
-    [ENTRIES_TAGS.prevLogTerm, message.prevLogTerm],
-    [ENTRIES_TAGS.prevChain, prevChain],
-    [ENTRIES_TAGS.leaderCommit, message.leaderCommit],
-    [ENTRIES_TAGS.readRound, message.readRound],
-  ];
-  const leaderIdBytes = Buffer.byteLength(message.leaderId);
-  const frameBytes = frames.reduce((sum, chunk) => sum + chunk.length, 0);
-  let size = 1 + varintSize(leaderIdBytes) + leaderIdBytes;
-  for (const [, value] of numbers) size += 1 + varintSize(value);
-  if (frameBytes > 0) size += 1 + varintSize(frameBytes) + frameBytes;
-  if (clockMs > 0) size += 1 + varintSize(clockMs);
-
-  const bytes = Buffer.allocUnsafe(size);
-  let at = 0;
-  for (const [tag, value] of numbers) {
-    bytes[at] = tag;
-    at = writeVarint(bytes, at + 1, value);
-    if (tag !== ENTRIES_TAGS.term) continue;
-    bytes[at] = ENTRIES_TAGS.leaderId;
-    at = writeVarint(bytes, at + 1, leaderIdBytes);
-    at += bytes.write(message.leaderId, at, leaderIdBytes, "utf8");
-  }
-  if (frameBytes > 0) {
-    bytes[at] = ENTRIES_TAGS.frames;
-    at = writeVarint(bytes, at + 1, frameBytes);
-    for (const chunk of frames) {
-      bytes.set(chunk, at);
-      at += chunk.length;
-    }
-  }
-  if (clockMs > 0) {
-    bytes[at] = ENTRIES_TAGS.logTimeMs;
-    writeVarint(bytes, at + 1, clockMs);
-  }
-  return bytes;
-}
 
 /** The frames are not copied. */
 export function fromAppendEntriesRequest(request: AppendEntriesRequest): PeerMessage {

@@ -6,7 +6,8 @@ import { afterCongestion, type Clock, type Random, type Scheduler } from "../com
 import { deferred } from "../common/promises.ts";
 import type { AppendEntries, Message } from "../raft/messages.ts";
 import { GrpcPort, type GrpcPortLimits, type PortGuard, portLimits } from "../wire/grpc-port.ts";
-import { type Method, raftService } from "../wire/protos.ts";
+import { raftService } from "../wire/protos.ts";
+import type { Method } from "../wire/method.ts";
 import type { InstallSnapshotResponse } from "../wire/raft-messages.ts";
 import { type FailedCall, fromStatus } from "../wire/status.ts";
 import type { TlsCredentials } from "../wire/tls.ts";

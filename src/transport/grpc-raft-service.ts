@@ -13,7 +13,7 @@ import { type Deferred, deferred } from "../common/promises.ts";
 import type { AppendEntriesResult, ReadIndexResult, RequestVoteResult } from "../raft/messages.ts";
 import type { Connections } from "../wire/port.ts";
 import { accept } from "../wire/call-port.ts";
-import type { Received } from "../wire/protos.ts";
+import type { Received } from "../wire/method.ts";
 import type {
   AppendEntriesRequest,
   AppendEntriesResponse,

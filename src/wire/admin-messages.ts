@@ -1,14 +1,31 @@
-import type { WireSegment } from "./log-messages.ts";
+// Generated from proto/balsa/admin/v1/admin.proto by `npm run messages`. Do not edit.
+// Numbers are safe integers and not negative. A message that is not set is `null`; an `optional`
+// field that is not set is absent. Received bytes are views of the message's memory.
+import type { Method } from "./method.ts";
 
-/**
- * The messages of `proto/balsa/admin/v1/admin.proto` in TypeScript. A message that is not set is
- * `null`, an `optional` field that is not set is absent. A test compares the names.
- */
+export interface AdminService {
+  readonly GetSettings: Method<GetSettingsRequest, GetSettingsResponse>;
+  readonly ChangeSettings: Method<ChangeSettingsRequest, GetSettingsResponse>;
+  readonly Trim: Method<TrimRequest, TrimResponse>;
+  readonly TriggerSnapshot: Method<TriggerSnapshotRequest, TriggerSnapshotResponse>;
+  readonly Roll: Method<RollRequest, RollResponse>;
+  readonly Upgrade: Method<UpgradeRequest, UpgradeResponse>;
+  readonly Members: Method<MembersRequest, MembersResponse>;
+  readonly ChangeMember: Method<ChangeMemberRequest, ChangeMemberResponse>;
+  readonly PreferLeaders: Method<PreferLeadersRequest, MembersResponse>;
+  readonly TransferLeadership: Method<TransferLeadershipRequest, TransferLeadershipResponse>;
+  readonly Segments: Method<SegmentsRequest, SegmentsResponse>;
+  readonly Snapshots: Method<SnapshotsRequest, SnapshotsResponse>;
+  readonly ReadFile: Method<ReadFileRequest, ReadFileResponse>;
+  readonly Diagnostics: Method<DiagnosticsRequest, DiagnosticsResponse>;
+}
+
 export interface WireLogSettings {
   readonly segmentBytes?: number | undefined;
   readonly segmentMs?: number | undefined;
   readonly retentionMs?: number | undefined;
   readonly retentionBytes?: number | undefined;
+  /** delete | compact | compact,delete */
   readonly cleanupPolicy?: string | undefined;
   readonly snapshotMaxRecordBytes?: number | undefined;
   readonly snapshotMaxIntervalMs?: number | undefined;
@@ -16,36 +33,28 @@ export interface WireLogSettings {
   readonly minCleanableDirtyRatioMillionths?: number | undefined;
   readonly deleteRetentionMs?: number | undefined;
   readonly minCompactionLagMs?: number | undefined;
+  /** key | merge | time-window | tiered */
   readonly compactionStrategy?: string | undefined;
   readonly remoteStorageEnable?: boolean | undefined;
   readonly localRetentionMs?: number | undefined;
   readonly localRetentionBytes?: number | undefined;
 }
 
-/** A ratio travels as a whole number of millionths. */
-export const MILLION = 1_000_000;
-
-/** Settings that may be unlimited, and the names of their fields in `admin.proto`. */
-export const UNLIMITED_SETTINGS: ReadonlyMap<string, string> = new Map([
-  ["segmentMs", "segment_ms"],
-  ["retentionMs", "retention_ms"],
-  ["retentionBytes", "retention_bytes"],
-  ["localRetentionMs", "local_retention_ms"],
-  ["localRetentionBytes", "local_retention_bytes"],
-]);
+export type GetSettingsRequest = object;
 
 export interface GetSettingsResponse {
-  /** `null` before the first leader has chosen them. */
+  /** Unset before the first leader has chosen them. A setting that is unset is unlimited. */
   readonly settings: WireLogSettings | null;
 }
 
 export interface ChangeSettingsRequest {
   readonly changes: WireLogSettings | null;
-  /** Names of `.proto` fields that become unlimited. */
+  /** Settings that become unlimited: segment_ms, retention_ms, retention_bytes. */
   readonly unlimited: readonly string[];
 }
 
 export interface TrimRequest {
+  /** The new log start offset. */
   readonly beforeOffset: number;
 }
 
@@ -53,27 +62,44 @@ export interface TrimResponse {
   readonly logStartOffset: number;
 }
 
+export type TriggerSnapshotRequest = object;
+
 export interface TriggerSnapshotResponse {
+  /** Raft index of the last entry in the snapshot. */
   readonly index: number;
-  /** Offset after the last record that it covers. */
+  /** Offset after the last record in the snapshot: the log can be trimmed up to there. */
   readonly offset: number;
 }
 
+export type RollRequest = object;
+
 export interface RollResponse {
+  /** Raft index of the new segment's first entry. */
   readonly firstIndex: number;
 }
+
+export type UpgradeRequest = object;
 
 export interface UpgradeResponse {
   readonly clusterVersion: number;
 }
 
+export type MembersRequest = object;
+
+export interface MembersResponse {
+  readonly members: readonly WireMember[];
+}
+
 export interface WireMember {
   readonly nodeId: string;
+  /** voter | learner | becomes a voter | is being removed */
   readonly role: string;
+  /** Empty where only the configuration files have it. */
   readonly peerAddress: string;
   readonly clientAddress: string;
-  /** Of a learner, if the leader answers. */
+  /** Only the leader sets this, for learners. */
   readonly catchUp: WireCatchUp | null;
+  /** It becomes a voter as soon as it is close to the leader. */
   readonly becomesVoter: boolean;
   /** The voter whose place it takes then; may be empty. */
   readonly replaces: string;
@@ -84,26 +110,28 @@ export interface WireMember {
 /** How far a learner is. */
 export interface WireCatchUp {
   readonly missingEntries: number;
+  /** Estimated. */
   readonly missingBytes: number;
   readonly bytesPerSecond: number;
-  /** Absent: it does not catch up. */
+  /** Unset: it does not catch up. */
   readonly remainingMs?: number | undefined;
+  /** It has answered lately. */
   readonly connected: boolean;
   /** It gets all new entries within an election timeout: it could vote. */
   readonly close: boolean;
 }
 
-export interface MembersResponse {
-  readonly members: readonly WireMember[];
-}
-
 export interface ChangeMemberRequest {
+  /** add | update | promote | remove | replace */
   readonly change: string;
   readonly nodeId: string;
+  /** Where the other nodes reach a new member, or one that has moved. */
   readonly peerAddress: string;
-  /** Takes the place of `nodeId`; empty: the same node, on a new disk. */
+  /** Of `replace`: the node that takes the place of node_id. Empty: the same one, on a new disk. */
   readonly by: string;
+  /** Of `add`: the node becomes a voter as soon as it is close to the leader. */
   readonly autoPromote: boolean;
+  /** Change nothing: only say what would change. */
   readonly dryRun: boolean;
 }
 
@@ -111,6 +139,7 @@ export interface ChangeMemberResponse {
   /** False: the members are so already. */
   readonly changes: boolean;
   readonly before: WireVoters | null;
+  /** When learners that this change promotes are voters. */
   readonly after: WireVoters | null;
   readonly warnings: readonly string[];
 }
@@ -124,6 +153,7 @@ export interface WireVoters {
 }
 
 export interface PreferLeadersRequest {
+  /** The best one first; empty: none is preferred. */
   readonly nodeIds: readonly string[];
 }
 
@@ -137,44 +167,60 @@ export interface TransferLeadershipResponse {
   readonly term: number;
 }
 
-export interface WireSegmentOutlook extends WireSegment {
-  readonly reason: string;
-  readonly explanation: string;
-  /** Milliseconds since 1970. */
-  readonly goesAt?: number | undefined;
-  /** Of the keys that its records need; `plain` if some are not encrypted. */
-  readonly keyIds: readonly string[];
-  /** In the remote storage; empty: it is not there. */
-  readonly object: string;
+export interface SegmentsRequest {
+  /**
+   * A page of the segments: those whose first_index is at least from_index, and of these the
+   * max_segments with the lowest one. 0: all, which fails when they do not fit into a message.
+   */
+  readonly fromIndex?: number | undefined;
+  readonly maxSegments?: number | undefined;
 }
 
 export interface SegmentsResponse {
   readonly nodeId: string;
   readonly logStartOffset: number;
   readonly highWatermark: number;
+  /** Oldest first. */
   readonly segments: readonly WireSegmentOutlook[];
 }
 
-export interface WireCheckpoint {
+export interface WireSegmentOutlook {
   readonly file: string;
-  readonly index: number;
+  /** active | closed | sealed | compacted | remote */
+  readonly state: string;
+  readonly baseOffset: number;
+  readonly nextOffset: number;
+  readonly firstIndex: number;
+  readonly lastIndex: number;
   readonly bytes: number;
-  /** Empty unless it is known to be corrupt. */
-  readonly damage: string;
+  readonly firstTimestamp: number;
+  readonly lastTimestamp: number;
+  /** One of the reasons in docs/log-life.md. */
+  readonly reason: string;
+  /** The reason as a sentence, with numbers. */
+  readonly explanation: string;
+  /** When the segment will be deleted, milliseconds since 1970; unset: unknown. */
+  readonly goesAt?: number | undefined;
+  /** Size on this node's disk; unset unless the file is compressed. */
+  readonly storedBytes?: number | undefined;
+  /**
+   * Ids of the keys that its records need, and "plain" if some are not encrypted. Empty: all are
+   * plain.
+   */
+  readonly keyIds: readonly string[];
+  /** Its object in the remote storage; empty: it has none. */
+  readonly object: string;
 }
 
-export interface WireTransfer {
-  readonly peer: string;
-  readonly direction: string;
-  readonly bytes: number;
-  readonly totalBytes: number;
-}
+export type SnapshotsRequest = object;
 
 export interface SnapshotsResponse {
   readonly nodeId: string;
+  /** Last entry of the newest snapshot; 0: none. */
   readonly index: number;
   readonly checkpoints: readonly WireCheckpoint[];
   readonly transfers: readonly WireTransfer[];
+  /** Corrupt files of the compacted log, which are being repaired from other nodes. */
   readonly damaged: readonly WireDamagedFile[];
 }
 
@@ -185,33 +231,53 @@ export interface WireDamagedFile {
   readonly what: string;
 }
 
-/** A file of a node that does not change any more. */
+export interface WireCheckpoint {
+  readonly file: string;
+  readonly index: number;
+  readonly bytes: number;
+  /** Why the file is corrupt; empty unless it is known to be. */
+  readonly damage: string;
+}
+
+export interface WireTransfer {
+  readonly peer: string;
+  /** sending | receiving */
+  readonly direction: string;
+  readonly bytes: number;
+  readonly totalBytes: number;
+}
+
 export interface ReadFileRequest {
-  /** `segment`, `checkpoint`, `manifest` or `compacted`. */
+  /** segment | checkpoint | manifest | compacted */
   readonly kind: string;
   /** Of a segment its first entry, of a checkpoint the last entry that it covers. */
   readonly index: number;
-  /** Of a compacted segment: the SHA-256 of the file in hex. */
+  /** Of a compacted segment: the SHA-256 of the file in hex, as the manifest has it. */
   readonly sha256: string;
   readonly position: number;
 }
 
 export interface ReadFileResponse {
-  /** Size of the whole file; absent: the node has no such file, or it is corrupt there. */
+  /** Size of the whole file. Unset: this node has no such file, or it is corrupt here. */
   readonly totalBytes?: number | undefined;
+  /** Bytes from the position on; none at the end of the file. */
   readonly content: Uint8Array;
 }
 
+export type DiagnosticsRequest = object;
+
 export interface DiagnosticsResponse {
   readonly nodeId: string;
-  /** In Prometheus' text format. */
+  /** As on /metrics, in Prometheus' text format. */
   readonly metrics: string;
+  /** No setting has a secret as its value: of keys and tokens it has the paths. */
   readonly configuration: readonly WireConfiguredSetting[];
 }
 
+/** A setting with which the node was started. */
 export interface WireConfiguredSetting {
   readonly key: string;
   readonly value: string;
-  /** A file and line, a variable, a flag, or `default`. */
+  /** A file and line, a variable, a flag, or "default". */
   readonly origin: string;
 }

@@ -2,7 +2,9 @@
 // `service/grpc-calls.ts`), and the simulator's network in a simulation.
 import { isErrorCode, LogError } from "../common/errors.ts";
 import type { AppendFailure } from "./log-messages.ts";
-import type { AdminService, LogService, Method, Received } from "./protos.ts";
+import type { AdminService } from "./admin-messages.ts";
+import type { LogService } from "./log-messages.ts";
+import type { Method, Received } from "./method.ts";
 
 type Calls = LogService & AdminService;
 

@@ -16,7 +16,8 @@ import { afterCongestion } from "../common/ports.ts";
 import { backgroundScheduler } from "../common/system-ports.ts";
 import type { CallName, CallNetwork, Channel, MethodOf } from "./call-port.ts";
 import { Congestion, keepAlive, type KeepaliveTimes, sessionOf } from "./keepalive.ts";
-import { adminService, logService, type Method } from "./protos.ts";
+import { adminService, logService } from "./protos.ts";
+import type { Method } from "./method.ts";
 import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } from "./status.ts";
 import { secure, TlsCredentials, type TlsFiles } from "./tls.ts";
 

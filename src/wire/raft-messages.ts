@@ -1,15 +1,17 @@
-/**
- * The messages of `proto/balsa/raft/v1/raft.proto` in TypeScript. Numbers are safe integers and not
- * negative. A message that is not set is `null`, an `optional` field that is not set is absent.
- */
-export interface WireVoter {
-  readonly nodeId: string;
-  readonly diskId: string;
-}
+// Generated from proto/balsa/raft/v1/raft.proto by `npm run messages`. Do not edit.
+// Numbers are safe integers and not negative. A message that is not set is `null`; an `optional`
+// field that is not set is absent. Received bytes are views of the message's memory.
+import type { Method } from "./method.ts";
 
-export interface WireMemberAddress {
-  readonly nodeId: string;
-  readonly peerAddress: string;
+export interface RaftService {
+  readonly Meet: Method<WireMeeting, WireMeeting>;
+  readonly RequestVote: Method<RequestVoteRequest, RequestVoteResponse>;
+  readonly AppendEntries: Method<AppendEntriesRequest, AppendEntriesResponse>;
+  readonly TimeoutNow: Method<TimeoutNowRequest, TimeoutNowResponse>;
+  readonly ReadIndex: Method<ReadIndexRequest, ReadIndexResponse>;
+  readonly FetchEntries: Method<FetchEntriesRequest, FetchEntriesResponse>;
+  readonly FetchFile: Method<FetchFileRequest, FetchFileResponse>;
+  readonly InstallSnapshot: Method<InstallSnapshotRequest, InstallSnapshotResponse>;
 }
 
 export interface WireMeeting {
@@ -20,23 +22,43 @@ export interface WireMeeting {
   readonly voters: readonly WireVoter[];
   readonly formed: boolean;
   readonly incarnation: number;
-  /** Milliseconds since 1970; 0: unknown. */
+  /** The sender's wall clock, milliseconds since 1970; 0: unknown. */
   readonly wallMs: number;
+  /** Newest cluster version that the sender's program supports; 0: the first. */
   readonly supportedVersion: number;
+  /** The cluster's version when it was founded, and as far as the sender has applied the log. */
   readonly initialVersion: number;
   readonly clusterVersion: number;
+  /** Chain value before entry 1. */
   readonly firstChain?: number | undefined;
+  /** currentTerm on the sender's disk. */
   readonly term: number;
+  /** What the sender has stored about the receiver's disk. */
   readonly mark: WireDiskMark | null;
+  /** The sender has compared its disk with what the receiver had stored about it. */
   readonly compared: boolean;
+  /** Random number of the sender's process. */
   readonly bootId: string;
+  /** The members that the sender knows, with their addresses. */
   readonly members: readonly WireMemberAddress[];
-  readonly standing: "STANDING_UNSPECIFIED" | "STRANGER" | "UNREACHED" | "MEMBER" | "REMOVED";
+  /** What the receiver is in the sender's cluster. */
+  readonly standing: WireStanding;
+  /** Where clients reach the sender. */
   readonly clientAddress: string;
+  /** The sender's own log names its disk. The receiver's may be too old for that. */
   readonly isMember: boolean;
+  /** Ids of the keys that the sender can decrypt records with. */
   readonly keyIds: readonly string[];
 }
 
+export type WireStanding = "STANDING_UNSPECIFIED" | "STRANGER" | "UNREACHED" | "MEMBER" | "REMOVED";
+
+export interface WireMemberAddress {
+  readonly nodeId: string;
+  readonly peerAddress: string;
+}
+
+/** Term and incarnation that a disk once had: a disk with less has lost state. */
 export interface WireDiskMark {
   readonly diskId: string;
   readonly term: number;
@@ -45,13 +67,22 @@ export interface WireDiskMark {
   readonly forgot: string;
 }
 
+export interface WireVoter {
+  readonly nodeId: string;
+  readonly diskId: string;
+}
+
 export interface RequestVoteRequest {
   readonly term: number;
   readonly candidateId: string;
   readonly lastLogIndex: number;
   readonly lastLogTerm: number;
   readonly preVote: boolean;
+  /** The leader asked for this election: voters that hear from it vote all the same. */
   readonly transfer?: boolean | undefined;
+  /**
+   * The entry with the candidate's newest configuration. 0: the members that founded the cluster.
+   */
   readonly configurationIndex?: number | undefined;
 }
 
@@ -59,7 +90,7 @@ export interface RequestVoteResponse {
   readonly term: number;
   readonly voteGranted: boolean;
   readonly preVote: boolean;
-  /** Milliseconds since 1970; 0: unknown. */
+  /** The voter's wall clock, milliseconds since 1970; 0: unknown. */
   readonly wallMs: number;
 }
 
@@ -68,67 +99,89 @@ export interface AppendEntriesRequest {
   readonly leaderId: string;
   readonly prevLogIndex: number;
   readonly prevLogTerm: number;
+  /** Chain of the entry at prev_log_index: equal chains mean equal histories. */
   readonly prevChain: number;
   readonly leaderCommit: number;
+  /** Highest ReadIndex round started; echoed in the response. */
   readonly readRound: number;
-  /** Whole frames. */
+  /** Whole frames, with the same bytes as on disk; empty in a heartbeat. */
   readonly frames: Uint8Array;
+  /** In a heartbeat: the leader's time for new entries; 0: unknown. */
   readonly logTimeMs: number;
+  /** Of the entries in `frames` that are traced; mostly empty. */
   readonly traced: readonly TracedEntry[];
 }
 
 export interface TracedEntry {
   readonly index: number;
+  /** W3C Trace Context. */
   readonly traceparent: string;
-}
-
-export interface WireConflict {
-  readonly prevLogIndex: number;
-  readonly conflictTerm?: number | undefined;
-  readonly conflictIndex: number;
 }
 
 export interface AppendEntriesResponse {
   readonly term: number;
+  /** min(durable, verified against this leader). */
   readonly matchIndex: number;
   readonly readRound: number;
   readonly conflict: WireConflict | null;
+  /** The follower's disk is nearly full: it votes and follows, but cannot take much more. */
   readonly diskLow: boolean;
+  /** The follower's first corrupt entry. If the leader has deleted it, it sends a snapshot. */
   readonly firstFaulty?: number | undefined;
+  /** The follower's wall clock, milliseconds since 1970; 0: unknown. */
   readonly wallMs: number;
+}
+
+/** Set when prev_log_index did not match: where the leader continues. */
+export interface WireConflict {
+  readonly prevLogIndex: number;
+  /** Term of the follower's entry there; absent when its log is shorter. */
+  readonly conflictTerm?: number | undefined;
+  readonly conflictIndex: number;
 }
 
 export interface FetchEntriesRequest {
   readonly index: number;
   readonly term: number;
+  /** Chain value of the entry: equal values mean equal logs up to it. */
   readonly chain: number;
 }
 
 export interface FetchEntriesResponse {
-  readonly possession: "POSSESSION_UNSPECIFIED" | "HAVE" | "DONT_HAVE" | "HAVE_FAULTY";
+  readonly possession: WirePossession;
   readonly frame: Uint8Array;
+  /** With DONT_HAVE: currentTerm on the answering node's disk. */
   readonly term: number;
+  /**
+   * With HAVE_FAULTY: the entry is still in that log. Otherwise a snapshot may have replaced it.
+   */
   readonly held?: boolean | undefined;
 }
 
+export type WirePossession = "POSSESSION_UNSPECIFIED" | "HAVE" | "DONT_HAVE" | "HAVE_FAULTY";
+
 export interface FetchFileRequest {
-  readonly file: "FILE_UNSPECIFIED" | "MANIFEST" | "COMPACTED" | "CHECKPOINT";
-  /** Of a compacted file, in hex; else empty. */
+  readonly file: WireFile;
+  /** In lower case hex. */
   readonly sha256: string;
-  /** Of a checkpoint; else 0. */
   readonly index: number;
   readonly position: number;
 }
 
+export type WireFile = "FILE_UNSPECIFIED" | "MANIFEST" | "COMPACTED" | "CHECKPOINT";
+
 export interface FetchFileResponse {
-  /** Absent when the file does not exist. */
+  /** Size of the whole file; absent when the file does not exist or is corrupt too. */
   readonly totalBytes?: number | undefined;
+  /** From `position` on; empty at the end of the file. */
   readonly content: Uint8Array;
 }
 
 export interface TimeoutNowRequest {
   readonly term: number;
 }
+
+export type TimeoutNowResponse = object;
 
 export interface ReadIndexRequest {
   readonly term: number;
@@ -138,40 +191,46 @@ export interface ReadIndexRequest {
 export interface ReadIndexResponse {
   readonly term: number;
   readonly requestId: number;
+  /** Absent: this node is not the leader. */
   readonly readIndex?: number | undefined;
 }
 
-export interface WireSnapshotOffer {
-  readonly term: number;
-  readonly leaderId: string;
-  readonly lastIndex: number;
-  readonly lastTerm: number;
-  readonly totalBytes: number;
-  /** SHA-256 in hex. */
-  readonly hash: string;
-}
-
-export interface WireSnapshotChunk {
-  readonly position: number;
-  readonly content: Uint8Array;
-  readonly crc32: number;
-}
-
-/** One of the two is set. */
+/** First the offer, then chunks. */
 export interface InstallSnapshotRequest {
   readonly offer: WireSnapshotOffer | null;
   readonly chunk: WireSnapshotChunk | null;
 }
 
-export interface WireStagedSnapshot {
-  /** Empty when nothing is staged. */
+export interface WireSnapshotOffer {
+  readonly term: number;
+  /** The sender; or the receiver, if it needs entries that its followers have deleted. */
+  readonly leaderId: string;
+  /** The last entry that the snapshot covers. */
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  readonly totalBytes: number;
+  /** SHA-256 of the whole content, in lower case hex. */
   readonly hash: string;
-  readonly bytes: number;
 }
 
-/** One of the three is set. */
+export interface WireSnapshotChunk {
+  /** The end of the last chunk; of the first chunk: the end of the part that the receiver has. */
+  readonly position: number;
+  readonly content: Uint8Array;
+  readonly crc32: number;
+}
+
+/** First `staged`, then acknowledgements, at the end `done`. */
 export interface InstallSnapshotResponse {
   readonly staged: WireStagedSnapshot | null;
+  /** Everything up to this position is written; the sender may be a window of bytes ahead. */
   readonly acknowledged?: number | undefined;
+  /** Everything is verified, synced and handed to the core. */
   readonly done: boolean;
+}
+
+export interface WireStagedSnapshot {
+  /** Empty when the receiver has no part of a snapshot. */
+  readonly hash: string;
+  readonly bytes: number;
 }

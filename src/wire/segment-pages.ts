@@ -1,7 +1,7 @@
 // A list of segments grows with the log, and a message has a limit. So `Status` and `Segments`
 // answer in pages, which also keeps a node from spending long on one answer.
-import type { SegmentsResponse } from "./admin-messages.ts";
-import type { SegmentPage, StatusRequest, StatusResponse, WireNodeStatus } from "./log-messages.ts";
+import type { SegmentsResponse, SegmentsRequest } from "./admin-messages.ts";
+import type { StatusRequest, StatusResponse, WireNodeStatus } from "./log-messages.ts";
 
 /** So many segments of each of 16 members fit into a message. */
 const PAGE_SEGMENTS = 2000;
@@ -13,7 +13,7 @@ interface Listed {
 /** The segments that a request asks for, in their order. */
 export function pageOf<Segment extends Listed>(
   segments: readonly Segment[],
-  { fromIndex = 0, maxSegments = 0 }: SegmentPage,
+  { fromIndex = 0, maxSegments = 0 }: SegmentsRequest,
 ): readonly Segment[] {
   const rest = segments.filter(({ firstIndex }) => firstIndex >= fromIndex);
   if (maxSegments === 0 || rest.length <= maxSegments) return rest;
@@ -50,7 +50,7 @@ function withPage<Segment extends Listed>(
 
 /** The answer to `Segments`, with all segments. Every page must come from the same node. */
 export async function allSegments(
-  ask: (page: SegmentPage) => Promise<SegmentsResponse>,
+  ask: (page: SegmentsRequest) => Promise<SegmentsResponse>,
 ): Promise<SegmentsResponse> {
   let segments: SegmentsResponse["segments"] = [];
   for (let fromIndex = 0; ; ) {

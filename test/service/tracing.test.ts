@@ -17,7 +17,8 @@ import { LogNode } from "../../src/runtime/node.ts";
 import { startService } from "../../src/service/server.ts";
 import { nodeFileSystem } from "../../src/storage/node-file-system.ts";
 import { GrpcPeerTransport } from "../../src/transport/grpc-peer-transport.ts";
-import { logService, type Method, raftService } from "../../src/wire/protos.ts";
+import { logService, raftService } from "../../src/wire/protos.ts";
+import type { Method } from "../../src/wire/method.ts";
 import { continueAppend } from "../../src/wire/tracing.ts";
 import { until } from "../support/until.ts";
 

@@ -33,7 +33,7 @@ describe("the rate of messages", () => {
     expect(rate.flood).toEqual({ nodeId: "n1", timeMs: 1999, messagesPerSecond });
   });
 
-  it("ends a simulation in which a node floods its peers, and the check of bounds names the node", async () => {
+  it("ends a simulation in which a node floods its peers, and names that node", async () => {
     const options = { ...DEFAULT_RUN, seed: 1, faults: "none" };
     const { simulatedMs, violations } = await runSimulation(options, { ports: withEcho });
     expect(violations.map(({ check }) => check)).toEqual(["K18 bounds"]);

@@ -8,14 +8,20 @@ import {
 } from "../../src/common/frame.ts";
 import { type Random, randomInteger } from "../../src/common/ports.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
-import { encodeAppendEntries } from "../../src/transport/append-entries-codec.ts";
+import { encodeAppendEntries } from "../../src/wire/codecs/append-entries.ts";
 import { writeIdentity } from "../../src/transport/call-codec.ts";
 import type { PeerIdentity } from "../../src/transport/peer-transport.ts";
-import { adminService, logService, type Method, raftService } from "../../src/wire/protos.ts";
+import {
+  ADMIN_PROTO,
+  adminService,
+  logService,
+  RAFT_PROTO,
+  raftService,
+} from "../../src/wire/protos.ts";
+import type { Method } from "../../src/wire/method.ts";
 import type { AppendEntriesResponse, WireMeeting } from "../../src/wire/raft-messages.ts";
 import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
-import { adminMessages } from "../wire/admin-samples.ts";
-import { raftMessages } from "../wire/raft-samples.ts";
+import { samplesOf } from "../wire/samples.ts";
 import { mutateBytes, mutateField, pick } from "./mutate.ts";
 
 type Wire = Method<object, object>;
@@ -38,6 +44,8 @@ const HONEST = 60;
 const UNANSWERED_MS = 5000;
 const PAYLOAD = encodeRecordBatch([{ key: undefined, value: Buffer.from("v"), headers: [] }]);
 
+const MEETING = { ...samplesOf(RAFT_PROTO, "Meet").request, standing: "MEMBER" };
+const CHANGE = samplesOf(ADMIN_PROTO, "ChangeSettings").request;
 const VOTE = { term: 1, candidateId: "", lastLogIndex: 1, lastLogTerm: 1, preVote: false };
 const READ = { fromOffset: 0, maxBytes: 100, rawFrames: true, consistency: "CONSISTENCY_LOCAL" };
 const APPEND = { batch: PAYLOAD, recordCount: 1, producerId: 5, producerEpoch: 1 };
@@ -71,7 +79,7 @@ export class HostileClient {
 
   /** Learns what every caller of `Meet` gets. */
   async meet(nodeId: string): Promise<void> {
-    const question = { ...raftMessages["Handshake"], nodeId };
+    const question = { ...MEETING, nodeId };
     const supportedVersion = CLUSTER_VERSION;
     const stranger = {
       nodeId,
@@ -223,8 +231,8 @@ export class HostileClient {
       ["TimeoutNow", { term: this.#term }],
       ["ReadIndex", { term: this.#term, requestId: this.#below(99) }],
       ["FetchEntries", this.#chance(2) ? entry : { ...entry, index: this.#below(99) }],
-      ["FetchFile", raftMessages["FetchFileRequest"] ?? {}],
-      ["Meet", { ...raftMessages["Handshake"], nodeId: candidateId }],
+      ["FetchFile", { file: "COMPACTED", sha256: "ab", index: 4, position: 5 }],
+      ["Meet", { ...MEETING, nodeId: candidateId }],
     ];
     const [name, message] = pick(this.#random, calls);
     return [methods[name] as Wire, message];
@@ -239,7 +247,7 @@ export class HostileClient {
       [log["Offsets"], { consistency: "CONSISTENCY_LOCAL", atTimestamp: 5, minHighWatermark: 1 }],
       [log["Locate"], { offset: this.#end.offset }],
       [log["Trace"], { afterSeq: 2 ** 40 }],
-      [admin["ChangeSettings"], adminMessages["ChangeSettingsRequest"] ?? {}],
+      [admin["ChangeSettings"], { ...CHANGE, unlimited: ["retention_ms"] }],
       [admin["Trim"], { beforeOffset: 1 }],
     ];
     const [method, message] = pick(this.#random, calls);

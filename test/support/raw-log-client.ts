@@ -13,7 +13,9 @@ import type {
   TailRequest,
   TailResponse,
 } from "../../src/wire/log-messages.ts";
-import { type LogService, logService, type Method } from "../../src/wire/protos.ts";
+import { logService } from "../../src/wire/protos.ts";
+import type { LogService } from "../../src/wire/log-messages.ts";
+import type { Method } from "../../src/wire/method.ts";
 import { type BatchRecord, encodeRecordBatch } from "../../src/wire/record-batch.ts";
 import { fromStatus } from "../../src/wire/status.ts";
 

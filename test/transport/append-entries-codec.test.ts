@@ -5,9 +5,9 @@ import { MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
 import type { AppendEntries } from "../../src/raft/messages.ts";
 import {
   AppendEntriesEncoder,
-  encodeAppendEntries,
   fromAppendEntriesRequest,
 } from "../../src/transport/append-entries-codec.ts";
+import { encodeAppendEntries } from "../../src/wire/codecs/append-entries.ts";
 import { accept } from "../../src/wire/call-port.ts";
 import { raftService } from "../../src/wire/protos.ts";
 

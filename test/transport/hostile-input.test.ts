@@ -5,7 +5,7 @@ import { Client, credentials, status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 import { MAX_MESSAGE_BYTES } from "../../src/common/limits.ts";
 import { seededRandom } from "../../src/common/ports.ts";
-import { encodeAppendEntries } from "../../src/transport/append-entries-codec.ts";
+import { encodeAppendEntries } from "../../src/wire/codecs/append-entries.ts";
 import { writeIdentity } from "../../src/transport/call-codec.ts";
 import {
   alone,

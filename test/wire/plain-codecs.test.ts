@@ -5,30 +5,24 @@ import { MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
 import type { AppendStreamRequest, AppendStreamResponse } from "../../src/wire/log-messages.ts";
 import type { AppendEntriesResponse } from "../../src/wire/raft-messages.ts";
 import { accept } from "../../src/wire/call-port.ts";
+import { LOG_PROTO, stockService, logService, RAFT_PROTO } from "../../src/wire/protos.ts";
 import {
-  checkNumbers,
-  decodePlainEntries,
   decodePlainRequest,
   decodePlainResponse,
-  decodePlainResult,
   encodePlainRequest,
   encodePlainResponse,
+} from "../../src/wire/codecs/append-stream.ts";
+import {
+  decodePlainEntries,
+  decodePlainResult,
   encodePlainResult,
-  INTERNAL_LOG_PROTO,
-  loadProto,
-  logService,
-  RAFT_PROTO,
-} from "../../src/wire/protos.ts";
+} from "../../src/wire/codecs/append-entries.ts";
+import { checkNumbers } from "../../src/wire/method.ts";
 
-type Calls = Record<string, MethodDefinition<object, object>>;
+type Call = MethodDefinition<object, object>;
 
-/** A call as protobufjs alone would carry it. */
-function stockCall(file: string, service: string, call: string): MethodDefinition<object, object> {
-  return (loadProto(file)[service] as Calls)[call] as MethodDefinition<object, object>;
-}
-
-const stock = stockCall(INTERNAL_LOG_PROTO, "balsa.log.v1.Log", "AppendStream");
-const stockEntries = stockCall(RAFT_PROTO, "balsa.raft.v1.Raft", "AppendEntries");
+const stock = stockService(LOG_PROTO, "balsa.log.v1.Log")["AppendStream"] as Call;
+const stockEntries = stockService(RAFT_PROTO, "balsa.raft.v1.Raft")["AppendEntries"] as Call;
 
 /** As large as numbers are taken that somebody counts on from. */
 const counted = fc.integer({ min: 0, max: MAX_RECEIVED_NUMBER });

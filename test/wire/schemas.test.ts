@@ -1,6 +1,8 @@
+import { spawnSync } from "node:child_process";
+import { fileURLToPath } from "node:url";
 import { fromJSON, type PackageDefinition } from "@grpc/proto-loader";
 import { describe, expect, it } from "vitest";
-import { ADMIN_PROTO, INTERNAL_LOG_PROTO, loadProto, RAFT_PROTO } from "../../src/wire/protos.ts";
+import { ADMIN_PROTO, LOG_PROTO, loadProto, RAFT_PROTO } from "../../src/wire/protos.ts";
 import { schemaOf } from "../../src/wire/schemas.ts";
 
 const BUILT = new URL("../../dist/wire/schemas.js", import.meta.url).href;
@@ -12,12 +14,22 @@ function typesOf(definitions: PackageDefinition): object {
   return Object.fromEntries(types);
 }
 
-describe.each([INTERNAL_LOG_PROTO, ADMIN_PROTO, RAFT_PROTO])("the built schema of %s", (file) => {
+describe.each([LOG_PROTO, ADMIN_PROTO, RAFT_PROTO])("the built schema of %s", (file) => {
   it("is the one that the tests of the source use", () => {
     expect(built.schemaOf(file)).toEqual(schemaOf(file));
   });
 
   it("has the types that the library finds in the file", () => {
     expect(typesOf(fromJSON(built.schemaOf(file)))).toEqual(typesOf(loadProto(file)));
+  });
+});
+
+describe("the generated types of the messages", () => {
+  it("are current", () => {
+    const script = fileURLToPath(new URL("../../scripts/generate-messages.mjs", import.meta.url));
+    const { status, stderr } = spawnSync(process.execPath, [script, "--check"], {
+      encoding: "utf8",
+    });
+    expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
   });
 });

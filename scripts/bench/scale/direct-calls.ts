@@ -1,5 +1,6 @@
 import type { WireNodeStatus } from "#dist/wire/log-messages.js";
-import { logService, type Method } from "#dist/wire/protos.js";
+import { logService } from "#dist/wire/protos.js";
+import type { Method } from "#dist/wire/method.js";
 import { Client, credentials } from "@grpc/grpc-js";
 
 const TIMEOUT_MS = 1000;

@@ -3,7 +3,7 @@ import { open } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { bytesText } from "../../runtime/config/quantity.ts";
-import type { Method } from "../../wire/protos.ts";
+import type { Method } from "../../wire/method.ts";
 import { allSegments } from "../../wire/segment-pages.ts";
 import {
   askFullStatus,

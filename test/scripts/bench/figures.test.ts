@@ -153,7 +153,7 @@ describe("a comparison with an earlier run", () => {
 });
 
 describe("the options of the bench", () => {
-  it("measure everything but failover and growth, unless benchmarks are named, by name or id", () => {
+  it("measure everything but failover and growth, unless --only gives names or ids", () => {
     const all = BENCHMARK_NAMES.filter((name) => name !== "failover" && name !== "growth");
     expect([...parseBenchOptions([]).names]).toEqual(all);
     expect([...parseBenchOptions(["--only", "p1,Failover"]).names]).toEqual([

@@ -1,6 +1,8 @@
 import { Client, credentials } from "@grpc/grpc-js";
 import type { LogError } from "../../../src/common/errors.ts";
-import { type AdminService, adminService, type Method } from "../../../src/wire/protos.ts";
+import { adminService } from "../../../src/wire/protos.ts";
+import type { AdminService } from "../../../src/wire/admin-messages.ts";
+import type { Method } from "../../../src/wire/method.ts";
 import { fromStatus } from "../../../src/wire/status.ts";
 
 type RequestOf<M> = M extends Method<infer Request, infer _> ? Request : never;

@@ -20,7 +20,7 @@ describe("a long history", () => {
       return `${check.id} ${Math.round(performance.now() - start)}`;
     });
     console.info(
-      `${OPERATIONS} operations, the checks of the history: ${Math.round((user + system) / 1000)} ms of CPU, ` +
+      `${OPERATIONS} operations: ${Math.round((user + system) / 1000)} ms of CPU, ` +
         `${Math.round(tookMs)} ms by the clock`,
     );
     console.info(`each check again, in ms: ${each.join(", ")}`);

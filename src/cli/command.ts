@@ -1,7 +1,6 @@
-import Parser from "yargs-parser";
-import { InvalidValue, nearest, parseInteger } from "../runtime/config/quantity.ts";
-import { EXIT, Failure, invalidValue } from "./failure.ts";
-import { OUTPUT_FORMATS, type OutputFormat } from "./output.ts";
+import { InvalidValue, parseInteger } from "../runtime/config/quantity.ts";
+import { EXIT, Failure } from "./failure.ts";
+import type { OutputFormat } from "./output.ts";
 
 /** One flag or positional. The parser, the help and the type of the arguments are made of it. */
 export interface Flag<T = unknown> {
@@ -95,7 +94,7 @@ export interface CommandEntry {
 }
 
 /**
- * Defines a command; its name and summary are in `program.ts`. The module of a command is also
+ * Defines a command; its name and summary are in `command-list.ts`. The module of a command is also
  * loaded for `--help`, so gRPC, the simulator and the node are imported when an action needs them.
  */
 export function defineCommand<const P extends Flags = {}, const F extends Flags = {}>(
@@ -108,117 +107,14 @@ export function defineCommand<const P extends Flags = {}, const F extends Flags 
   return { positionals: {}, flags: {}, ...command };
 }
 
-/** The flags of every command. */
-export const commonFlags = {
-  "write-out": {
-    alias: "w",
-    choices: OUTPUT_FORMATS,
-    default: "table",
-    group: "Output:",
-    describe: "How to print, errors included",
-  },
-  json: { type: "boolean", group: "Output:", describe: "The same as -w json" },
-  verbose: { type: "boolean", group: "Output:", describe: "Show where an error comes from" },
-  help: { alias: "h", type: "boolean", group: "Output:", describe: "Show this help" },
-} as const satisfies Flags;
-
-/**
- * Reads the words that follow the name of a command; `undefined` when they ask for help.
- * @throws Failure with exit code 128, or 3 where only a value is wrong
- */
-export function readArguments(
-  name: string,
-  command: Command,
-  words: readonly string[],
-): Record<string, unknown> | undefined {
-  const hint = `see \`balsa ${name} --help\``;
-  const flags: Flags = { ...command.flags, ...commonFlags };
-  const { argv, error } = parse(flags, words);
-  const { _: rest, ...given } = argv;
-  if (given["help"] === true) return undefined;
-  if (error !== null) {
-    const typed = error.message.replace(/^.*: /, "");
-    const flag = Object.entries(flags).find(([long, { alias }]) => [long, alias].includes(typed));
-    throw badUsage(flag?.[1].missing ?? `${dashed(typed)} needs a value`, hint);
-  }
-  const unknown = Object.keys(given).find((flag) => !(flag in flags));
-  if (unknown !== undefined) {
-    const guess = nearest(unknown, Object.keys(flags));
-    const meant = guess === undefined ? "" : `, did you mean --${guess}?`;
-    throw badUsage(`unknown flag ${dashed(unknown)}${meant}`, hint);
-  }
-  const args: Record<string, unknown> = {};
-  for (const [long, flag] of Object.entries(flags)) {
-    const shown = asTyped(long, flag, words);
-    const typed = [given[long] ?? []].flat();
-    if (flag.many) {
-      args[argumentName(long)] = typed.map((text) => valueOf(flag, shown, String(text)));
-      continue;
-    }
-    // Of a flag that is given twice the last one counts, as in other programs.
-    const last = typed.at(-1);
-    const text = last === "" ? (flag.bare ?? "") : (last ?? flag.default);
-    if (text === undefined && flag.required) throw badUsage(`${shown} is missing`, hint);
-    const key = argumentName(long);
-    if (flag.type === "boolean") args[key] = text === true;
-    else if (text !== undefined) args[key] = valueOf(flag, shown, String(text));
-  }
-  const left = rest.map(String);
-  for (const [positional, flag] of Object.entries(command.positionals)) {
-    const shown = flag.many ? `<${positional}..>` : `<${positional}>`;
-    const taken = left.splice(0, flag.many ? left.length : 1);
-    if (taken.length === 0 && flag.required) throw badUsage(`${shown} is missing`, hint);
-    const values = taken.map((text) => valueOf(flag, shown, text));
-    args[positional] = flag.many ? values : values[0];
-  }
-  if (left[0] !== undefined) throw badUsage(`unknown command or value "${left[0]}"`, hint);
-  return { ...args, writeOut: args["json"] === true ? "json" : args["writeOut"] };
-}
-
-function parse(flags: Flags, words: readonly string[]): Parser.DetailedArguments {
-  const all = Object.entries(flags);
-  const names = (wanted: (flag: Flag) => boolean) =>
-    all.filter(([, flag]) => wanted(flag)).map(([name]) => name);
-  const takesText = names(({ type }) => type === undefined);
-  const needsText = names(({ type, bare }) => type === undefined && bare === undefined);
-  return Parser.detailed([...words], {
-    alias: Object.fromEntries(all.map(([name, { alias }]) => [name, alias ?? []])),
-    boolean: names(({ type }) => type === "boolean"),
-    string: takesText,
-    narg: Object.fromEntries(needsText.map((name) => [name, 1])),
-    configuration: {
-      "parse-numbers": false,
-      "parse-positional-numbers": false,
-      "camel-case-expansion": false,
-      "dot-notation": false,
-      "strip-aliased": true,
-    },
-  });
-}
-
-function valueOf({ choices, read }: Flag, shown: string, text: string): unknown {
-  if (choices?.includes(text) === false)
-    throw invalidValue(shown, `"${text}" is none of ${choices.join(", ")}`);
-  try {
-    return read === undefined ? text : read(text);
-  } catch (error) {
-    throw error instanceof InvalidValue ? invalidValue(shown, error.message) : error;
-  }
-}
-
-/** `-n` or `--count`, as it stands on the command line. */
-function asTyped(name: string, { alias }: Flag, words: readonly string[]): string {
-  const isLong = words.some((word) => word.split("=", 1)[0] === `--${name}`);
-  return isLong || alias === undefined ? `--${name}` : `-${alias}`;
-}
-
-function dashed(name: string): string {
-  return name.length === 1 ? `-${name}` : `--${name}`;
-}
-
 /** The words of the command line make no sense. */
 export function badUsage(message: string, hint: string): Failure {
   return new Failure(EXIT.badFlags, "INVALID_ARGUMENT", message, hint);
+}
+
+/** Names the help of the command or group at `path`. */
+export function helpHint(path: readonly string[]): string {
+  return `see \`${["balsa", ...path].join(" ")} --help\``;
 }
 
 /** A whole number. Digits only: neither `1e3` nor `0x10`. */

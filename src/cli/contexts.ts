@@ -69,16 +69,14 @@ export function contextNamed(source: string, name: string): Context {
 }
 
 /**
- * The words of a command line after those of the current context. Of a flag that is there twice the
- * last one counts. Other endpoints are another cluster, which must not get this one's credentials.
+ * The flags that the current context gives to a command line, whose own flags win. Other endpoints
+ * are another cluster, which must not get this one's credentials.
  */
-export function withContext(command: Command, words: readonly string[]): readonly string[] {
+export function contextFlags(command: Command, words: readonly string[]): Context {
   const { endpoints } = command.flags;
-  if (endpoints === undefined || endpoints.required || process.env["BALSA_ENDPOINTS"]) return words;
+  if (endpoints === undefined || endpoints.required || process.env["BALSA_ENDPOINTS"]) return {};
   const flags = words.slice(0, words.includes("--") ? words.indexOf("--") : words.length);
-  if (flags.some((word) => /^(--endpoints(=.*)?|--help|-h)$/.test(word))) return words;
+  if (flags.some((word) => /^(--endpoints(=.*)?|--help|-h)$/.test(word))) return {};
   const name = currentContext();
-  if (name === undefined) return words;
-  const context = contextNamed("BALSA_CONTEXT", name);
-  return [...Object.entries(context).map(([flag, value]) => `--${flag}=${value}`), ...words];
+  return name === undefined ? {} : contextNamed("BALSA_CONTEXT", name);
 }

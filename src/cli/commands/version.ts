@@ -1,3 +1,4 @@
+import yargs from "yargs";
 import { FRAME_VERSION } from "../../common/frame.ts";
 import { defineCommand } from "../command.ts";
 import { printObject } from "../output.ts";
@@ -27,7 +28,6 @@ export const version = defineCommand({
 export const completion = defineCommand({
   examples: [["completion >> ~/.bashrc", "for every new shell"]],
   async run() {
-    const { default: yargs } = await import("yargs");
     yargs([]).scriptName("balsa").completion().showCompletionScript();
   },
 });

@@ -5,7 +5,7 @@ import { hostOf, portOf } from "../../common/address.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { V8_FLAGS } from "../../server/v8-flags.ts";
 import type { TlsFiles } from "../../wire/tls.ts";
-import { readArguments } from "../command.ts";
+import { readArguments } from "../arguments.ts";
 import { start } from "../commands/start.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
 import { configFlagsIn } from "../config-flags.ts";
@@ -129,7 +129,7 @@ async function nodeProcess(
   { command, directory, environment, words, doubt }: NodeStart,
 ): Promise<NodeProcess> {
   if (command.includes("\uFFFD")) throw misread("it is no text in UTF-8", "save the file as UTF-8");
-  const flags = configFlagsIn(readArguments("start", start, words) ?? {});
+  const flags = configFlagsIn(readArguments("start", start, words));
   const { config } = await loadConfig(flags, directory, environment);
   const inherits = Object.keys(process.env).some((name) =>
     /^BALSA_(CONFIG|.*DATA_DIR)$/.test(name),

@@ -1,9 +1,8 @@
 import { LogError } from "../common/errors.ts";
-import { printableLines } from "../common/printable.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
 import { loadConfig } from "../server/node-config.ts";
-import { type LogFormat, type NodeLogger, openNodeLogger } from "../server/node-logger.ts";
+import { type LogFormat, openNodeLogger, quietLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
 import { CONFIG_KEYS } from "../runtime/config/keys.ts";
@@ -122,16 +121,6 @@ export async function createNode<Result>(
     await running.close();
     throw thrown;
   }
-}
-
-function quietLogger(nodeId: string): NodeLogger {
-  return {
-    trace: () => {},
-    say: () => {},
-    warn: (message) => process.stderr.write(`balsa: ${nodeId}: ${printableLines(message)}\n`),
-    rename: () => {},
-    fatal: () => {},
-  };
 }
 
 function throwUncaught(error: Error): void {

@@ -1,4 +1,5 @@
 import { pino } from "pino";
+import { printableLines } from "../common/printable.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { LineOutput, missingLines } from "./line-output.ts";
 import { clockTime, describeLine, INFO_EVENTS, type LogLine, messageOf } from "./log-line.ts";
@@ -24,6 +25,17 @@ export function openNodeLogger(
 ): NodeLogger {
   const human = format === "human" || (format === "auto" && stream.isTTY === true);
   return human ? wordsLogger(stream) : jsonLogger(nodeId, stream);
+}
+
+/** Writes only warnings, to stderr. */
+export function quietLogger(nodeId: string): NodeLogger {
+  return {
+    trace: () => {},
+    say: () => {},
+    warn: (message) => process.stderr.write(`balsa: ${nodeId}: ${printableLines(message)}\n`),
+    rename: () => {},
+    fatal: () => {},
+  };
 }
 
 function jsonLogger(nodeId: string, stream: { readonly fd: number }): NodeLogger {

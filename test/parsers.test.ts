@@ -15,7 +15,8 @@ import { parseSkip } from "../src/sim/options.ts";
 import { decodeControl } from "../src/statemachine/control.ts";
 import { parseAddress } from "../src/view/page/address.ts";
 import { iterateFrames } from "../src/wire/frame-records.ts";
-import { JsonRecords, membersOf } from "../src/wire/json-records.ts";
+import { JsonRecords } from "../src/wire/json-records.ts";
+import { membersOf } from "../src/wire/json-members.ts";
 import {
   countRecords,
   decodeRecordBatch,
@@ -23,7 +24,8 @@ import {
   joinBatch,
   splitBatch,
 } from "../src/wire/record-batch.ts";
-import { LineSplitter, readFromIn } from "../src/wire/record-lines.ts";
+import { readFromIn } from "../src/wire/read-from.ts";
+import { LineSplitter } from "../src/wire/line-splitter.ts";
 import { mutateBytes } from "./support/mutate.ts";
 import { rounds, SEED } from "./support/seed.ts";
 

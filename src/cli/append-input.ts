@@ -2,9 +2,11 @@ import type { Readable } from "node:stream";
 import type { Batch } from "../client/import.ts";
 import type { AppendInput } from "../client/index.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
-import { asUtf8, type JsonRecords } from "../wire/json-records.ts";
+import type { JsonRecords } from "../wire/json-records.ts";
+import { asUtf8 } from "../wire/input-encoding.ts";
 import { recordSize } from "../wire/record-batch.ts";
-import { batchRecordOf, LineSplitter, type RecordInput as Input } from "../wire/record-lines.ts";
+import { batchRecordOf, type RecordInput as Input } from "../wire/record-lines.ts";
+import { LineSplitter } from "../wire/line-splitter.ts";
 import { EXIT, Failure } from "./failure.ts";
 
 /** Batches are large enough for speed and far below the limits. */

@@ -5,7 +5,7 @@ import type { Client, ClientOptions } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import { InvalidValue, parseAddress, parseDurationMs } from "../runtime/config/quantity.ts";
 import { variablesIn } from "../runtime/config/variables.ts";
-import type { Access } from "../wire/calls.ts";
+import type { Access } from "../wire/identity.ts";
 import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
 import { statusWithSegments } from "../wire/segment-pages.ts";
 import type { ArgumentsOf, Flags } from "./command.ts";
@@ -88,7 +88,7 @@ export function clientIdentity(args: Partial<ClusterArguments> = given): Identit
  */
 export function clusterAccess(): Promise<Access> {
   access ??= (async () => {
-    const { accessOf } = await import("../wire/calls.ts");
+    const { accessOf } = await import("../wire/identity.ts");
     return {
       ...(await accessOf(clientIdentity())),
       get clusterId(): string | undefined {

@@ -5,7 +5,7 @@ import {
   systemRandom,
   systemScheduler,
 } from "../common/system-ports.ts";
-import { accessOf, type Identity } from "../wire/calls.ts";
+import { accessOf, type Identity } from "../wire/identity.ts";
 import { ClientConnections } from "../wire/client-connections.ts";
 import { logService } from "../wire/protos.ts";
 import { startAppend } from "../wire/tracing.ts";

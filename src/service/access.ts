@@ -5,7 +5,7 @@ import type { Clock } from "../common/ports.ts";
 import type { AccessRules } from "../runtime/config/access-file.ts";
 import { type Right, RIGHTS } from "../runtime/config/keys.ts";
 import type { GuardedCall, PortGuard } from "../wire/grpc-port.ts";
-import type { Connection } from "../wire/port.ts";
+import type { Connection } from "../wire/connections.ts";
 import type { AdminService } from "../wire/admin-messages.ts";
 import type { LogService } from "../wire/log-messages.ts";
 

@@ -14,9 +14,10 @@ import type {
   ServerListener,
   ServerStream,
 } from "../wire/call-port.ts";
-import { CLUSTER_ID_KEY } from "../wire/calls.ts";
+import { CLUSTER_ID_KEY } from "../wire/grpc-channel.ts";
 import { adminService, logService } from "../wire/protos.ts";
 import type { Method } from "../wire/method.ts";
+import { readOneAhead } from "../wire/grpc-internals.ts";
 import { endStream, respond } from "../wire/status.ts";
 import type { NodeService } from "./handlers.ts";
 
@@ -125,15 +126,4 @@ class GrpcDuplex
     // Later messages must not block the connection.
     this.call.resume();
   }
-}
-
-/**
- * Makes grpc-js read 1 message ahead of a paused stream instead of 16, each of up to 5 MiB. The
- * port limits the memory of all messages that wait there.
- */
-function readOneAhead(call: ServerDuplexStream<object, object>): void {
-  const { _readableState: state } = call as unknown as {
-    readonly _readableState: { highWaterMark: number };
-  };
-  state.highWaterMark = 1;
 }

@@ -1,6 +1,6 @@
 import { createUnzip } from "node:zlib";
 import { LogError } from "../common/errors.ts";
-import { beginsLikeGzip, withHead } from "../wire/record-lines.ts";
+import { beginsLikeGzip, withHead } from "../wire/input-encoding.ts";
 import { invalid } from "./http-query.ts";
 
 type Decoder = (chunks: AsyncIterable<Buffer>) => AsyncIterable<Buffer>;

@@ -6,9 +6,9 @@ import type { Scheduler } from "../common/ports.ts";
 import type { LogOffsets } from "../runtime/node-api.ts";
 import { type ServerCall, visibleError } from "../wire/call-port.ts";
 import type { GuardedCall } from "../wire/grpc-port.ts";
-import type { Connection } from "../wire/port.ts";
+import type { Connection } from "../wire/connections.ts";
 import { logService } from "../wire/protos.ts";
-import type { ReadFrom } from "../wire/record-lines.ts";
+import type { ReadFrom } from "../wire/read-from.ts";
 import type { AccessControl } from "./access.ts";
 import { bodyDecoder } from "./http-body.ts";
 import {

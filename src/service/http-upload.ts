@@ -1,9 +1,11 @@
 import { LogError, type Outcome } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import type { CursorOpened } from "../runtime/node-api.ts";
-import { asUtf8, JsonRecords } from "../wire/json-records.ts";
+import { JsonRecords } from "../wire/json-records.ts";
+import { asUtf8 } from "../wire/input-encoding.ts";
 import { type BatchRecord, encodeRecordBatch, recordSize } from "../wire/record-batch.ts";
-import { batchRecordOf, LineSplitter } from "../wire/record-lines.ts";
+import { batchRecordOf } from "../wire/record-lines.ts";
+import { LineSplitter } from "../wire/line-splitter.ts";
 import { append, type PendingAppends } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 

@@ -4,9 +4,11 @@ import { FIRST_CALL_TIMEOUT_MS } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import { portLimits } from "../wire/grpc-port.ts";
-import { type Connection, type ConnectionLimits, Connections, Port } from "../wire/port.ts";
-import { type TlsCredentials, TlsServer } from "../wire/tls.ts";
+import { portLimits } from "../wire/port-limits.ts";
+import { Port } from "../wire/port.ts";
+import { type Connection, type ConnectionLimits, Connections } from "../wire/connections.ts";
+import type { TlsCredentials } from "../wire/tls.ts";
+import { TlsServer } from "../wire/tls-server.ts";
 import { HttpRecords, type LogHandlers } from "./http-records.ts";
 import { METRICS_CONTENT_TYPE, metricsText } from "./metrics-text.ts";
 

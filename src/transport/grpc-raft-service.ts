@@ -11,7 +11,7 @@ import { MAX_MEMBERS } from "../common/limits.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { AppendEntriesResult, ReadIndexResult, RequestVoteResult } from "../raft/messages.ts";
-import type { Connections } from "../wire/port.ts";
+import type { Connections } from "../wire/connections.ts";
 import { accept } from "../wire/call-port.ts";
 import type { Received } from "../wire/method.ts";
 import type {

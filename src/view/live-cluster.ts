@@ -9,7 +9,8 @@ import type { PictureChanges } from "../common/scene-changes.ts";
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import type { TraceFacts } from "../common/trace.ts";
-import { type Access, NodeConnections } from "../wire/calls.ts";
+import { NodeConnections } from "../wire/calls.ts";
+import type { Access } from "../wire/identity.ts";
 import type { WireNodeStatus, WireNodeView } from "../wire/log-messages.ts";
 import { TraceScene } from "./trace-scene.ts";
 

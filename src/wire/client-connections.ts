@@ -1,6 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { Channel } from "./call-port.ts";
-import { type Access, NodeConnections } from "./calls.ts";
+import { NodeConnections } from "./calls.ts";
+import type { Access } from "./identity.ts";
 
 /**
  * Streams on one connection. A node allows 1024 calls there, and further ones wait without an

@@ -7,32 +7,18 @@ import {
 } from "node:http2";
 import type { Socket } from "node:net";
 import { logVerbosity, type Server, ServerCredentials, setLogVerbosity } from "@grpc/grpc-js";
-import { assert } from "../common/assert.ts";
-import { FatalError, type LogError } from "../common/errors.ts";
-import {
-  FIRST_CALL_TIMEOUT_MS,
-  MAX_CLIENT_CONNECTIONS,
-  MAX_HEADER_BYTES,
-  MAX_HTTP_CONNECTIONS,
-  MAX_PEER_CONNECTIONS,
-  MAX_PORT_CALLS,
-  MAX_PORT_REQUEST_BYTES,
-  MIN_OPEN_FILES,
-  RESERVED_FILES,
-} from "../common/limits.ts";
+import type { LogError } from "../common/errors.ts";
+import { FIRST_CALL_TIMEOUT_MS } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
+import { http2ServerOf, interceptStreams } from "./grpc-internals.ts";
 import { keepAlive, type KeepaliveTimes } from "./keepalive.ts";
-import {
-  type Connection,
-  type ConnectionLimits,
-  Connections,
-  Port,
-  type PortAddress,
-} from "./port.ts";
+import { PortCalls } from "./port-calls.ts";
+import type { GrpcPortLimits } from "./port-limits.ts";
+import { Port, type PortAddress } from "./port.ts";
+import { type Connection, Connections } from "./connections.ts";
 import { toStatus } from "./status.ts";
-import { type Caller, type TlsCredentials, TlsServer } from "./tls.ts";
-
-export interface GrpcPortLimits extends ConnectionLimits, CallLimits {}
+import type { TlsCredentials } from "./tls.ts";
+import { type Caller, TlsServer } from "./tls-server.ts";
 
 /** A call as it begins: no message of it was read. */
 export interface GuardedCall {
@@ -69,13 +55,6 @@ interface GrpcPortOptions extends PortAddress {
 
 /** How long the library may take to tell clients that their connections close. */
 const GOAWAY_MS = 100;
-
-type StreamListener = (
-  stream: ServerHttp2Stream,
-  headers: IncomingHttpHeaders,
-  flags: number,
-  rawHeaders: readonly string[],
-) => void;
 
 /**
  * The port of a grpc-js server. It accepts the connections itself and hands them to the server,
@@ -182,20 +161,17 @@ export class GrpcPort {
 
   /** Adds the checks of `calls` before and after the library's own listener. */
   #guardCalls(http2Server: Http2Server): void {
-    const [serve] = http2Server.listeners("stream") as StreamListener[];
-    assert(serve !== undefined, "a grpc-js server listens to its streams");
     const streaming = new Set<unknown>(this.#options.streaming);
-    const guarded: StreamListener = (stream, headers, flags, rawHeaders) => {
+    interceptStreams(http2Server, ({ stream, headers, rawHeaders, serve }) => {
       if (!this.calls.admit(stream, rawHeaders)) return;
       const connection = stream.session && this.#connectionOf.get(stream.session);
       // Nobody gets past the guard, not even a connection that should not exist.
       if (connection === undefined) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
       if (!this.#guard(stream, headers, connection)) return;
       this.#use(stream, connection);
-      serve(stream, headers, flags, rawHeaders);
+      serve();
       this.calls.watch(stream, streaming.has(headers[":path"]));
-    };
-    http2Server.removeAllListeners("stream").on("stream", guarded);
+    });
   }
 
   /** Returns whether the guard lets the call begin; if not, it was answered. */
@@ -246,218 +222,4 @@ function codeOf({ sentTrailers, sentHeaders }: ServerHttp2Stream): string {
   const end = { ...sentHeaders, ...sentTrailers };
   if (Number(end["grpc-status"]) === 0) return "OK";
   return String(end["balsa-code"] ?? "ABORTED");
-}
-
-/** The HTTP/2 server that the library made last. There is no public way to get it. */
-function http2ServerOf(server: Server): Http2Server {
-  const { http2Servers } = server as unknown as {
-    http2Servers?: ReadonlyMap<Http2Server, unknown>;
-  };
-  const made = [...(http2Servers?.keys() ?? [])].at(-1);
-  assert(made !== undefined, "grpc-js keeps its HTTP/2 servers in `http2Servers`");
-  return made;
-}
-
-export interface CallLimits {
-  /** Calls that are open at the same time. */
-  readonly calls: number;
-  /** Request bytes in memory that no handler has taken yet, of all calls together. */
-  readonly requestBytes: number;
-}
-
-/** Calls that this node ended, by reason. */
-export interface RefusedCalls {
-  /** Too many were open. */
-  calls: number;
-  /** Its headers were too large. */
-  headers: number;
-  /** Its caller has no right to it. */
-  rights: number;
-  /** There were too many request bytes, and this call had received nothing for the longest time. */
-  memory: number;
-}
-
-/** Memory of a piece of a message besides its bytes: a client may send it byte by byte. */
-const PIECE_OVERHEAD_BYTES = 512;
-/** A piece is a slice of a read of up to 64 KiB. A smaller one is copied, to free the rest. */
-const MIN_SLICE_BYTES = 4096;
-
-/**
- * Limits the calls of one port and the request bytes that they keep in memory. grpc-js keeps a
- * message until it is whole, and its flow control looks at each stream alone, so a few clients that
- * never finish could fill the memory. Here all calls share one limit. When it is passed, the calls
- * that have received nothing for the longest time end.
- */
-export class PortCalls {
-  readonly refused: RefusedCalls = { calls: 0, headers: 0, rights: 0, memory: 0 };
-  readonly #limits: CallLimits;
-  /** Calls that have received bytes, in the order of their last one. */
-  readonly #calls = new Set<Call>();
-  /** The last of them: most messages come on the same stream as the one before. */
-  #latest: Call | undefined;
-  #open = 0;
-  #requestBytes = 0;
-
-  constructor(limits: CallLimits) {
-    this.#limits = limits;
-  }
-
-  get open(): number {
-    return this.#open;
-  }
-
-  get requestBytes(): number {
-    return this.#requestBytes;
-  }
-
-  /** Returns whether the call may be served; if not, it was ended. */
-  admit(stream: ServerHttp2Stream, rawHeaders: readonly string[]): boolean {
-    // An error is followed by `close`, which is what counts.
-    stream.on("error", () => undefined);
-    if (stream.destroyed || stream.closed) return false;
-    const headerBytes = rawHeaders.reduce((sum, { length }) => sum + length, 0);
-    const tooMany = this.#open >= this.#limits.calls;
-    if (tooMany || headerBytes > MAX_HEADER_BYTES) {
-      this.refused[tooMany ? "calls" : "headers"]++;
-      stream.close(constants.NGHTTP2_REFUSED_STREAM);
-      return false;
-    }
-    this.#open++;
-    stream.once("close", () => this.#open--);
-    return true;
-  }
-
-  /**
-   * Counts the bytes that the call's handler has not taken. grpc-js has attached the handler
-   * before. `streaming`: the client sends many messages, and each is taken when the stream is read
-   * further. A single request is taken when the client has ended it.
-   */
-  watch(stream: ServerHttp2Stream, streaming: boolean): void {
-    const [decode] = stream.listeners("data") as ((piece: Buffer) => void)[];
-    if (decode === undefined) return;
-    const call = new Call(stream);
-    const push = stream.push.bind(stream);
-    stream.push = (piece: Buffer | null, encoding) => {
-      if (piece !== null) this.#hold(call, call.held + costOf(piece));
-      return push(piece, encoding);
-    };
-    stream.off("data", decode).on("data", (piece: Buffer) => decode(call.take(piece)));
-    if (streaming) stream.on("resume", () => this.#hold(call, Math.min(call.held, call.untaken)));
-    stream.once("end", () => this.#hold(call, 0)).once("close", () => this.#forget(call));
-    if (stream.readableLength > 0) this.#hold(call, stream.readableLength);
-  }
-
-  #hold(call: Call, bytes: number): void {
-    this.#requestBytes += bytes - call.held;
-    call.held = bytes;
-    if (bytes === 0) return;
-    if (this.#latest !== call) {
-      this.#calls.delete(call);
-      this.#calls.add(call);
-      this.#latest = call;
-    }
-    for (const idlest of this.#calls) {
-      if (this.#requestBytes <= this.#limits.requestBytes) return;
-      if (idlest.held === 0) continue;
-      this.refused.memory++;
-      this.#hold(idlest, 0);
-      idlest.stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-    }
-  }
-
-  #forget(call: Call): void {
-    this.#hold(call, 0);
-    this.#calls.delete(call);
-    if (this.#latest === call) this.#latest = undefined;
-  }
-}
-
-/** A slice keeps the whole read in memory, which up to four large slices share. */
-function costOf({ length, buffer }: Buffer): number {
-  const shared = length < MIN_SLICE_BYTES ? 0 : buffer.byteLength / 4;
-  return Math.max(length, shared) + PIECE_OVERHEAD_BYTES;
-}
-
-/**
- * Follows the messages of one call, each of which is a flag, four bytes of length, and the content.
- */
-class Call {
-  readonly stream: ServerHttp2Stream;
-  held = 0;
-  #headerBytes = 0;
-  #length = 0;
-  /** Bytes that the current message still lacks. */
-  #missing = 0;
-  #received = 0;
-
-  constructor(stream: ServerHttp2Stream) {
-    this.stream = stream;
-  }
-
-  /** Bytes of the unfinished message, and those that wait to be read. */
-  get untaken(): number {
-    return this.#received + this.stream.readableLength;
-  }
-
-  /** Follows the next piece; returns it, or a copy, for the decoder to keep. */
-  take(piece: Buffer): Buffer {
-    let at = 0;
-    while (at < piece.length) {
-      if (this.#missing > 0) {
-        const bytes = Math.min(this.#missing, piece.length - at);
-        at += bytes;
-        this.#missing -= bytes;
-        this.#received += bytes + PIECE_OVERHEAD_BYTES;
-      } else {
-        const byte = piece[at++] ?? 0;
-        if (this.#headerBytes > 0) this.#length = this.#length * 256 + byte;
-        this.#headerBytes++;
-        this.#received = PIECE_OVERHEAD_BYTES;
-        if (this.#headerBytes === 5) {
-          this.#missing = this.#length;
-          this.#headerBytes = 0;
-          this.#length = 0;
-        }
-      }
-      if (this.#missing === 0 && this.#headerBytes === 0) this.#received = 0;
-    }
-    const whole = this.#received === 0;
-    if (whole || piece.length >= MIN_SLICE_BYTES) return piece;
-    const copy = Buffer.allocUnsafeSlow(piece.length);
-    piece.copy(copy);
-    return copy;
-  }
-}
-
-export interface PortLimits {
-  readonly client: GrpcPortLimits;
-  readonly peer: GrpcPortLimits;
-  readonly http: ConnectionLimits;
-}
-
-/**
- * Divides the files that the process may open (default: any number) among its ports. The log's own
- * files are set aside first.
- * @throws FatalError "config" when they are too few for a node
- */
-export function portLimits(openFiles = Number.POSITIVE_INFINITY): PortLimits {
-  if (openFiles < MIN_OPEN_FILES) {
-    const few = `this process may open ${openFiles} files, and a node needs ${MIN_OPEN_FILES}`;
-    throw new FatalError("config", `${few}: raise the limit (ulimit -n)`);
-  }
-  const connections = openFiles - RESERVED_FILES;
-  const http = Math.min(MAX_HTTP_CONNECTIONS, Math.floor(connections / 8));
-  const peer = Math.min(MAX_PEER_CONNECTIONS, Math.floor(connections / 4));
-  const client = Math.min(MAX_CLIENT_CONNECTIONS, connections - http - peer);
-  const calls = { calls: MAX_PORT_CALLS, requestBytes: MAX_PORT_REQUEST_BYTES };
-  return {
-    client: { ...shared(client), ...calls },
-    peer: { ...shared(peer), ...calls },
-    http: shared(http),
-  };
-}
-
-/** One address gets three quarters: it may be a proxy, or have all clients of a small cluster. */
-function shared(connections: number): ConnectionLimits {
-  return { connections, perAddress: Math.ceil((connections * 3) / 4) };
 }

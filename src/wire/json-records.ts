@@ -1,8 +1,10 @@
 import { isUtf8 } from "node:buffer";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
+import { isDeeperThan, type Member, membersOf } from "./json-members.ts";
 import { hasLoneSurrogate } from "./record-batch.ts";
-import { beginsLikeGzip, type RecordInput, withHead } from "./record-lines.ts";
+import type { RecordInput } from "./record-lines.ts";
+import { beginsLikeGzip } from "./input-encoding.ts";
 
 const EXAMPLE =
   'write records such as {"key":"o-1","value":"42"}, or what `balsa tail -w ndjson` prints';
@@ -188,97 +190,4 @@ function shortened(name: string): string {
 function isWholeBase64(text: string): boolean {
   const [, digits] = /^([\w+/-]*)={0,2}$/.exec(text.replaceAll(/\s+/g, "")) ?? [];
   return digits !== undefined && digits.length % 4 !== 1;
-}
-
-const UTF16_MARKS: Readonly<Record<string, string>> = { fffe: "utf-16le", feff: "utf-16be" };
-
-/**
- * A stream of JSON as UTF-8. It is converted if it begins with the byte order mark of UTF-16, as
- * files do that Windows PowerShell writes.
- * @throws LogError INVALID_ARGUMENT
- */
-export async function* asUtf8(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let convert: ((chunk?: Buffer) => Buffer) | undefined;
-  let isFirst = true;
-  for await (const chunk of withHead(chunks, 2)) {
-    const encoding = isFirst ? UTF16_MARKS[chunk.toString("hex", 0, 2)] : undefined;
-    isFirst = false;
-    if (encoding !== undefined) convert = converterFrom(encoding);
-    yield convert === undefined ? chunk : convert(chunk);
-  }
-  if (convert !== undefined) yield convert();
-}
-
-/** Converts one chunk after the other; a call without a chunk ends the stream. */
-function converterFrom(encoding: string): (chunk?: Buffer) => Buffer {
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  return (chunk) => {
-    try {
-      return Buffer.from(decoder.decode(chunk, { stream: chunk !== undefined }));
-    } catch {
-      throw new LogError("INVALID_ARGUMENT", "the input begins as UTF-16, but does not stay so", {
-        hint: "it may be cut off, or joined from several files: save it as UTF-8",
-      });
-    }
-  };
-}
-
-/** A member of a JSON object. */
-interface Member {
-  readonly name: string;
-  /** The value as it is written. */
-  readonly source: string;
-}
-
-/**
- * The members of `object`, which must be valid JSON. `JSON.parse` alone would round large numbers
- * and drop the first of two members with one name.
- */
-export function* membersOf(object: string): Generator<Member> {
-  for (let at = object.indexOf('"'); at !== -1; at = object.indexOf('"', at)) {
-    const nameEnd = afterString(object, at);
-    const name = JSON.parse(object.slice(at, nameEnd)) as string;
-    const start = object.indexOf(":", nameEnd) + 1;
-    at = afterValue(object, start);
-    yield { name, source: object.slice(start, at).trim() };
-  }
-}
-
-/** Whether objects and lists lie more than `maxDepth` deep in each other. `text` may be invalid. */
-function isDeeperThan(maxDepth: number, text: string): boolean {
-  if (text.length <= maxDepth) return false;
-  let depth = 0;
-  for (let at = 0; at < text.length && depth <= maxDepth; at = afterToken(text, at))
-    depth += depthChange(text[at]);
-  return depth > maxDepth;
-}
-
-function depthChange(mark: string | undefined): number {
-  if (mark === "{" || mark === "[") return 1;
-  return mark === "}" || mark === "]" ? -1 : 0;
-}
-
-/** The position after the string or other character at `at`. */
-function afterToken(text: string, at: number): number {
-  return text[at] === '"' ? afterString(text, at) : at + 1;
-}
-
-/** The position after the string whose quotation mark is at `start`. */
-function afterString(text: string, start: number): number {
-  let at = start + 1;
-  while (at < text.length && text[at] !== '"') at += text[at] === "\\" ? 2 : 1;
-  return at + 1;
-}
-
-/** The position of the comma or brace that ends the value at `start`. */
-function afterValue(text: string, start: number): number {
-  let depth = 0;
-  let at = start;
-  while (at < text.length) {
-    const mark = text[at];
-    if (depth === 0 && (mark === "," || mark === "}")) break;
-    depth += depthChange(mark);
-    at = afterToken(text, at);
-  }
-  return at;
 }

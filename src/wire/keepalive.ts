@@ -1,7 +1,7 @@
 import type { Http2Session } from "node:http2";
 import type { Socket } from "node:net";
-import type { Client } from "@grpc/grpc-js";
 import { backgroundScheduler, systemClock } from "../common/system-ports.ts";
+import { handleOf, type TcpHandle } from "./grpc-internals.ts";
 
 /** When a connection is tested, and when it is given up. */
 export interface KeepaliveTimes {
@@ -33,17 +33,6 @@ export class Congestion {
   }
 }
 
-/** Node's own counters of a TCP connection. Only these show a write that is partly done. */
-interface TcpHandle {
-  readonly bytesRead: number;
-  /** Includes `writeQueueSize`. */
-  readonly bytesWritten: number;
-  /** Bytes that the system has not taken yet. */
-  readonly writeQueueSize: number;
-  /** grpc-js lets a client's connection keep the process alive while it has calls. */
-  hasRef(): boolean;
-}
-
 interface Ping {
   /** Time since the ping was sent, or a byte moved. */
   silentMs: number;
@@ -67,36 +56,14 @@ export function keepAlive(
   const keepalive = new Keepalive(tcp, times, congestion);
   let session: Http2Session | undefined;
   const tick = (): void => {
-    const { _handle: handle } = tcp as unknown as { _handle: TcpHandle | null };
-    if (tcp.destroyed || handle === null) return;
+    const handle = handleOf(tcp);
+    if (tcp.destroyed || handle === undefined) return;
     session ??= findSession();
-    if (session === undefined) keepalive.awaitSession(handle);
+    if (session === undefined) keepalive.awaitSession();
     else if (!session.destroyed) keepalive.tick(handle, session);
     backgroundScheduler.after(TICK_MS, tick);
   };
   backgroundScheduler.after(TICK_MS, tick);
-}
-
-/** Where grpc-js keeps the sessions of a client. There is no public way to get them. */
-interface ChannelInternals {
-  readonly internalChannel: {
-    readonly subchannelPool: {
-      readonly pool: Record<string, { subchannel: { transport: Transport | null } }[]>;
-    };
-  };
-}
-
-interface Transport {
-  readonly session: Http2Session;
-}
-
-/** The session of `client` on a connection; undefined until the node has answered on it. */
-export function sessionOf(client: Client, tcp: Socket): Http2Session | undefined {
-  const { internalChannel } = client.getChannel() as unknown as ChannelInternals;
-  return Object.values(internalChannel.subchannelPool.pool)
-    .flat()
-    .map(({ subchannel }) => subchannel.transport?.session)
-    .find((session) => session?.destroyed === false && session.socket.localPort === tcp.localPort);
 }
 
 class Keepalive {
@@ -121,7 +88,8 @@ class Keepalive {
   }
 
   /** The system accepts connections for a paused process, which then never begins a session. */
-  awaitSession({ bytesRead }: TcpHandle): void {
+  awaitSession(): void {
+    const { bytesRead } = this.#tcp;
     this.#handshakeSilentMs = bytesRead > this.#read ? 0 : this.#handshakeSilentMs + TICK_MS;
     this.#read = bytesRead;
     const { everyMs, timeoutMs } = this.#times;
@@ -129,8 +97,8 @@ class Keepalive {
   }
 
   tick(handle: TcpHandle, session: Http2Session): void {
-    const { bytesRead, bytesWritten, writeQueueSize } = handle;
-    const read = bytesRead - this.#read;
+    const { bytesWritten, writeQueueSize } = handle;
+    const read = this.#tcp.bytesRead - this.#read;
     const taken = bytesWritten - writeQueueSize - this.#taken;
     // The system takes bytes for a dead peer too, until its buffer is full. Only then does it show
     // that the peer receives. That sign is needed: Node reads nothing while a write is blocked.

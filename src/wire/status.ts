@@ -2,6 +2,7 @@ import { Metadata, status as grpcStatus } from "@grpc/grpc-js";
 import { type ErrorCode, isErrorCode, LogError, NO_TLS, type Outcome } from "../common/errors.ts";
 import { isOwnError, noOffset, visibleError } from "./call-port.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./error-info.ts";
+import { STATUS_WORDING } from "./grpc-internals.ts";
 
 /** The status with which grpc-js ends a failed call. */
 interface CallStatus {
@@ -187,11 +188,6 @@ interface Bare {
   readonly hint?: string | undefined;
 }
 
-/** Messages of grpc-js for a call that it never sent. */
-const NEVER_SENT = /^(No connection established|Name resolution failed|Failed to connect)/;
-const LAST_ERROR = /^No connection established\. Last error: (?:Error: )?(.*)\. Resolution note: /s;
-const TOO_LARGE = /larger than|size limit/i;
-
 /** The meaning of a status that comes from grpc-js, a proxy, or another server. */
 function bareStatus(code: unknown, details: string): Bare {
   const message = details === "" ? "the call failed without a reason" : details;
@@ -202,7 +198,8 @@ function bareStatus(code: unknown, details: string): Bare {
     case grpcStatus.DEADLINE_EXCEEDED:
       return { code: "TIMEOUT", message: "the time allowed for the call ran out", reached: true };
     case grpcStatus.RESOURCE_EXHAUSTED:
-      if (TOO_LARGE.test(details)) return { code: "RECORD_TOO_LARGE", message, reached: true };
+      if (STATUS_WORDING.tooLarge.test(details))
+        return { code: "RECORD_TOO_LARGE", message, reached: true };
       return { code: "BACKPRESSURE", message, reached: true };
     case grpcStatus.INVALID_ARGUMENT:
       return { code: "INVALID_ARGUMENT", message, reached: false };
@@ -216,7 +213,7 @@ function bareStatus(code: unknown, details: string): Bare {
     case grpcStatus.PERMISSION_DENIED:
     case grpcStatus.UNAUTHENTICATED: {
       // A node that ends a call under way can only give a number, for which grpc-js has this text.
-      const ended = message === "Protocol not secure enough";
+      const ended = STATUS_WORDING.rightEnded.test(message);
       const reason = ended ? "the right to this call ended while it was under way" : message;
       return { code: "PERMISSION_DENIED", message: reason, reached: ended };
     }
@@ -226,11 +223,16 @@ function bareStatus(code: unknown, details: string): Bare {
     case grpcStatus.DATA_LOSS:
       return { code: "CORRUPT", message, reached: true };
     case grpcStatus.UNAVAILABLE: {
-      const reason = LAST_ERROR.exec(message)?.[1] ?? message;
+      const reason = STATUS_WORDING.lastError.exec(message)?.[1] ?? message;
       const hint = reason.includes(NO_TLS)
         ? "compare the certificates: `balsa certs list`"
         : undefined;
-      return { code: "UNAVAILABLE", message: reason, reached: !NEVER_SENT.test(details), hint };
+      return {
+        code: "UNAVAILABLE",
+        message: reason,
+        reached: !STATUS_WORDING.neverSent.test(details),
+        hint,
+      };
     }
     default:
       return { code: "UNAVAILABLE", message, reached: true };

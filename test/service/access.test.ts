@@ -6,7 +6,7 @@ import { type Right, RIGHTS } from "../../src/runtime/config/keys.ts";
 import { AccessControl, type AdminAction, hashOfToken, NEEDS } from "../../src/service/access.ts";
 import { startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/calls.ts";
-import { callStream, callUnary } from "../../src/wire/calls.ts";
+import { callStream, callUnary } from "../../src/wire/grpc-channel.ts";
 import type { GuardedCall } from "../../src/wire/grpc-port.ts";
 import {
   ADMIN_PROTO,
@@ -15,7 +15,7 @@ import {
   LOG_PROTO,
   logService,
 } from "../../src/wire/protos.ts";
-import type { Caller } from "../../src/wire/tls.ts";
+import type { Caller } from "../../src/wire/tls-server.ts";
 import { FakeNode } from "../support/fake-node.ts";
 import { until } from "../support/until.ts";
 

@@ -9,7 +9,7 @@ import type {
 } from "../../src/raft/messages.ts";
 import { GrpcPeerTransport } from "../../src/transport/grpc-peer-transport.ts";
 import type { PeerIdentity, PeerMessage } from "../../src/transport/peer-transport.ts";
-import type { GrpcPortLimits } from "../../src/wire/grpc-port.ts";
+import type { GrpcPortLimits } from "../../src/wire/port-limits.ts";
 import type { TlsCredentials } from "../../src/wire/tls.ts";
 import { RecordingHandler } from "./recording-handler.ts";
 

@@ -1,7 +1,8 @@
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
-import { callStream, NodeConnections } from "../../src/wire/calls.ts";
+import { NodeConnections } from "../../src/wire/calls.ts";
+import { callStream } from "../../src/wire/grpc-channel.ts";
 import type { TailResponse } from "../../src/wire/log-messages.ts";
 import { logService } from "../../src/wire/protos.ts";
 import { endStream } from "../../src/wire/status.ts";

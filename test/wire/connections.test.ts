@@ -2,7 +2,7 @@ import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { describe, expect, it } from "vitest";
 import { FIRST_CALL_TIMEOUT_MS, MAX_CONNECTIONS_PER_MEMBER } from "../../src/common/limits.ts";
-import { type Connection, Connections } from "../../src/wire/port.ts";
+import { type Connection, Connections } from "../../src/wire/connections.ts";
 import { ManualScheduler } from "../transport/manual-scheduler.ts";
 
 class FakeSocket extends EventEmitter {

@@ -2,8 +2,9 @@ import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import { type handleUnaryCall, Server, type ServerDuplexStream } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
+import { LogError } from "../../src/common/errors.ts";
 import { systemScheduler } from "../../src/common/system-ports.ts";
-import { GrpcPort } from "../../src/wire/grpc-port.ts";
+import { GrpcPort, type PortGuard } from "../../src/wire/grpc-port.ts";
 import { until } from "../support/until.ts";
 
 const WINDOW_BYTES = 3 << 20;
@@ -26,7 +27,7 @@ const method = (name: string, stream: boolean) => ({
 });
 
 /** A server with one method of each kind that echo, behind a port with small limits. */
-async function serve(limits: { calls?: number; requestBytes?: number } = {}) {
+async function serve(limits: { calls?: number; requestBytes?: number } = {}, guard?: PortGuard) {
   const server = new Server();
   const single: handleUnaryCall<Buffer, Buffer> = (call, reply) => reply(null, call.request);
   const many = (call: ServerDuplexStream<Buffer, Buffer>) => {
@@ -50,6 +51,7 @@ async function serve(limits: { calls?: number; requestBytes?: number } = {}) {
     streaming: ["/test/Many"],
     windowBytes: WINDOW_BYTES,
     callsKeep: true,
+    guard,
   });
   const address = await port.open(server);
   const session = connect(`http://${address}`);
@@ -164,6 +166,22 @@ describe("a gRPC port", () => {
     expect(await next.ended).toBe(0);
     expect(port.calls.refused.calls).toBe(1);
   });
+
+  it.each(["open", "ended"])(
+    "tells a refused call why, and ends it: its request is %s",
+    async (state) => {
+      const refusal = () => new LogError("PERMISSION_DENIED", "no right");
+      const { port, session } = await serve({}, { refusal });
+      const { stream, ended } = call(session, "Many");
+      const reasons: unknown[] = [];
+      stream.on("response", (headers) => reasons.push(headers["grpc-message"]));
+      stream.write(message(3));
+      if (state === "ended") stream.end();
+      await until(() => port.calls.refused.rights === 1 && port.calls.open === 0);
+      expect(await ended).toBe(0);
+      expect(reasons).toEqual([encodeURI("no right")]);
+    },
+  );
 
   it("refuses calls with very large headers", async () => {
     const { port, session } = await serve();

@@ -1,7 +1,8 @@
 import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import { asUtf8, JsonRecords } from "../../src/wire/json-records.ts";
+import { JsonRecords } from "../../src/wire/json-records.ts";
+import { asUtf8 } from "../../src/wire/input-encoding.ts";
 
 function read(line: string | Buffer, json = new JsonRecords()) {
   const record = json.read(Buffer.from(line), "line 1");

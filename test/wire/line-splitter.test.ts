@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { LineSplitter } from "../../src/wire/record-lines.ts";
+import { LineSplitter } from "../../src/wire/line-splitter.ts";
 
 function linesOf(chunks: readonly Buffer[]): Buffer[] {
   const splitter = new LineSplitter(1 << 20, () => undefined);

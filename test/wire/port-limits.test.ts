@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { MIN_OPEN_FILES, RESERVED_FILES } from "../../src/common/limits.ts";
-import { portLimits } from "../../src/wire/grpc-port.ts";
+import { portLimits } from "../../src/wire/port-limits.ts";
 
 describe("the limits of a node's ports", () => {
   it.each([MIN_OPEN_FILES, 256, 1024, 20_000])("reserve the log's files of %i", (openFiles) => {

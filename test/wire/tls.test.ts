@@ -7,15 +7,10 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { validFor } from "../../src/cli/authority.ts";
 import { deferred } from "../../src/common/promises.ts";
 import { systemClock } from "../../src/common/system-ports.ts";
-import {
-  type Caller,
-  certificateName,
-  expiryOf,
-  type ExpectedServer,
-  secure,
-  TlsCredentials,
-  TlsServer,
-} from "../../src/wire/tls.ts";
+import { TlsCredentials } from "../../src/wire/tls.ts";
+import { certificateName, expiryOf } from "../../src/wire/certificates.ts";
+import { type Caller, TlsServer } from "../../src/wire/tls-server.ts";
+import { type ExpectedServer, secure } from "../../src/wire/tls-client.ts";
 import { chainAuthority, expired, TestAuthority } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
 

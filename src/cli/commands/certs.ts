@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { RIGHTS } from "../../runtime/config/keys.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue } from "../../runtime/config/quantity.ts";
-import { certificateName, dayOf, expiryOf } from "../../wire/tls.ts";
+import { certificateName, dayOf, expiryOf } from "../../wire/certificates.ts";
 import type { Authority, Issued, Subject } from "../authority.ts";
 import { defineCommand, integer } from "../command.ts";
 import { Failure, EXIT, invalidValue } from "../failure.ts";

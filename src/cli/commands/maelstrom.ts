@@ -9,7 +9,7 @@ import { systemClock, systemRandom, systemScheduler } from "../../common/system-
 import { defineCommand } from "../command.ts";
 import { EXIT } from "../failure.ts";
 import { exitBecause, exitOnUnexpected } from "../node-exit.ts";
-import { LineSplitter } from "../../wire/record-lines.ts";
+import { LineSplitter } from "../../wire/line-splitter.ts";
 import { logFormatFlag } from "./start.ts";
 
 /** The largest message between nodes, in base64, and more than any client needs. */

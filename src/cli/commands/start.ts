@@ -25,7 +25,7 @@ export const start = defineCommand({
   ],
   async run(args) {
     // Loaded first: the modules of the node open about a hundred files.
-    const { portLimits } = await import("../../wire/grpc-port.ts");
+    const { portLimits } = await import("../../wire/port-limits.ts");
     const limits = portLimits(openFileLimit());
     const { runNode } = await import("../../server/node-process.ts");
     const { openNodeLogger } = await import("../../server/node-logger.ts");

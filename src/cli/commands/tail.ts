@@ -3,7 +3,8 @@ import { addressOfNode, clusterFlags, localNodeNames, withClient } from "../clus
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
 import { GatheredOutput } from "../output.ts";
-import { type ReadFrom, readFromIn, recordJson } from "../../wire/record-lines.ts";
+import { recordJson } from "../../wire/record-lines.ts";
+import { type ReadFrom, readFromIn } from "../../wire/read-from.ts";
 import { forStdout } from "../../common/printable.ts";
 import { parseTemplate } from "../record-text.ts";
 import { leaveForOutput, printFailure, say } from "../terminal.ts";

@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { certificateName } from "../../wire/tls.ts";
+import { certificateName } from "../../wire/certificates.ts";
 import { LineOutput, missingLines } from "../../server/line-output.ts";
 import { clockTime, type LogLine, describeLine } from "../../server/log-line.ts";
 import { pathCommand, shellWord } from "../shell-path.ts";

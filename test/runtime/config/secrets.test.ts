@@ -14,7 +14,7 @@ import {
   parseEncryptionKeys,
   readEncryptionKeys,
 } from "../../../src/runtime/config/encryption-keys.ts";
-import { accessOf } from "../../../src/wire/calls.ts";
+import { accessOf } from "../../../src/wire/identity.ts";
 import { mutateBytes, pick } from "../../support/mutate.ts";
 import { rounds, SEED } from "../../support/seed.ts";
 

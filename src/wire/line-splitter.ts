@@ -1,0 +1,72 @@
+const NEWLINE = 0x0a;
+/** A line that arrives in more pieces is copied: a piece of one byte takes hundreds in memory. */
+const MAX_SMALL_PARTS = 1024;
+
+/** Splits a stream of bytes at `\n`, or at another byte. */
+export class LineSplitter {
+  readonly #maxBytes: number;
+  readonly #tooLong: (lineNumber: number) => void;
+  readonly #delimiter: number | "none";
+  #parts: Buffer[] = [];
+  /** How many of the first parts are made of many. */
+  #joined = 0;
+  #bytes = 0;
+  #isTooLong = false;
+  #lineNumber = 1;
+
+  /**
+   * Lines of more than `maxBytes` are skipped. `tooLong` is called once for each, before all of it
+   * has arrived; it may throw. Without a delimiter the whole stream is one line.
+   */
+  constructor(
+    maxBytes: number,
+    tooLong: (lineNumber: number) => void,
+    delimiter: number | "none" = NEWLINE,
+  ) {
+    this.#maxBytes = maxBytes;
+    this.#tooLong = tooLong;
+    this.#delimiter = delimiter;
+  }
+
+  /** The lines that `chunk` completes, without delimiters. */
+  *split(chunk: Buffer): Generator<Buffer> {
+    let start = 0;
+    for (;;) {
+      const end = this.#delimiter === "none" ? -1 : chunk.indexOf(this.#delimiter, start);
+      this.#keep(chunk.subarray(start, end === -1 ? chunk.length : end));
+      if (end === -1) return;
+      const line = this.#complete();
+      if (line !== undefined) yield line;
+      start = end + 1;
+    }
+  }
+
+  /** The bytes after the last delimiter, if there are any. */
+  rest(): Buffer | undefined {
+    return this.#bytes === 0 ? undefined : this.#complete();
+  }
+
+  #keep(part: Buffer): void {
+    if (this.#isTooLong) return;
+    this.#parts.push(part);
+    this.#bytes += part.length;
+    if (this.#parts.length - this.#joined >= MAX_SMALL_PARTS)
+      this.#parts.push(Buffer.concat(this.#parts.splice(this.#joined++)));
+    if (this.#bytes <= this.#maxBytes) return;
+    this.#parts = [];
+    this.#isTooLong = true;
+    this.#tooLong(this.#lineNumber);
+  }
+
+  #complete(): Buffer | undefined {
+    const parts = this.#parts;
+    const isWhole = !this.#isTooLong;
+    this.#parts = [];
+    this.#joined = 0;
+    this.#bytes = 0;
+    this.#isTooLong = false;
+    this.#lineNumber++;
+    if (isWhole) return parts.length === 1 ? parts[0] : Buffer.concat(parts);
+    return undefined;
+  }
+}

@@ -1,0 +1,34 @@
+/** Where to begin to read. */
+export type ReadFrom =
+  | "start"
+  | "end"
+  | { readonly offset: number }
+  | { readonly last: number }
+  | { readonly timestamp: number };
+
+/** A smaller time is in seconds: as milliseconds it would be in the first months of 1970. */
+const LEAST_MS = 1e10;
+
+/**
+ * Reads `start`, `end`, `N`, `-N`, `@time` (ISO, or a Unix time in s or ms).
+ * @returns undefined when the text is none of them
+ */
+export function readFromIn(text: string): ReadFrom | undefined {
+  if (text === "start" || text === "end") return text;
+  const [, sign, digits] = /^([@-]?)(\d+)$/.exec(text) ?? [];
+  const number = Number(digits);
+  if (Number.isSafeInteger(number)) {
+    if (sign === "@") return { timestamp: number < LEAST_MS ? number * 1000 : number };
+    if (sign === "") return { offset: number };
+    return number === 0 ? "end" : { last: number };
+  }
+  const timestamp = /^@\d{4}-/.test(text) ? Date.parse(text.slice(1)) : Number.NaN;
+  return timestamp >= 0 && !hasImpossibleDay(text) ? { timestamp } : undefined;
+}
+
+/** `Date.parse` takes 31 February for a day in March. */
+function hasImpossibleDay(text: string): boolean {
+  const [, year, month, day] = (/^@(\d{4})-(\d\d?)-(\d\d?)/.exec(text) ?? []).map(Number);
+  if (year === undefined || month === undefined) return false;
+  return new Date(Date.UTC(year, month - 1, day)).getUTCDate() !== day;
+}

@@ -1,0 +1,86 @@
+import { constants } from "node:crypto";
+import type { Socket } from "node:net";
+import { createServer, type SecureContextOptions, type Server, type TLSSocket } from "node:tls";
+import { type CertificateName, certificateName } from "./certificates.ts";
+import type { TlsCredentials } from "./tls.ts";
+
+/** Who is at the other end of a connection with TLS. */
+export interface Caller {
+  /** The name in its certificate, if that is valid. */
+  readonly name: CertificateName | undefined;
+  /** Why it has no name. */
+  readonly fault: string;
+}
+
+interface TlsServerOptions {
+  readonly credentials: TlsCredentials;
+  /** The protocol that clients must offer. */
+  readonly protocol: "h2" | "http/1.1";
+  /** How long a handshake may take. */
+  readonly timeoutMs: number;
+}
+
+/**
+ * Opens TLS 1.3 on accepted sockets. A client may have a certificate. Sessions cannot be resumed:
+ * every connection shows its certificate again.
+ */
+export class TlsServer {
+  readonly #options: TlsServerOptions;
+  readonly #waiting = new Map<string, (socket: TLSSocket, caller: Caller) => void>();
+  #server: Server | undefined;
+  #serverOptions: SecureContextOptions | undefined;
+
+  constructor(options: TlsServerOptions) {
+    this.#options = options;
+  }
+
+  /** Calls `serve` when the handshake is done; a socket without one is closed. */
+  accept(socket: Socket, serve: (socket: TLSSocket, caller: Caller) => void): void {
+    const key = endsOf(socket);
+    this.#waiting.set(key, serve);
+    socket.once("close", () => {
+      if (this.#waiting.get(key) === serve) this.#waiting.delete(key);
+    });
+    this.#current().emit("connection", socket);
+  }
+
+  /** A server with the newest certificates. It never listens: it only does the handshakes. */
+  #current(): Server {
+    const { credentials, protocol, timeoutMs } = this.#options;
+    const { options } = credentials;
+    if (this.#server !== undefined && this.#serverOptions === options) return this.#server;
+    this.#serverOptions = options;
+    this.#server = createServer({
+      ...options,
+      minVersion: "TLSv1.3",
+      ALPNProtocols: [protocol],
+      // A browser asks its user only if it has one of this authority.
+      requestCert: true,
+      // Its certificate is judged below, so that the reason is known.
+      rejectUnauthorized: false,
+      handshakeTimeout: timeoutMs,
+      secureOptions: constants.SSL_OP_NO_TICKET,
+    });
+    this.#server.on("secureConnection", (socket) => this.#secured(socket));
+    // After a timeout the socket would stay open.
+    this.#server.on("tlsClientError", (_reason, socket) => socket.destroy());
+    return this.#server;
+  }
+
+  #secured(socket: TLSSocket): void {
+    const { credentials, protocol } = this.#options;
+    const serve = this.#waiting.get(endsOf(socket));
+    const offered = socket.alpnProtocol === protocol || protocol === "http/1.1";
+    if (serve === undefined || !offered) return void socket.destroy();
+    socket.on("error", () => undefined);
+    const judged = credentials.judge(socket);
+    if (typeof judged === "string") return serve(socket, { name: undefined, fault: judged });
+    const name = certificateName(judged.subjectAltName);
+    serve(socket, { name, fault: "its certificate has no name such as balsa:client:alice" });
+  }
+}
+
+/** Both addresses of a connection, which no other has at the same time. */
+function endsOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+  return [remoteAddress, remotePort, localAddress, localPort].join(" ");
+}

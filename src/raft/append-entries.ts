@@ -7,6 +7,7 @@ import type { Progress } from "./progress.ts";
 import { confirmReads } from "./reads.ts";
 import { followConfiguration } from "./reconfiguration.ts";
 import { backtrackIndex, replicateTo, sendHeartbeats } from "./replication.ts";
+import { type Entry, firstConflict, followerCommit, matches } from "./rules/matching.ts";
 import { counts, type FollowedLeader, type LeaderState, type RaftState } from "./state.ts";
 import { followLeader } from "./transitions.ts";
 import type { Configuration, TermRun } from "./types.ts";
@@ -25,8 +26,9 @@ export function recvAppendEntries(state: RaftState, from: NodeId, message: Appen
   const last = larger(storeEntries(state, message), verifiedByCommit(state, message));
   leader.verifiedIndex = larger(leader.verifiedIndex, last);
   // Only verified entries: the rest of this log may come from another leader (Figure 2).
-  const committed = smaller(message.leaderCommit, leader.verifiedIndex);
-  if (committed > state.commitIndex) commitTo(state, committed);
+  const follower = { commitIndex: state.commitIndex, lastIndex: state.log.lastIndex };
+  const committed = followerCommit(follower, message.leaderCommit, leader.verifiedIndex);
+  if (committed > state.commitIndex) commitTo(state, committed as LogIndex);
   if (message.entries.length === 0 || newRound) acknowledge(state, leader);
   else acknowledgeAppend(state, leader, last);
 }
@@ -37,8 +39,8 @@ function findConflict(
   { prevLogIndex, prevLogTerm }: AppendEntries,
 ): AppendConflict | undefined {
   if (prevLogIndex < log.prev.index) return undefined;
+  if (matches(log, prevLogIndex, prevLogTerm)) return undefined;
   const term = log.termAt(prevLogIndex);
-  if (term === prevLogTerm) return undefined;
   if (term === undefined)
     return { prevLogIndex, conflictTerm: undefined, conflictIndex: next(log.lastIndex) };
   assert(
@@ -66,31 +68,30 @@ function verifiedByCommit({ log }: RaftState, { prevLogIndex }: AppendEntries): 
  */
 function storeEntries(state: RaftState, message: AppendEntries): LogIndex {
   const { log } = state;
+  const conflict = firstConflict(log, overlapOf(log, message));
+  if (conflict !== undefined) truncateConflict(state, conflict as LogIndex);
   const fresh: TermRun[] = [];
   let last = message.prevLogIndex;
-  for (const run of message.entries) {
-    const held = countHeld(log, next(last), run);
-    if (held < run.count) {
-      truncateConflict(state, plus(last, held + 1));
-      fresh.push({ term: run.term, count: run.count - held });
-    }
-    last = plus(last, run.count);
+  for (const { term, count } of message.entries) {
+    last = plus(last, count);
+    if (last > log.lastIndex) fresh.push({ term, count: Math.min(count, last - log.lastIndex) });
   }
   if (fresh.length > 0) append(state, fresh, message.configurations);
   followConfiguration(state);
   return last;
 }
 
-/** How many entries of `run`, which begins at `first`, this log has. */
-function countHeld(log: RaftLog, first: LogIndex, run: TermRun): number {
-  const end = plus(first, run.count - 1);
-  let index = first;
-  while (index <= end) {
-    if (index <= log.prev.index) index = next(smaller(end, log.prev.index));
-    else if (log.termAt(index) === run.term) index = next(smaller(end, log.endOfRunAt(index)));
-    else break;
+/** The entries of the message at indexes that this log holds: usually none. */
+function overlapOf(log: RaftLog, { prevLogIndex, entries }: AppendEntries): readonly Entry[] {
+  const overlap: Entry[] = [];
+  let first = next(prevLogIndex);
+  for (const { term, count } of entries) {
+    const last = smaller(plus(first, count - 1), log.lastIndex);
+    for (let index = larger(first, log.firstIndex); index <= last; index = next(index))
+      overlap.push({ index, term });
+    first = plus(first, count);
   }
-  return index - first;
+  return overlap;
 }
 
 function truncateConflict({ commitIndex, log, outbox }: RaftState, from: LogIndex): void {

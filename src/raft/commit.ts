@@ -5,7 +5,8 @@ import { larger, next, ZERO_INDEX } from "./log.ts";
 import { noopCommitted } from "./reads.ts";
 import { configure, mayChangeTo } from "./reconfiguration.ts";
 import { isStorageFull, replicateToAll, sendHeartbeat } from "./replication.ts";
-import { hasQuorum, leaderIdOf, type LeaderState, membershipOf, type RaftState } from "./state.ts";
+import { nextCommitIndex, storedOnMajority } from "./rules/commit.ts";
+import { counts, leaderIdOf, type LeaderState, membershipOf, type RaftState } from "./state.ts";
 import type { Membership, RejectReason } from "./types.ts";
 
 /**
@@ -76,14 +77,13 @@ function reject(
   state.outbox.push({ type: "rejectProposals", from, reason, leaderId });
 }
 
-/**
- * Commits what a majority has stored, but only up to an entry of the leader's own term: an older
- * entry on a majority may still be overwritten (section 5.4.2, Figure 8).
- */
+/** Commits what a majority has stored, as far as that is safe. */
 export function advanceCommitIndex(state: RaftState, leader: LeaderState): void {
-  const index = durableOnQuorum(state, leader);
-  if (index <= state.commitIndex) return;
-  if (state.log.termAt(index) !== state.hardState.currentTerm) return;
+  const { commitIndex, hardState, log } = state;
+  const { currentTerm } = hardState;
+  const stored = durableOnQuorum(state, leader);
+  const index = nextCommitIndex({ currentTerm, commitIndex }, log, stored) as LogIndex;
+  if (index <= commitIndex) return;
   const first = state.commitIndex < leader.noopIndex;
   commitTo(state, index);
   leader.uncommitted.committed(index);
@@ -91,19 +91,18 @@ export function advanceCommitIndex(state: RaftState, leader: LeaderState): void 
   if (first) noopCommitted(state, leader);
 }
 
-/** The last entry that a majority has stored, or `commitIndex` if there is none after it. */
-function durableOnQuorum(state: RaftState, leader: LeaderState): LogIndex {
-  const storedBy = (voter: NodeId): LogIndex =>
-    voter === state.config.nodeId
+/** The last entry that a majority has stored: while the voters change, of the old ones as well. */
+function durableOnQuorum(state: RaftState, leader: LeaderState): number {
+  const storedBy = (voter: NodeId): LogIndex => {
+    if (!counts(state, voter)) return ZERO_INDEX;
+    return voter === state.config.nodeId
       ? state.log.durableIndex
       : (leader.followers.get(voter)?.matchIndex ?? ZERO_INDEX);
+  };
   const { outgoing, voters } = membershipOf(state);
-  let index = state.commitIndex;
-  for (const one of outgoing === undefined ? voters : [...voters, ...outgoing]) {
-    const stored = storedBy(one);
-    if (stored > index && hasQuorum(state, (voter) => storedBy(voter) >= stored)) index = stored;
-  }
-  return index;
+  const stored = storedOnMajority(voters.map(storedBy));
+  if (outgoing === undefined) return stored;
+  return Math.min(stored, storedOnMajority(outgoing.map(storedBy)));
 }
 
 /** Entries up to `index` are committed, on a leader or a follower. */

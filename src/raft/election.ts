@@ -3,6 +3,7 @@ import { type LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { ZERO_INDEX } from "./log.ts";
 import type { RequestVote, RequestVoteResult } from "./messages.ts";
 import { beginTerm } from "./repair.ts";
+import { type Candidate, isUpToDate, whyNoVote } from "./rules/vote.ts";
 import { hasQuorum, otherVoters, type RaftState } from "./state.ts";
 import {
   becomeCandidate,
@@ -131,9 +132,8 @@ function refusesVote(state: RaftState, request: RequestVote): string | undefined
   if (refusal !== undefined) return refusal;
   observeTerm(state, request.term);
   const { currentTerm, votedFor } = state.hardState;
-  if (request.term < currentTerm) return "term is older";
-  if (votedFor !== undefined && votedFor !== request.candidateId) return "vote is given";
-  if (!isUpToDate(state, request)) return "log is behind";
+  const reason = whyNoVote({ currentTerm, votedFor, last: state.log.last }, candidateOf(request));
+  if (reason !== undefined) return reason;
   if (state.role.role !== "follower") becomeFollower(state, currentTerm, undefined);
   return undefined;
 }
@@ -142,7 +142,7 @@ function refusesPreVote(state: RaftState, request: RequestVote): string | undefi
   const refusal = refusesAnyone(state, request);
   if (refusal !== undefined) return refusal;
   if (request.term <= state.hardState.currentTerm) return "term is not newer";
-  if (!isUpToDate(state, request)) return "log is behind";
+  if (!isUpToDate(candidateOf(request).last, state.log.last)) return "log is behind";
   return outranks(state, request) ? "outranked" : undefined;
 }
 
@@ -190,8 +190,8 @@ function hearsFromLeader(state: RaftState): boolean {
   }
 }
 
-function isUpToDate({ log }: RaftState, { lastLogIndex, lastLogTerm }: RequestVote): boolean {
-  return log.isUpToDate({ index: lastLogIndex, term: lastLogTerm });
+function candidateOf({ candidateId, term, lastLogIndex, lastLogTerm }: RequestVote): Candidate {
+  return { candidateId, term, last: { index: lastLogIndex, term: lastLogTerm } };
 }
 
 /**

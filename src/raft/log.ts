@@ -102,12 +102,6 @@ export class RaftLog {
     return prev.term === term && prev.index <= atMost ? prev.index : undefined;
   }
 
-  /** Whether a log that ends with `last` is at least as up-to-date as this one (section 5.4.1). */
-  isUpToDate(last: EntryId): boolean {
-    if (last.term !== this.lastTerm) return last.term > this.lastTerm;
-    return last.index >= this.#lastIndex;
-  }
-
   append({ term, count }: TermRun): void {
     assert(count > 0, "a run of terms has at least one entry");
     assert(term >= this.lastTerm, "terms never decrease along the log");

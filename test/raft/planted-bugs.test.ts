@@ -112,9 +112,9 @@ const MEMBER_BUGS = [
   changes(
     "a learner that counts",
     "commit.ts",
-    "hasQuorum(state, (voter) => storedBy(voter) >= stored)",
-    "2 * [...voters, ...(membershipOf(state).learners ?? [])]" +
-      ".filter((one) => storedBy(one) >= stored).length > voters.length",
+    "storedOnMajority(voters.map(storedBy))",
+    "[...voters, ...(membershipOf(state).learners ?? [])]" +
+      ".map(storedBy).sort((a, b) => b - a)[voters.length >> 1] ?? 0",
     LOST,
   ),
   changes(

@@ -42,9 +42,9 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "A leader is elected that lacks committed entries.",
     edits: [
       {
-        file: "raft/election.ts",
-        find: "  return log.isUpToDate({ index: lastLogIndex, term: lastLogTerm });\n",
-        replace: "  return lastLogTerm >= 0 && lastLogIndex >= log.lastIndex;\n",
+        file: "raft/rules/vote.ts",
+        find: "  if (candidate.term !== voter.term) return candidate.term > voter.term;\n",
+        replace: "",
       },
     ],
   },

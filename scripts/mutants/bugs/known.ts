@@ -11,9 +11,9 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "An entry that was reported as committed is overwritten by another leader.",
     edits: [
       {
-        file: "raft/commit.ts",
-        find: "  if (state.log.termAt(index) !== state.hardState.currentTerm) return;\n",
-        replace: "",
+        file: "raft/rules/commit.ts",
+        find: "log.termAt(stored) === leader.currentTerm",
+        replace: "log.termAt(stored) !== undefined",
       },
     ],
   },
@@ -149,8 +149,8 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "raft/append-entries.ts",
-        find: "smaller(message.leaderCommit, leader.verifiedIndex)",
-        replace: "smaller(message.leaderCommit, state.log.lastIndex)",
+        find: "message.leaderCommit, leader.verifiedIndex)",
+        replace: "message.leaderCommit, state.log.lastIndex)",
       },
     ],
   },
@@ -212,6 +212,11 @@ export const KNOWN_BUGS: readonly Mutant[] = [
         replace: "  return { index: at, term: term ?? (0 as NonNullable<typeof term>) };\n",
       },
       {
+        file: "raft/rules/matching.ts",
+        find: "log.termAt(prevLogIndex) === prevLogTerm",
+        replace: "(log.termAt(prevLogIndex) ?? 0) === prevLogTerm",
+      },
+      {
         file: "raft/append-entries.ts",
         find: "  const term = log.termAt(prevLogIndex);\n",
         replace: "  const term = log.termAt(prevLogIndex) ?? (0 as typeof prevLogTerm);\n",
@@ -227,8 +232,11 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "raft/append-entries.ts",
-        find: "  const term = log.termAt(prevLogIndex);\n",
+        find: `  if (matches(log, prevLogIndex, prevLogTerm)) return undefined;
+  const term = log.termAt(prevLogIndex);
+`,
         replace: `  const covered = prevLogIndex > 0 && prevLogIndex === log.prev.index;
+  if (!covered && matches(log, prevLogIndex, prevLogTerm)) return undefined;
   const term = covered ? undefined : log.termAt(prevLogIndex);
 `,
       },

@@ -203,8 +203,8 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "raft/commit.ts",
-        find: "hasQuorum(state, (voter) => storedBy(voter) >= stored)",
-        replace: "2 * voters.filter((voter) => storedBy(voter) >= stored).length > voters.length",
+        find: "    if (!counts(state, voter)) return ZERO_INDEX;\n",
+        replace: "",
       },
     ],
     simulation: { faults: "life" },

@@ -63,12 +63,12 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     breaks: "Entries that were acknowledged vanish from a log, and elections are won without them.",
     edits: [
       {
-        file: "storage/recovery/segment-rules.ts",
+        file: "storage/log/proof.ts",
         find: 'return "its index entry proves that it was synced";',
         replace: "return undefined;",
       },
       {
-        file: "storage/recovery/segment-rules.ts",
+        file: "storage/log/proof.ts",
         find: 'return "a later index entry knows that it was committed";',
         replace: "return undefined;",
       },

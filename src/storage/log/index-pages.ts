@@ -1,9 +1,9 @@
-import { countHolding } from "../../common/binary-search.ts";
 import type { LogIndex } from "../../common/brand.ts";
 import { viewOf } from "../../common/frame.ts";
 import { INDEX_ENTRY_BYTES } from "./index-entry.ts";
 import * as indexEntries from "./index-entry.ts";
 import type { SealedSegment } from "./sealed-segment.ts";
+import { lastAtMost } from "./search.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 
 /** Index entries read at once: 32 KiB, so a lookup in a long segment costs a read or two. */
@@ -170,8 +170,8 @@ export class IndexEntryPages {
   }
 
   #floorIn(page: Page, key: IndexEntryKey, target: number): LogIndex | undefined {
-    const reached = countHolding(page.count, (row) => this.#indexEntryAt(page, row)[key] <= target);
-    const at = page.number * PAGE_INDEX_ENTRIES + reached - 1;
+    const inPage = lastAtMost(page.count, (row) => this.#indexEntryAt(page, row)[key], target);
+    const at = page.number * PAGE_INDEX_ENTRIES + inPage;
     return at < 0 ? undefined : ((page.segment.firstIndex + at) as LogIndex);
   }
 
@@ -283,7 +283,10 @@ export class PageBounds {
   /** The last page, of those added, that begins at or before `target`; the first if none does. */
   pageOf(key: IndexEntryKey, target: number): number {
     const firsts = this.#keys[key];
-    return Math.max(0, countHolding(this.#known, (page) => (firsts[page] ?? 0) <= target) - 1);
+    return Math.max(
+      0,
+      lastAtMost(this.#known, (page) => firsts[page] ?? 0, target),
+    );
   }
 }
 

@@ -13,6 +13,7 @@ import {
   indexEntrySeed,
   type SegmentStart,
 } from "./index-entry.ts";
+import { countProven } from "./proof.ts";
 
 /** An `.index` file as found. */
 export interface IndexEntryScan {
@@ -70,16 +71,15 @@ function readIndexEntries(
   const seed = indexEntrySeed(start);
   /** 1 for each slot with an intact index entry. */
   const intact = new Uint8Array(Math.floor(view.byteLength / INDEX_ENTRY_BYTES));
-  let proven = 0;
   let knownCommit = 0;
   for (let at = 0; at < intact.length; at++) {
     const byte = at * INDEX_ENTRY_BYTES;
     if (!isIndexEntryIntact(view, byte, seed) || indexEntryRelativeIndex(view, byte) !== at)
       continue;
     intact[at] = 1;
-    proven = at + 1;
     knownCommit = Math.max(knownCommit, indexEntryKnownCommit(view, byte, start));
   }
+  const proven = countProven(intact.length, (at) => intact[at] === 1);
   const indexEntry = (at: number): IndexEntry | undefined =>
     intact[at] === 1 ? readIndexEntry(view, at * INDEX_ENTRY_BYTES, start) : undefined;
   return { proven, knownCommit, indexEntry };

@@ -6,6 +6,7 @@ import type { FrameBlock } from "../../common/frame.ts";
 import type { FaultyEntry, LogEnd, LogStart, LogTail } from "../types.ts";
 import { startBehind, tailBehind } from "./log-tail.ts";
 import type { SealedSegment } from "./sealed-segment.ts";
+import { segmentHolding } from "./search.ts";
 import { segmentStem } from "./segment-files.ts";
 import { OpenSegment } from "./segment.ts";
 import { TailCache } from "./tail-cache.ts";
@@ -285,8 +286,7 @@ export class SegmentList {
 
   /** The segment that holds the record at `offset`. */
   holdingOffset(offset: number): Segment | undefined {
-    const segment = this.#last((candidate) => candidate.baseOffset <= offset);
-    return segment !== undefined && segment.nextOffset > offset ? segment : undefined;
+    return this.#segments[segmentHolding(this.#segments, offset)];
   }
 
   /** The first segment, of those that end at entry `from` or later, stamped up to `timestamp`. */

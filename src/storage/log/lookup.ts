@@ -1,5 +1,4 @@
 import { assert } from "../../common/assert.ts";
-import { countHolding } from "../../common/binary-search.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import {
@@ -21,6 +20,7 @@ import type { FrameReader } from "./frame-reader.ts";
 import type { IndexEntryKey, IndexEntryPages } from "./index-pages.ts";
 import type { LogContents, Segment } from "./log-contents.ts";
 import { readFooter, type SealedSegment } from "./sealed-segment.ts";
+import { lastAtMost } from "./search.ts";
 import type { OpenSegment } from "./segment.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 
@@ -224,9 +224,7 @@ function floorInMemory(
   target: number,
 ): LogIndex | undefined {
   const { indexEntries, firstIndex } = segment;
-  const reached = countHolding(
-    indexEntries.count,
-    (at) => indexEntries.indexEntry((firstIndex + at) as LogIndex)[key] <= target,
-  );
-  return reached === 0 ? undefined : ((firstIndex + reached - 1) as LogIndex);
+  const keyAt = (at: number) => indexEntries.indexEntry((firstIndex + at) as LogIndex)[key];
+  const position = lastAtMost(indexEntries.count, keyAt, target);
+  return position < 0 ? undefined : ((firstIndex + position) as LogIndex);
 }

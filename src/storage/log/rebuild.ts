@@ -18,6 +18,7 @@ import {
 import { IndexEntryCorruption, type IndexEntryPages } from "./index-pages.ts";
 import { type IndexEntryScan, scanIndexEntries } from "./index-scan.ts";
 import type { LogContents, Segment } from "./log-contents.ts";
+import { whySynced } from "./proof.ts";
 import {
   encodeFooter,
   readFooter,
@@ -229,15 +230,19 @@ export function frameOf(bytes: Uint8Array, prevChain: number | undefined): Frame
   return typeof frame === "string" || frame.bytes.length !== bytes.length ? undefined : frame;
 }
 
-export const FOOTER_PROOF = "the footer proves that it was synced";
-
 /** A walk over the frames of a sealed segment: its footer proves that each of them was synced. */
 function walkSealed(
   log: File,
   { start, frameBytes: end, lastIndex }: SealedSegment,
   indexEntryOf: (index: LogIndex) => Promise<IndexEntry> | IndexEntry | undefined,
 ): SegmentWalk {
-  const proof = (index: LogIndex) => (index <= lastIndex ? FOOTER_PROOF : undefined);
+  const evidence = {
+    footerLastIndex: lastIndex,
+    nextFirstIndex: undefined,
+    lastIndexed: 0,
+    knownCommit: 0,
+  };
+  const proof = (index: LogIndex) => whySynced(index, evidence);
   return new SegmentWalk({ log, end, start, indexEntryOf, proof });
 }
 

@@ -4,7 +4,7 @@ import type { File } from "../disk/file-system.ts";
 import { findFrame, SegmentWalk } from "../log/frame-scan.ts";
 import type { IndexEntry, SegmentStart } from "../log/index-entry.ts";
 import type { IndexEntryScan } from "../log/index-scan.ts";
-import { FOOTER_PROOF } from "../log/rebuild.ts";
+import { whySynced } from "../log/proof.ts";
 import type { Footer } from "../log/sealed-segment.ts";
 import { parseSegmentFileName, type SegmentFileName } from "../log/segment-files.ts";
 import type { HardStateRecord, SegmentRef } from "../types.ts";
@@ -50,14 +50,17 @@ export async function proofOf(
   position: number,
 ): Promise<string | undefined> {
   const { indexEntries, footer, nextFirstIndex, previousIsSealed } = evidence;
-  if (footer !== undefined) return index <= footer.lastIndex ? FOOTER_PROOF : undefined;
-  if (nextFirstIndex !== undefined)
-    return index < nextFirstIndex ? "the next segment proves that it was synced" : undefined;
+  const proof = whySynced(index, {
+    footerLastIndex: footer?.lastIndex,
+    nextFirstIndex,
+    lastIndexed: indexEntries ? indexEntries.start.firstIndex + indexEntries.proven - 1 : -1,
+    knownCommit: indexEntries?.knownCommit ?? -1,
+  });
+  if (proof !== undefined || footer !== undefined || nextFirstIndex !== undefined) return proof;
+  // The index file of the newest segment may itself be lost or behind.
   const rest = end - position;
   if (indexEntries === undefined) return rest > 0 ? "it may have been synced" : undefined;
   const { firstIndex } = indexEntries.start;
-  if (indexEntries.proven > index - firstIndex) return "its index entry proves that it was synced";
-  if (indexEntries.knownCommit >= index) return "a later index entry knows that it was committed";
   if (previousIsSealed && index === firstIndex)
     return "the footer of the segment before proves that it was synced";
   const { headerFault } = indexEntries;

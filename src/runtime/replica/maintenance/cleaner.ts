@@ -11,6 +11,7 @@ import { Checkpointer, deriveImage, originOf, termAt } from "./checkpoints.ts";
 import { Compressor } from "./compressor.ts";
 import type { RemoteTier } from "./remote-tier.ts";
 import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
+import { countCovered } from "./truncation.ts";
 
 /** Length of a window of the strategy `time-window`. */
 const COMPACTION_WINDOW_MS = 86_400_000;
@@ -143,11 +144,11 @@ export class Cleaner {
   /** The oldest segments that snapshot, log start, compaction and remote store allow to delete. */
   #deletable(): readonly SegmentStatus[] {
     const { log, state } = this.#context;
-    const upTo = Math.min(state.snapshot.index, state.appliedIndex);
+    const segments = log.segments();
+    const covered = countCovered(segments, state.snapshot.index, state.appliedIndex);
     const going: SegmentStatus[] = [];
-    for (const segment of log.segments()) {
-      const free = this.#isObsolete(segment) || this.#tier.covers(segment);
-      if (segment.state !== "sealed" || segment.lastIndex > upTo || !free) break;
+    for (const segment of segments.slice(0, covered)) {
+      if (!this.#isObsolete(segment) && !this.#tier.covers(segment)) break;
       going.push(segment);
     }
     return going;

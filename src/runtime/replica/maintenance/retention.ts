@@ -3,6 +3,7 @@ import { type TimePeriod, writtenMs } from "../../../common/time-period.ts";
 import type { SnapshotMark } from "../../../statemachine/log-state.ts";
 import { compacts, deletes, type LogSettings } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
+import { countOverLimit, countReplicated } from "./truncation.ts";
 
 /** Segments that expired are kept for a live follower that lacks them, up to this many. */
 export const MAX_HELD_BACK_SEGMENTS = 8;
@@ -128,12 +129,12 @@ function isCompacted({ compacted }: RetentionInput, segment: SegmentStatus): boo
 /** The oldest segments, up to the first that has not expired. */
 function expiredOf(input: RetentionInput): RetentionDecision["expired"] {
   const all = retained(input);
-  let bytes = bytesOf(all);
+  const { retentionBytes } = input.settings;
+  const overLimit = retentionBytes === undefined ? 0 : countOverLimit(all, retentionBytes);
   const expired: { segment: SegmentStatus; why: ExpiryReason }[] = [];
   for (const segment of all) {
     if (!isSealed(input, segment) && !isCompacted(input, segment) && !isRemote(segment)) break;
-    bytes -= segment.bytes;
-    const why = expiry(input, segment, bytes);
+    const why = expiry(input, segment, expired.length < overLimit);
     if (why === undefined) break;
     expired.push({ segment, why });
   }
@@ -145,18 +146,17 @@ export function newestMs({ period }: RetentionInput, segment: SegmentStatus): nu
   return writtenMs(period, segment.lastIndex, segment.lastTimestamp);
 }
 
-/** @param newerBytes bytes of all newer segments */
 function expiry(
   input: RetentionInput,
   segment: SegmentStatus,
-  newerBytes: number,
+  isOverLimit: boolean,
 ): ExpiryReason | undefined {
   const { settings, logStartOffset, nowMs } = input;
   const { nextOffset } = segment;
-  const { retentionBytes, retentionMs } = settings;
+  const { retentionMs } = settings;
   if (logStartOffset > 0 && nextOffset <= logStartOffset) return "trimmed";
   if (!deletes(settings)) return undefined;
-  if (retentionBytes !== undefined && newerBytes >= retentionBytes) return "retention.bytes";
+  if (isOverLimit) return "retention.bytes";
   const aged = retentionMs !== undefined && nowMs !== undefined;
   return aged && newestMs(input, segment) + retentionMs <= nowMs ? "retention.ms" : undefined;
 }
@@ -171,9 +171,10 @@ function heldBack(
     (slow, next) => (slow === undefined || next.matchIndex < slow.matchIndex ? next : slow),
     undefined,
   );
-  if (slowest === undefined) return { goes: going.length, heldFor: undefined };
-  const needed = going.findIndex(({ lastIndex }) => lastIndex > slowest.matchIndex);
-  if (needed < 0) return { goes: going.length, heldFor: undefined };
+  const needed = countReplicated(
+    going,
+    live.map(({ matchIndex }) => matchIndex),
+  );
   const limit = MAX_HELD_BACK_SEGMENTS * settings.segmentBytes;
   let bytes = bytesOf(going.slice(needed));
   let goes = needed;
@@ -182,7 +183,7 @@ function heldBack(
     bytes -= segment.bytes;
     goes++;
   }
-  return { goes, heldFor: goes < going.length ? slowest.peer : undefined };
+  return { goes, heldFor: goes < going.length ? slowest?.peer : undefined };
 }
 
 /**
@@ -194,12 +195,12 @@ function localEnd(input: RetentionInput): number {
   const { localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
   if (!remoteStorageEnable) return 0;
   const uploadedTo = remote.at(-1)?.lastIndex ?? 0;
-  let bytes = bytesOf(segments);
+  const overLimit =
+    localRetentionBytes === undefined ? 0 : countOverLimit(segments, localRetentionBytes);
   const going: SegmentStatus[] = [];
   for (const segment of segments) {
     if (!isSealed(input, segment) || segment.lastIndex > uploadedTo) break;
-    bytes -= segment.bytes;
-    const enough = localRetentionBytes !== undefined && bytes >= localRetentionBytes;
+    const enough = going.length < overLimit;
     const aged = localRetentionMs !== undefined && nowMs !== undefined;
     if (!enough && !(aged && newestMs(input, segment) + localRetentionMs <= nowMs)) break;
     going.push(segment);

@@ -1,0 +1,53 @@
+/**
+ * What a starting node finds about a segment besides its frames, the entries in its `.log` file.
+ * Each fact was written only after the frames that it speaks of had been synced.
+ */
+export interface Evidence {
+  /** A sealed segment has a footer, which names its last entry. Absent: there is none. */
+  readonly footerLastIndex: number | undefined;
+  /** The first entry of the next segment. Absent: this one is the newest. */
+  readonly nextFirstIndex: number | undefined;
+  /** The `.index` file proves the entries up to this one: see {@link countProven}. */
+  readonly lastIndexed: number;
+  /**
+   * The node had synced the entries up to this one, and knew that they were committed. It may be
+   * an entry of another segment.
+   */
+  readonly knownCommit: number;
+}
+
+/**
+ * How many frames of a segment, from its first on, the `.index` file proves to have been synced.
+ *
+ * The file has one slot for each frame, in the same order. A node writes a slot only when that
+ * frame and all before it are synced. A crash or a bad disk may have destroyed any of the slots.
+ *
+ * @param isIntact whether the slot at a position from 0 to `slots - 1` passes its checksum
+ */
+export function countProven(slots: number, isIntact: (position: number) => boolean): number {
+  let proven = slots;
+  while (proven > 0 && !isIntact(proven - 1)) proven--;
+  return proven;
+}
+
+/**
+ * Torn or corrupt? The frame of entry `index` is missing or fails its checksum. If it was synced
+ * once, it may have been acknowledged: it is corrupt, and is repaired from another node. Otherwise
+ * a crash tore its write, or the segment simply ends before it, and the file is cut there.
+ *
+ * Where a footer or the next segment says where this segment ends, that alone decides: all entries
+ * up to the end were synced, and no later one belongs here. Otherwise any other fact is a proof.
+ *
+ * @param index at least the first entry of the segment
+ * @returns what proves that the frame was synced, in any words; `undefined` if nothing does.
+ */
+export function whySynced(index: number, evidence: Evidence): string | undefined {
+  const { footerLastIndex, nextFirstIndex, lastIndexed, knownCommit } = evidence;
+  if (footerLastIndex !== undefined)
+    return index <= footerLastIndex ? "the footer proves that it was synced" : undefined;
+  if (nextFirstIndex !== undefined)
+    return index < nextFirstIndex ? "the next segment proves that it was synced" : undefined;
+  if (index <= lastIndexed) return "its index entry proves that it was synced";
+  if (index <= knownCommit) return "a later index entry knows that it was committed";
+  return undefined;
+}

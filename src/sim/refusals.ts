@@ -17,10 +17,23 @@ const ANSWER_MS = 10_000;
 
 const UNANSWERED = "no answer";
 
+/** A node that founded its cluster alone may have the only copy of what a fault has corrupted. */
+export function mayHaveOnlyCopy({ options }: Simulation): boolean {
+  return (options.founders ?? options.nodes) === 1;
+}
+
+/** Two voters elect no leader if the longer log ends in an entry that may name other members. */
+export function isStoppedPair({ membership, running }: Simulation): boolean {
+  const isUncommittedLoss = ({ node }: SimHost): boolean => {
+    const { firstFaulty = 0, commitIndex = 0 } = node?.status().raft ?? {};
+    return isStopped(node) && firstFaulty > commitIndex;
+  };
+  return membership.voters.length === 2 && running.some(isUncommittedLoss);
+}
+
 /**
- * A node that founded its cluster alone may have the only copy of what a fault has corrupted. After
- * the faults, this notes how the nodes answer. Then it puts the intact bytes back, as an operator
- * does from a backup, so that the cluster must recover and all records can be checked.
+ * Notes how the nodes answer that have lost an entry. Then it puts the intact bytes back, as an
+ * operator does from a backup, so that the cluster must recover and all records can be checked.
  * @param appended appends through a client until that is acknowledged; false if it never is
  */
 export async function surviveLosses(
@@ -28,9 +41,8 @@ export async function surviveLosses(
   appended: () => Promise<boolean>,
 ): Promise<readonly Refusal[]> {
   const { simulation } = nemesis;
-  const { founders, nodes } = simulation.options;
   const corrupt = simulation.hosts.filter(hasBackup);
-  if ((founders ?? nodes) > 1 || corrupt.length === 0) return [];
+  if (corrupt.length === 0) return [];
   await simulation.runFor(NOTICE_MS);
   await scrubAll(simulation, NOTICE_MS);
   const goesOn = simulation.hasMajority && !simulation.running.some(({ node }) => isStopped(node));

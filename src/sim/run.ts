@@ -18,7 +18,13 @@ import {
   repairAll,
   scrubAll,
 } from "./recovery.ts";
-import { lacksMajority, refusalsWithoutMajority, surviveLosses } from "./refusals.ts";
+import {
+  isStoppedPair,
+  lacksMajority,
+  mayHaveOnlyCopy,
+  refusalsWithoutMajority,
+  surviveLosses,
+} from "./refusals.ts";
 import { RetentionWatch } from "./retention-watch.ts";
 import { boundsOf, namesOf, readLogs, sampleBounds, sealedFiles } from "./run-record.ts";
 import type { Simulation, SimulationEvent } from "./simulation.ts";
@@ -149,8 +155,12 @@ async function recoverOrRefuse(
 ): Promise<{ recovered: Recovery; refusals: readonly Refusal[]; mustRecover: boolean }> {
   const { simulation } = nemesis;
   const appended = async () => (await appendUntilAcknowledged(simulation, workload)) !== undefined;
-  const refusals = [...(await surviveLosses(nemesis, appended))];
-  const recovered = await recover(simulation, workload);
+  const refusals = mayHaveOnlyCopy(simulation) ? [...(await surviveLosses(nemesis, appended))] : [];
+  let recovered = await recover(simulation, workload);
+  if (isStoppedPair(simulation)) {
+    refusals.push(...(await surviveLosses(nemesis, appended)));
+    recovered = await recover(simulation, workload);
+  }
   const mustRefuse = lacksMajority(nemesis) && !simulation.flooded;
   const mustRecover = !mustRefuse && !simulation.flooded;
   if (mustRefuse) refusals.push(...(await refusalsWithoutMajority(simulation)));

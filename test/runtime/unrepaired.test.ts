@@ -221,6 +221,28 @@ describe("an entry after the last checkpoint that no node has intact", () => {
     await bench.until("all are healthy", () => bench.nodes.every(({ healthy }) => healthy));
   });
 
+  // Found by seed 9520023 of the mix `everything` with two nodes.
+  it("stops two voters if only one has it, and its header may name other members", async () => {
+    const bench = await Bench.of(2);
+    await bench.fill(4);
+    await bench.agreed();
+    const leader = await bench.leader();
+    const { nodeId, raft } = leader.status();
+    bench.simulation.kill(bench.host(nodeId === "n1" ? "n2" : "n1"));
+    const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from("x"), headers: [] }]);
+    leader.append({ payload, recordCount: 1, producer: undefined }, () => {});
+    await bench.simulation.runFor(3000);
+    const { file, position } = await bench.result(leader.entry(LogIndex(raft!.lastIndex + 1)));
+    await stopCleanly(bench.simulation);
+    bench.host(nodeId).disk.flip(`data/log/${file}`, position + 9);
+    await bench.startAll();
+    await bench.simulation.runFor(5000);
+    const node = bench.host(nodeId).node!;
+    expect(node.healthy).toBe(false);
+    expect(node.status().waiting).toMatch(/offset 4 is corrupt.*balsa rescue/);
+    expect(await bench.appendOnce(node)).toMatchObject(CORRUPT);
+  });
+
   it("names the node that is down, and is not called lost", async () => {
     const bench = await Bench.of(3);
     await bench.fill(4);

@@ -84,5 +84,5 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
     remote: new RemoteLog(() => []),
     state: (state ?? new LogState()) as LogState,
   };
-  return { ...context, unrepaired: new Unrepaired(context) };
+  return { ...context, unrepaired: new Unrepaired({ ...context, unread: [] }) };
 }

@@ -162,7 +162,15 @@ export class Replica {
       compacted,
       remote,
       state,
-      unrepaired: new Unrepaired({ ...node, compacted, directory, log, remote, state }),
+      unrepaired: new Unrepaired({
+        ...node,
+        compacted,
+        directory,
+        log,
+        remote,
+        state,
+        unread: restored.unread,
+      }),
     };
     const replica = new Replica(context, core, restored);
     events.replica = replica;

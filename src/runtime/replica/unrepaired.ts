@@ -29,6 +29,8 @@ interface Parts {
   readonly compacted: CompactedLog;
   readonly remote: RemoteLog;
   readonly state: LogState;
+  /** Corrupt entries that may hold a configuration. With one, the node does not campaign. */
+  readonly unread: readonly LogIndex[];
 }
 
 /**
@@ -164,7 +166,10 @@ export class Unrepaired {
 
   /** Whether the entry is not known to be committed, and no majority of the voters stored it. */
   #mayBeCut({ index }: FaultyEntry, { corruptAt }: FailedSearch): boolean {
-    const { members, nodeId, state } = this.#parts;
+    const { log, members, nodeId, state, unread } = this.#parts;
+    // Only a leader cuts it. This node may not campaign, and the other one's log is too short.
+    const mayCampaign = !log.faulty.some((one) => unread.includes(one.index));
+    if (!mayCampaign && members.voters.length === 2) return false;
     const stored = members.voters.filter((voter) => voter === nodeId || corruptAt.includes(voter));
     return index > state.appliedIndex && stored.length < majorityOf(members.voters);
   }

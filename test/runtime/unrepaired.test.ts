@@ -221,28 +221,6 @@ describe("an entry after the last checkpoint that no node has intact", () => {
     await bench.until("all are healthy", () => bench.nodes.every(({ healthy }) => healthy));
   });
 
-  // Found by seed 9520023 of the mix `everything` with two nodes.
-  it("stops two voters if only one has it, and its header may name other members", async () => {
-    const bench = await Bench.of(2);
-    await bench.fill(4);
-    await bench.agreed();
-    const leader = await bench.leader();
-    const { nodeId, raft } = leader.status();
-    bench.simulation.kill(bench.host(nodeId === "n1" ? "n2" : "n1"));
-    const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from("x"), headers: [] }]);
-    leader.append({ payload, recordCount: 1, producer: undefined }, () => {});
-    await bench.simulation.runFor(3000);
-    const { file, position } = await bench.result(leader.entry(LogIndex(raft!.lastIndex + 1)));
-    await stopCleanly(bench.simulation);
-    bench.host(nodeId).disk.flip(`data/log/${file}`, position + 9);
-    await bench.startAll();
-    await bench.simulation.runFor(5000);
-    const node = bench.host(nodeId).node!;
-    expect(node.healthy).toBe(false);
-    expect(node.status().waiting).toMatch(/offset 4 is corrupt.*balsa rescue/);
-    expect(await bench.appendOnce(node)).toMatchObject(CORRUPT);
-  });
-
   it("names the node that is down, and is not called lost", async () => {
     const bench = await Bench.of(3);
     await bench.fill(4);
@@ -263,5 +241,42 @@ describe("an entry after the last checkpoint that no node has intact", () => {
     await bench.startAll();
     await bench.simulation.runFor(20_000);
     expect(bench.nodes[0]?.status().raft?.currentTerm).toBe(2);
+  });
+});
+
+// Found by seed 9520023 of the mix `everything` with two nodes.
+describe("a last entry with a corrupt header that only one of two voters has", () => {
+  async function withLastEntry(write: (leader: LogNode) => void) {
+    const bench = await Bench.of(2);
+    const leader = await bench.leader();
+    // In a log with names, a start reads the headers of data entries too.
+    await bench.result(leader.cursors.open("producer", "import"));
+    await bench.agreed();
+    const { nodeId, lastIndex } = leader.status().raft!;
+    const { file, position, frame } = await bench.result(leader.entry(lastIndex));
+    bench.simulation.kill(bench.host(nodeId === "n1" ? "n2" : "n1"));
+    write(leader);
+    await bench.simulation.runFor(3000);
+    await stopCleanly(bench.simulation);
+    bench.host(nodeId).disk.flip(`data/log/${file}`, position + frame.length + 9);
+    await bench.startAll();
+    await bench.simulation.runFor(5000);
+    return { bench, node: bench.host(nodeId).node! };
+  }
+
+  it("is cut off if it has records", async () => {
+    const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from("x"), headers: [] }]);
+    const batch = { payload, recordCount: 1, producer: undefined };
+    const { bench } = await withLastEntry((leader) => leader.append(batch, () => {}));
+    expect(await bench.append("k", "v")).toMatchObject({ offset: 0 });
+  });
+
+  it("stops the log with the way out if it may name other members", async () => {
+    const { bench, node } = await withLastEntry((leader) => {
+      leader.lifecycle.changeSettings({ retentionMs: 60_000 }).catch(() => {});
+    });
+    expect(node.healthy).toBe(false);
+    expect(node.status().waiting).toMatch(/is corrupt.*balsa rescue/);
+    expect(await bench.appendOnce(node)).toMatchObject(CORRUPT);
   });
 });

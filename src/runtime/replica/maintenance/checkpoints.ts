@@ -214,12 +214,12 @@ export async function restoreState(
   };
 }
 
-/** Whether a corrupt entry may name members. Without its header only the length can exclude it. */
+/** Whether a corrupt entry may name members. Without a header its index entry has to tell. */
 async function mayNameMembers(log: WriteAheadLog, index: LogIndex): Promise<boolean> {
   const type = await log.entryType(index);
   if (type !== undefined) return type === "config";
-  const { length } = (await log.locateEntry(index)) ?? {};
-  return length !== FRAME_HEADER_BYTES;
+  const { length, recordCount = 0 } = (await log.locateEntry(index)) ?? {};
+  return recordCount === 0 && length !== FRAME_HEADER_BYTES;
 }
 
 interface Changes {

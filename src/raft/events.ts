@@ -69,6 +69,8 @@ export type RaftEvent =
    * The stream to or from `peer` closed: messages in flight are lost, and stickiness to it ends.
    */
   | { readonly type: "streamClosed"; readonly peer: NodeId }
+  /** Data moves to or from `peer`. On a slow link, heartbeats and their answers wait behind it. */
+  | { readonly type: "streamBusy"; readonly peer: NodeId }
   /**
    * Whether `peer` runs on the disk that the cluster knows. If not, it is a non-voter. Reported of
    * this node itself, too, whenever a configuration names it.

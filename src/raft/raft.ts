@@ -38,7 +38,12 @@ import {
 } from "./state.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
 import { continueTransfer, recvTimeoutNow, requestTransfer } from "./transfer.ts";
-import { becomeFollower, observeTerm, randomElectionDeadlineMs } from "./transitions.ts";
+import {
+  becomeFollower,
+  followLeader,
+  observeTerm,
+  randomElectionDeadlineMs,
+} from "./transitions.ts";
 import { assertConfig, type EntryId, type HardState, type RaftConfig } from "./types.ts";
 
 /** The consensus core: pure and deterministic. Only `step` changes it. */
@@ -109,6 +114,8 @@ function handle(state: RaftState, event: RaftEvent): void {
       return snapshotInstalled(state, event.last);
     case "streamClosed":
       return streamClosed(state, event.peer);
+    case "streamBusy":
+      return streamBusy(state, event.peer);
     case "peerAdmitted":
       return peerAdmitted(state, event.peer, event.admitted);
     case "disowned":
@@ -274,6 +281,19 @@ function streamClosed(state: RaftState, peer: NodeId): void {
     const earlyMs = nowMs + randomInteger(random, 0, EARLY_PRE_VOTE_MS_MAX);
     role.electionDeadlineMs = Math.min(role.electionDeadlineMs, earlyMs);
   }
+}
+
+/**
+ * Slow is not dead: moving data counts as contact, for CheckQuorum and for the election timeout.
+ * Contact only delays elections. No read and no commit relies on it.
+ */
+function streamBusy(state: RaftState, peer: NodeId): void {
+  const { hardState, nowMs, role } = state;
+  if (role.role === "leader") {
+    const follower = role.followers.get(peer);
+    if (follower !== undefined) follower.lastContactMs = nowMs;
+  } else if (role.role === "follower" && role.leader?.leaderId === peer && role.leader.streamOpen)
+    followLeader(state, peer, hardState.currentTerm);
 }
 
 /** Changes whether `peer` counts. What another disk of the same node has acknowledged is void. */

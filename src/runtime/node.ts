@@ -345,6 +345,7 @@ export class LogNode implements NodeApi {
         metrics.peers.streamOpened(peer);
         tracer.trace("stream.opened", { peer });
       },
+      streamBusy: (peer) => this.#replica?.core.post({ type: "streamBusy", peer }),
       streamClosed: (peer) => {
         metrics.peers.streamClosed(peer);
         tracer.trace("stream.closed", { peer });

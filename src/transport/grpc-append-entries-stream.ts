@@ -71,6 +71,9 @@ export class AppendEntriesStream {
     this.#clock = clock;
     this.#scheduler = scheduler;
     this.#backoff = new Backoff(random);
+    connection.onData = () => {
+      if (this.#state.tag === "open") connection.handler.streamBusy?.(connection.nodeId);
+    };
   }
 
   get state(): State["tag"] {

@@ -66,6 +66,8 @@ export class PeerConnection {
   readonly address: string;
   readonly handler: PeerHandler;
   readonly congestion = new Congestion();
+  /** Called while data moves on the connection. */
+  onData: (() => void) | undefined;
   readonly #tls: TlsCredentials | undefined;
   readonly #warn: ((message: string) => void) | undefined;
   readonly #sockets = new Set<Socket>();
@@ -142,7 +144,10 @@ export class PeerConnection {
       if (this.#closed || this.#client !== client) socket.destroy();
       else this.#track(socket);
       const carrier = await this.#secure(socket);
-      keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, this.congestion);
+      keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, {
+        congestion: this.congestion,
+        onData: () => this.onData?.(),
+      });
       return carrier;
     });
     // The name of the host is resolved again for each connection: it may have another address.

@@ -108,6 +108,7 @@ export class GrpcPeerTransport implements PeerTransport {
       windowBytes: RECEIVE_WINDOW_BYTES,
       callsKeep: false,
       keepalive: KEEPALIVE,
+      onMemberData: (member) => this.#service?.dataArrives(member),
       tls: options.tls,
       guard: nodesOnly(options.warn),
     });

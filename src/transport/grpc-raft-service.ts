@@ -126,6 +126,11 @@ export class RaftService {
     this.#streams.get(to)?.send(toAppendEntriesResponse(result, wallMs));
   }
 
+  /** Data from `peer` is arriving; a heartbeat may wait behind it. */
+  dataArrives(peer: NodeId): void {
+    if (this.#streams.has(peer)) this.#handler.streamBusy?.(peer);
+  }
+
   /** Afterwards the handler is not called any more. */
   close(): void {
     this.#closed = true;

@@ -122,6 +122,8 @@ export interface PeerHandler {
    */
   received(from: NodeId, message: PeerMessage): string | undefined;
   streamOpened(peer: NodeId): void;
+  /** Data moves between this node and `peer`, and a stream from or to it is open. */
+  streamBusy?(peer: NodeId): void;
   /** A stream from or to `peer` ended; messages on it may be lost. */
   streamClosed(peer: NodeId): void;
   /** Answers a handshake; must not fail. */

@@ -76,7 +76,7 @@ export class NodeConnections implements CallNetwork {
     const channel = credentialsOf(async (socket) => {
       // While files are being replaced, the earlier ones are used.
       await tls?.refresh().catch(() => undefined);
-      keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, congestion);
+      keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, { congestion });
       return tls === undefined ? socket : secure(socket, tls, expected);
     });
     const interceptors = token === undefined ? [] : [sendingToken(token)];

@@ -48,6 +48,8 @@ interface GrpcPortOptions extends PortAddress {
   readonly callsKeep: boolean;
   /** How connections of clients that vanished are found; absent: they are not. */
   readonly keepalive?: KeepaliveTimes;
+  /** With `keepalive`: data from this member is arriving. */
+  readonly onMemberData?: (member: string) => void;
   /** With TLS, which every connection then must use. */
   readonly tls?: TlsCredentials | undefined;
   readonly guard?: PortGuard | undefined;
@@ -92,8 +94,7 @@ export class GrpcPort {
     http2Server.on("session", (session) => {
       if (accepted !== undefined) this.#connectionOf.set(session, accepted);
       this.#widenWindow(session);
-      const { keepalive } = this.#options;
-      if (accepted && keepalive) keepAlive(accepted.socket, () => session, keepalive);
+      if (accepted !== undefined) this.#keepAlive(accepted, session);
     });
     this.#guardCalls(http2Server);
     const { listen, purpose } = this.#options;
@@ -107,6 +108,14 @@ export class GrpcPort {
     const secure = this.#secured(serve);
     this.#port = await Port.open({ listen, purpose, connections, serve: secure });
     return this.#port.address;
+  }
+
+  #keepAlive(connection: Connection, session: Http2Session): void {
+    const { keepalive, onMemberData } = this.#options;
+    const onData = (): void => {
+      if (connection.member !== undefined) onMemberData?.(connection.member);
+    };
+    if (keepalive) keepAlive(connection.socket, () => session, keepalive, { onData });
   }
 
   /** Ends the calls that the guard would refuse now. */

@@ -33,6 +33,13 @@ export class Congestion {
   }
 }
 
+/** Who learns what a connection does. */
+export interface ConnectionWatchers {
+  readonly congestion?: Congestion;
+  /** Called a few times a second while data arrives, or while the peer confirms that it does. */
+  readonly onData?: () => void;
+}
+
 interface Ping {
   /** Time since the ping was sent, or a byte moved. */
   silentMs: number;
@@ -51,9 +58,9 @@ export function keepAlive(
   tcp: Socket,
   findSession: () => Http2Session | undefined,
   times: KeepaliveTimes,
-  congestion?: Congestion,
+  watchers: ConnectionWatchers,
 ): void {
-  const keepalive = new Keepalive(tcp, times, congestion);
+  const keepalive = new Keepalive(tcp, times, watchers);
   let session: Http2Session | undefined;
   const tick = (): void => {
     const handle = handleOf(tcp);
@@ -69,7 +76,7 @@ export function keepAlive(
 class Keepalive {
   readonly #tcp: Socket;
   readonly #times: KeepaliveTimes;
-  readonly #congestion: Congestion | undefined;
+  readonly #watchers: ConnectionWatchers;
   /** The counters at the last tick. */
   #read = 0;
   #taken = 0;
@@ -81,10 +88,10 @@ class Keepalive {
   #handshakeSilentMs = 0;
   #tickMs = systemClock.nowMs();
 
-  constructor(tcp: Socket, times: KeepaliveTimes, congestion: Congestion | undefined) {
+  constructor(tcp: Socket, times: KeepaliveTimes, watchers: ConnectionWatchers) {
     this.#tcp = tcp;
     this.#times = times;
-    this.#congestion = congestion;
+    this.#watchers = watchers;
   }
 
   /** The system accepts connections for a paused process, which then never begins a session. */
@@ -110,6 +117,7 @@ class Keepalive {
     const passedMs = Math.min(Math.max(nowMs - this.#tickMs, TICK_MS), LONGEST_TICK_MS);
     this.#tickMs = nowMs;
     this.#sincePingMs += passedMs;
+    if (read >= DATA_BYTES || (moved && this.#ping !== undefined)) this.#watchers.onData?.();
     if (this.#ping !== undefined) {
       if (read >= DATA_BYTES) confirmReceipt(session);
       return this.#wait(this.#ping, moved, passedMs);
@@ -123,7 +131,7 @@ class Keepalive {
   #wait(ping: Ping, moved: boolean, passedMs: number): void {
     ping.silentMs = moved ? 0 : ping.silentMs + passedMs;
     ping.isBehindData ||= moved;
-    if (ping.isBehindData) this.#congestion?.note();
+    if (ping.isBehindData) this.#watchers.congestion?.note();
     if (ping.silentMs >= this.#times.timeoutMs) this.#tcp.destroy();
   }
 
@@ -134,7 +142,7 @@ class Keepalive {
     session.ping((error, tookMs) => {
       if (error !== null) return;
       this.#ping = undefined;
-      if (amongData && tookMs >= SLOW_PING_MS) this.#congestion?.note();
+      if (amongData && tookMs >= SLOW_PING_MS) this.#watchers.congestion?.note();
     });
   }
 }

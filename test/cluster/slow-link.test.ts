@@ -116,6 +116,8 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
     const isOver = () => n2.handler.messages.length > 1 || n1.handler.streams.length > 1;
     await eventually("the frames have arrived, or the stream has ended", isOver);
     expect(n1.handler.streams).toEqual(["+n2"]);
+    // Both know meanwhile that the other one lives.
+    expect([n1.handler.busy[0], n2.handler.busy[0]]).toEqual(["n2", "n1"]);
     expect(link.bytes).toBeLessThan(1.2 * BYTES);
   });
 

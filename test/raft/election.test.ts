@@ -151,3 +151,40 @@ describe("settings", () => {
     expect(() => new Raft(config, seededRandom(1))).toThrow(sentence);
   });
 });
+
+describe("data that moves on a slow link", () => {
+  /** Ten seconds without a message. */
+  function onlyDataFrom(solo: Solo, peer: string): void {
+    solo.sync();
+    for (let tick = 0; tick < 400; tick++) {
+      solo.nowMs += 25;
+      solo.node.step({ type: "streamBusy", peer });
+      solo.node.step({ type: "timedOut" });
+    }
+  }
+
+  it.each([
+    ["n2", "follower"],
+    ["n3", "preCandidate"],
+  ])("from %s leaves a follower of n2 a %s", (peer, role) => {
+    const solo = new Solo();
+    solo.receive("n2", append(1, "n2"));
+    onlyDataFrom(solo, peer);
+    expect(solo.status.role).toBe(role);
+  });
+
+  it("does not delay the election after the leader's stream has closed", () => {
+    const solo = new Solo();
+    solo.receive("n2", append(1, "n2"));
+    solo.node.step({ type: "streamClosed", peer: "n2" });
+    onlyDataFrom(solo, "n2");
+    expect(solo.status.role).toBe("preCandidate");
+  });
+
+  it("keeps a leader in office, and commits nothing", () => {
+    const solo = new Solo();
+    solo.lead("n2");
+    onlyDataFrom(solo, "n2");
+    expect(solo.status).toMatchObject({ role: "leader", commitIndex: 0 });
+  });
+});

@@ -82,6 +82,12 @@ export class RecordingHandler implements PeerHandler {
     this.#happened();
   }
 
+  readonly busy: string[] = [];
+
+  streamBusy(peer: string): void {
+    this.busy.push(peer);
+  }
+
   streamClosed(peer: string): void {
     this.streams.push(`-${peer}`);
     this.#happened();

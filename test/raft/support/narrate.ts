@@ -107,6 +107,8 @@ export function describeEvent(event: RaftEvent): string {
       return `has the snapshot up to ${id(event.last)} on disk`;
     case "streamClosed":
       return `sees the stream of ${event.peer} close`;
+    case "streamBusy":
+      return `sees data move on the stream of ${event.peer}`;
     case "peerAdmitted":
       return `learns that ${event.peer} ${event.admitted ? "counts" : "does not count"}`;
     case "disowned":

@@ -220,3 +220,12 @@ export interface FieldPicture {
   readonly bytes: string;
   readonly value: string;
 }
+
+/** One thing that a node did to find a record. */
+export interface LookupStep {
+  /** What it looks for: `segment`, `index` (the index entry), `frame` or `record`. */
+  readonly stage: string;
+  readonly text: string;
+  /** Bytes that it read from a file; 0: it worked in memory. */
+  readonly readBytes: number;
+}

@@ -1,6 +1,7 @@
 import type { LogIndex, NodeId, Offset, Term } from "../common/brand.ts";
 import type { LogError } from "../common/errors.ts";
 import type { ProducerStamp } from "../common/frame.ts";
+import type { LookupStep } from "../common/scene.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { LogTerms, Membership } from "../raft/types.ts";
@@ -140,6 +141,16 @@ export interface StoredEntry {
   readonly frame: Uint8Array;
 }
 
+/** A record: by its offset, or the first one that is stamped at or after a time. */
+export type LookupTarget = { readonly offset: Offset } | { readonly timestamp: number };
+
+/** Where a record is, and how the node found it. */
+export interface ExplainedLookup extends RecordLocation {
+  /** After the one that was asked for, if compaction has removed that. */
+  readonly offset: Offset;
+  readonly steps: readonly LookupStep[];
+}
+
 export interface LogOffsets {
   readonly logStartOffset: Offset;
   readonly highWatermark: Offset;
@@ -260,6 +271,8 @@ export interface NodeApi {
    * @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE
    */
   locate(offset: Offset): Promise<RecordLocation>;
+  /** Finds and reads a committed record as a read does, and notes each step. @throws as `locate` */
+  explain(target: LookupTarget): Promise<ExplainedLookup>;
   /**
    * A committed entry as its bytes lie on the disk, records or not.
    * @throws LogError INVALID_ARGUMENT when this log has no such committed entry | UNAVAILABLE

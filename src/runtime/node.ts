@@ -30,7 +30,9 @@ import type {
   ImmutableFile,
   KeyIndexApi,
   LifecycleApi,
+  ExplainedLookup,
   LogOffsets,
+  LookupTarget,
   MembersApi,
   CursorsApi,
   NewLeader,
@@ -162,6 +164,10 @@ export class LogNode implements NodeApi {
 
   async locate(offset: Offset): Promise<RecordLocation> {
     return this.#ready().reader.locate(offset);
+  }
+
+  async explain(target: LookupTarget): Promise<ExplainedLookup> {
+    return this.#ready().reader.explain(target);
   }
 
   async entry(index: LogIndex): Promise<StoredEntry> {

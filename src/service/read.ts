@@ -108,10 +108,12 @@ export function entry({ node }: ServiceContext, { index }: EntryRequest): Promis
 /** `Locate`: the file and the position of a committed record on this node. */
 export async function locate(
   { node }: ServiceContext,
-  { offset }: LocateRequest,
+  { offset, explain, atTimestamp: timestamp }: LocateRequest,
 ): Promise<LocateResponse> {
   const { nodeId } = node;
-  return { nodeId, ...(await node.locate(offset as Offset)) };
+  if (explain !== true) return { nodeId, ...(await node.locate(offset as Offset)), steps: [] };
+  const target = timestamp === undefined ? { offset: offset as Offset } : { timestamp };
+  return { nodeId, ...(await node.explain(target)) };
 }
 
 /** @throws LogError INVALID_ARGUMENT for a value of a later version, which arrives as a number */

@@ -80,6 +80,8 @@ export class SimNetwork {
   onTimeout: (from: NodeId, to: NodeId) => void = () => undefined;
   /** Observes snapshot transfers that continue an earlier one. */
   onResume: () => void = () => undefined;
+  /** Whether a message is lost just before it arrives. */
+  drops: (message: Omit<DeliveredMessage, "delivery">) => boolean = () => false;
   readonly #random: Random;
   readonly #endpoints = new Map<NodeId, Endpoint>();
   /** AppendEntries streams, as `leader>follower`. */
@@ -134,6 +136,7 @@ export class SimNetwork {
     if (loss > 0 && this.#random.next() < loss) return report("lost");
     const inOrder = reordering === 0 || this.#random.next() >= reordering;
     const arrivedAs = (delivery: Delivery) => (receiver: Endpoint, tookMs: number) => {
+      if (this.drops({ from: from.nodeId, to, message, sentMs })) return report("lost");
       const answers = isAnswer(message.message);
       if (receiver.handler.checkPeer(from.handler.identity(), answers) !== undefined) return;
       report(delivery === "delivered" && tookMs > LATE_MS ? "late" : delivery);

@@ -62,7 +62,6 @@ export class Simulation {
   readonly network: SimNetwork;
   /** From clients to the nodes. */
   readonly calls: SimCallNetwork;
-  readonly hosts: readonly SimHost[];
   /** The running programs that faults may hit. */
   readonly programs = new Set<ClientProcess>();
   readonly misdirected: MisdirectedCall[] = [];
@@ -79,6 +78,7 @@ export class Simulation {
   readonly encryption: SimulatedEncryption | undefined;
   /** Wraps every crash policy, so that an observer sees the fate of unsynced writes. */
   wrapPolicy: (policy: CrashPolicy) => CrashPolicy = (policy) => policy;
+  readonly #hosts: SimHost[];
   readonly #randoms = new Map<NodeId, Random>();
   /** The newest members that any node knows to be committed. */
   #configuration: Configuration;
@@ -99,8 +99,20 @@ export class Simulation {
     const names = options.nodeIds ?? Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
     const founders = names.slice(0, options.founders);
     this.#configuration = { index: LogIndex(0), membership: { voters: founders } };
-    this.hosts = names.map((nodeId) => this.#createHost(nodeId));
+    this.#hosts = names.map((nodeId) => this.#createHost(nodeId));
     for (const host of this.hosts) host.joins = host.retired = !founders.includes(host.nodeId);
+  }
+
+  get hosts(): readonly SimHost[] {
+    return this.#hosts;
+  }
+
+  /** A new machine, whose node asks the members for their cluster. `options.founders` must be set. */
+  addHost(nodeId: NodeId): SimHost {
+    const host = this.#createHost(nodeId);
+    host.joins = true;
+    this.#hosts.push(host);
+    return host;
   }
 
   /** Absent until the cluster has had a leader. */

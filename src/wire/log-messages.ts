@@ -363,6 +363,10 @@ export interface OffsetsResponse {
 
 export interface LocateRequest {
   readonly offset: number;
+  /** Also read the record, and answer with each step of the lookup. */
+  readonly explain?: boolean | undefined;
+  /** With `explain`, in place of the offset: the first record stamped at or after this time. */
+  readonly atTimestamp?: number | undefined;
 }
 
 export interface LocateResponse {
@@ -377,6 +381,19 @@ export interface LocateResponse {
   readonly file: string;
   readonly position: number;
   readonly length: number;
+  /** With `explain`: the record that was found. After compaction it may be a later one. */
+  readonly offset?: number | undefined;
+  readonly steps: readonly WireLookupStep[];
+}
+
+/** One thing that a node did to find a record. */
+export interface WireLookupStep {
+  /** segment | index | frame | record */
+  readonly stage: string;
+  /** For people: the wording may change. */
+  readonly text: string;
+  /** Bytes that it read from a file; 0: it worked in memory. */
+  readonly readBytes: number;
 }
 
 export interface EntryRequest {

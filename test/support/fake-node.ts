@@ -268,6 +268,10 @@ export class FakeNode implements NodeApi {
     return bytes && { totalBytes: bytes.length, bytes: bytes.subarray(position) };
   }
 
+  explain(): Promise<never> {
+    return Promise.reject(new LogError("UNAVAILABLE", "this node has no files to search"));
+  }
+
   async locate(offset: Offset): Promise<RecordLocation> {
     const committed = this.frames.slice(0, this.committed);
     const at = committed.findIndex(

@@ -34,6 +34,14 @@ export interface OperationRecord {
   readonly label: string;
 }
 
+/** An operation that has finished: a change, or a read of bytes. */
+export interface FinishedOperation {
+  readonly kind: OperationKind;
+  readonly path: string;
+  /** `512+88` of a read or a write, `to 512` of a truncation. */
+  readonly detail: string | undefined;
+}
+
 export type BoundarySide = "before" | "after";
 
 /** One process that uses the disk. Its calls are ignored after its end. */
@@ -99,6 +107,7 @@ class LabelledRecord implements OperationRecord {
 /** Numbers and delays all operations of a disk, and applies faults and stops. */
 export class Operations {
   readonly faults = new Faults();
+  observer: ((operation: FinishedOperation) => void) | undefined;
   readonly #timing: Timing | undefined;
   #count: number;
   readonly #records: OperationRecord[] = [];
@@ -144,7 +153,7 @@ export class Operations {
     await this.#delay(operation.kind, fault);
     if (!by.alive || this.#frozen || fault?.effect === "hang") return never();
     if (fault?.effect === "fail") throw failure(operation, fault);
-    return operation.finish();
+    return this.#finish(operation);
   }
 
   async change<T>(by: Incarnation, operation: Operation<T>): Promise<T> {
@@ -167,7 +176,14 @@ export class Operations {
     await this.#delay(operation.kind, fault);
     if (!by.alive || this.#frozen || fault?.effect === "hang") return never();
     if (fault?.effect === "fail") throw failure(operation, fault);
-    return operation.finish();
+    return this.#finish(operation);
+  }
+
+  #finish<T>(operation: Operation<T>): T {
+    const result = operation.finish();
+    const { kind, path, detail } = operation;
+    this.observer?.({ kind, path, detail: detail?.() });
+    return result;
   }
 
   #record(operation: Operation<unknown>): OperationRecord {

@@ -4,6 +4,7 @@ import { ALL_LOST, type CrashPolicy, randomFates } from "./fate.ts";
 import {
   type BoundarySide,
   type Fault,
+  type FinishedOperation,
   type Incarnation,
   type OperationRecord,
   Operations,
@@ -89,6 +90,11 @@ export class SimDisk {
   /** The same at the first operation whose label matches. */
   stopAtOperation(pattern: RegExp, side: BoundarySide): Promise<OperationRecord> {
     return this.#operations.stopAt(({ label }) => pattern.test(label), side);
+  }
+
+  /** Tells `observer` of every operation when it has finished. */
+  observe(observer: (operation: FinishedOperation) => void): void {
+    this.#operations.observer = observer;
   }
 
   /** Adds a fault for later operations. */

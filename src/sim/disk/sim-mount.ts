@@ -218,6 +218,8 @@ class SimFile implements File {
     return this.#disk.operations.read(this.#owner, {
       kind: "read",
       path: this.path,
+      detail: () =>
+        `${position}+${Math.max(0, Math.min(into.length, this.#inode.size - position))}`,
       finish: () => this.#inode.read(into, position),
     });
   }

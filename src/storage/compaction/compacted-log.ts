@@ -1,3 +1,4 @@
+import type { LookupTrail } from "../lookup-trail.ts";
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
@@ -183,9 +184,9 @@ export class CompactedLog {
   }
 
   /** Finds the frame with the first record from `offset` on; absent: there is none here. */
-  async locate(offset: Offset): Promise<RecordLocation | undefined> {
+  async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation | undefined> {
     const { files } = this.#manifest;
-    const found = await this.#firstFrames(files, offset, 1);
+    const found = await this.#firstFrames(files, offset, 1, trail);
     return found && locationOf(files[found.at] as CompactedFile, found.frames);
   }
 
@@ -193,12 +194,16 @@ export class CompactedLog {
    * Finds the first record stamped at or after `timestamp`, beginning with the file for offset
    * `from`; absent: there is none here.
    */
-  async locateTime(timestamp: number, from = 0 as Offset): Promise<Offset | undefined> {
+  async locateTime(
+    timestamp: number,
+    from = 0 as Offset,
+    trail?: LookupTrail,
+  ): Promise<Offset | undefined> {
     this.#checkManifestIsKnown();
     const { files } = this.#manifest;
     for (const file of files.slice(firstEndingAfter(files, from))) {
       if (file.lastTimestamp < timestamp) continue;
-      return this.#using(file, (opened) => this.#reader.locateTime(opened, file, timestamp));
+      return this.#using(file, (opened) => this.#reader.locateTime(opened, file, timestamp, trail));
     }
     return undefined;
   }
@@ -368,12 +373,14 @@ export class CompactedLog {
     files: readonly CompactedFile[],
     from: Offset,
     maxBytes: number,
+    trail?: LookupTrail,
   ): Promise<{ readonly at: number; readonly frames: CompactedFrames } | undefined> {
     this.#checkManifestIsKnown();
     for (let at = firstEndingAfter(files, from); at < files.length; at++) {
       const file = files[at] as CompactedFile;
+      trail?.note("segment", `compacted segment ${at + 1} of ${files.length} ends after ${from}`);
       const frames = await this.#using(file, (opened) =>
-        this.#reader.read(opened, file, from, maxBytes),
+        this.#reader.read(opened, file, from, maxBytes, undefined, trail),
       );
       if (frames !== undefined) return { at, frames };
     }

@@ -18,6 +18,7 @@ import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
 import type { EntryId } from "../../raft/types.ts";
 import { FAULT_WORDS } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
+import type { LookupTrail } from "../lookup-trail.ts";
 import type { FrameRun, RecordLocation } from "../types.ts";
 import {
   COMPACTED_FOOTER_BYTES,
@@ -89,13 +90,14 @@ export class CompactedLogReader {
     from: Offset,
     maxBytes: number,
     next?: LogIndex,
+    trail?: LookupTrail,
   ): Promise<CompactedFrames | undefined> {
-    const start = await this.#placeBefore(opened, file, from, next);
+    const start = await this.#placeBefore(opened, file, from, next, trail);
     const isWanted = (view: DataView, at: number) =>
       next === undefined
         ? headerBaseOffsetAt(view, at) + headerRecordCountAt(view, at) > from
         : headerIndexAt(view, at) >= next;
-    const found = await readFrames(opened, file, start, maxBytes, isWanted);
+    const found = await readFrames(opened, file, start, maxBytes, isWanted, trail);
     if (found !== undefined) this.#remember(file, found);
     return found;
   }
@@ -105,10 +107,18 @@ export class CompactedLogReader {
     opened: ReadableFile,
     file: IndexedFile,
     timestamp: number,
+    trail?: LookupTrail,
   ): Promise<Offset | undefined> {
-    const before = await this.indexEntries.floor(opened, file, "timestamp", timestamp - 1);
+    const before = await this.indexEntries.floor(opened, file, "timestamp", timestamp - 1, trail);
     const isLater = (view: DataView, at: number) => headerTimestampAt(view, at) >= timestamp;
-    const found = await readFrames(opened, file, before ?? firstIn(file), MIN_READ_BYTES, isLater);
+    const found = await readFrames(
+      opened,
+      file,
+      before ?? firstIn(file),
+      MIN_READ_BYTES,
+      isLater,
+      trail,
+    );
     const [bytes] = found?.run.chunks ?? [];
     return bytes && headerBaseOffsetAt(viewOf(bytes), 0);
   }
@@ -125,11 +135,15 @@ export class CompactedLogReader {
     file: IndexedFile,
     from: Offset,
     next: LogIndex | undefined,
+    trail?: LookupTrail,
   ): Promise<Place> {
     const cursor = this.#cursors.get(`${file.name} ${from}`);
-    if (cursor !== undefined && (next === undefined || cursor.after < next)) return cursor;
+    if (cursor !== undefined && (next === undefined || cursor.after < next)) {
+      trail?.note("index", "an earlier read ended at this offset, so its place is known");
+      return cursor;
+    }
     const atMost = next === undefined ? from : from - 1;
-    return (await this.indexEntries.floor(opened, file, "offset", atMost)) ?? firstIn(file);
+    return (await this.indexEntries.floor(opened, file, "offset", atMost, trail)) ?? firstIn(file);
   }
 
   #remember(file: IndexedFile, { end, nextOffset, run }: CompactedFrames): void {
@@ -152,13 +166,16 @@ async function readFrames(
   start: Place,
   maxBytes: number,
   wanted: Wanted,
+  trail?: LookupTrail,
 ): Promise<CompactedFrames | undefined> {
+  trail?.note("frame", `walk from frame to frame, from byte ${start.position} on`);
   let place = start;
   let size = Math.max(maxBytes, MIN_READ_BYTES) + INDEX_ENTRY_INTERVAL_BYTES;
   while (place.position < file.frameBytes) {
     const { position } = place;
     const bytes = Buffer.allocUnsafeSlow(Math.min(size, file.frameBytes - position));
     const filled = await opened.read(bytes, position);
+    trail?.read("frame", opened.path, position, filled);
     if (filled < bytes.length)
       throw new FileCorruption(opened.path, position + filled, "the file ends too early");
     const whole = position + filled === file.frameBytes;
@@ -344,13 +361,17 @@ class IndexEntryLookup {
     file: IndexedFile,
     key: "offset" | "timestamp",
     target: number,
+    trail?: LookupTrail,
   ): Promise<CompactedIndexEntry | undefined> {
+    trail?.note("index", `${file.name} has a sparse index: binary search in ${file.rows} entries`);
+    const watched = trail?.watch("index", opened) ?? opened;
     let low = 0;
     let high = file.rows;
     let found: CompactedIndexEntry | undefined;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const indexEntry = await this.#indexEntry(opened, file, middle);
+      const indexEntry = await this.#indexEntry(watched, file, middle);
+      trail?.compared("index", `the frame at byte ${indexEntry.position}`, key, indexEntry[key]);
       if (indexEntry[key] <= target) {
         found = indexEntry;
         low = middle + 1;

@@ -11,6 +11,7 @@ import {
   viewOf,
 } from "../../common/frame.ts";
 import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
+import type { LookupTrail } from "../lookup-trail.ts";
 import type { FaultyEntry, FrameRun } from "../types.ts";
 import type { IndexEntry } from "./index-entry.ts";
 import { IndexEntryCorruption, type IndexEntryPages } from "./index-pages.ts";
@@ -60,22 +61,35 @@ export class FrameReader {
   }
 
   /** As `WriteAheadLog.read`. */
-  read(from: LogIndex, maxBytes: number, upTo: LogIndex): FrameRun | Promise<FrameRun> {
+  read(
+    from: LogIndex,
+    maxBytes: number,
+    upTo: LogIndex,
+    trail?: LookupTrail,
+  ): FrameRun | Promise<FrameRun> {
     const { start, tail, terms, cache } = this.#contents;
     if (from <= start.last.index) return Promise.reject(this.#contents.trimmedError());
     const last = Math.min(upTo, tail.last.index) as LogIndex;
-    if (last >= from)
-      return cache.read(from, maxBytes, last) ?? this.#readDisk(from, maxBytes, last);
+    if (last >= from) {
+      const cached = cache.read(from, maxBytes, last);
+      if (cached !== undefined) trail?.note("frame", "the frame is recent, and still in memory");
+      return cached ?? this.#readDisk(from, maxBytes, last, trail);
+    }
     const index = Math.min(from - 1, tail.last.index) as LogIndex;
     const prevChain = this.#contents.chainAt(index) ?? 0;
     const before = { index, term: terms.termAt(index) };
     return { first: from, last: before, prevChain, chunks: [], byteLength: 0 };
   }
 
-  async #readDisk(from: LogIndex, maxBytes: number, upTo: LogIndex): Promise<FrameRun> {
+  async #readDisk(
+    from: LogIndex,
+    maxBytes: number,
+    upTo: LogIndex,
+    trail?: LookupTrail,
+  ): Promise<FrameRun> {
     const { cache, segments, cuts } = this.#contents;
     const last = Math.min(upTo, cache.firstIndex - 1) as LogIndex;
-    const reading = this.readSegment(segments.holding(from), from, maxBytes, last);
+    const reading = this.readSegment(segments.holding(from), from, maxBytes, last, trail);
     try {
       const run = await reading;
       if (cuts === this.#contents.cuts) return run;
@@ -85,7 +99,7 @@ export class FrameReader {
       if (!cut || this.#halt.stopped) throw thrown;
     }
     // A suffix was cut meanwhile, and what was read may have been part of it.
-    return this.read(from, maxBytes, upTo);
+    return this.read(from, maxBytes, upTo, trail);
   }
 
   /**
@@ -97,6 +111,7 @@ export class FrameReader {
     from: LogIndex,
     maxBytes: number,
     upTo: LogIndex,
+    trail?: LookupTrail,
   ): Promise<FrameRun> {
     const { faults, segments } = this.#contents;
     for (;;) {
@@ -107,7 +122,7 @@ export class FrameReader {
       const { cuts, repairs } = this.#contents;
       let found: FaultyEntry | undefined;
       try {
-        const read = await this.lookUp(() => this.#readFile(segment, from, maxBytes, last));
+        const read = await this.lookUp(() => this.#readFile(segment, from, maxBytes, last, trail));
         if ("chunks" in read) return read;
         found = read;
       } catch (thrown) {
@@ -154,12 +169,16 @@ export class FrameReader {
     first: LogIndex,
     maxBytes: number,
     upTo: LogIndex,
+    trail?: LookupTrail,
   ): Promise<FrameRun | FaultyEntry> {
     const last = Math.min(upTo, segment.lastIndex) as LogIndex;
     assert(first <= last, "a run holds at least one frame");
-    const start = await this.#startOf(segment, first, last);
+    const start = await this.#startOf(segment, first, last, trail);
+    if (segment.sealed && segment.storedBytes !== undefined)
+      trail?.note("frame", "the file is compressed: a read inflates the blocks with its bytes");
     const { position, term, chain } = start.indexEntry;
-    return this.#files.pool.use(this.#files.logPath(segment.stem), async (file) => {
+    return this.#files.pool.use(this.#files.logPath(segment.stem), async (opened) => {
+      const file = trail?.watch("frame", opened) ?? opened;
       const available = start.end - position;
       let bytes = Buffer.allocUnsafeSlow(Math.min(Math.max(maxBytes, MIN_READ_BYTES), available));
       let filled = await file.read(bytes, position);
@@ -180,7 +199,12 @@ export class FrameReader {
     });
   }
 
-  async #startOf(segment: Segment, first: LogIndex, last: LogIndex): Promise<RunStart> {
+  async #startOf(
+    segment: Segment,
+    first: LogIndex,
+    last: LogIndex,
+    trail?: LookupTrail,
+  ): Promise<RunStart> {
     const before = first === segment.firstIndex ? undefined : ((first - 1) as LogIndex);
     const { prevChain } = segment.start;
     if (!segment.sealed) {
@@ -192,9 +216,9 @@ export class FrameReader {
         end: end.position + end.length,
       };
     }
-    const indexEntry = await this.#indexEntries.indexEntry(segment, first);
+    const indexEntry = await this.#indexEntries.indexEntry(segment, first, trail);
     if (before === undefined) return { indexEntry, prevChain, end: segment.frameBytes };
-    const { chain } = await this.#indexEntries.indexEntry(segment, before);
+    const { chain } = await this.#indexEntries.indexEntry(segment, before, trail);
     return { indexEntry, prevChain: chain, end: segment.frameBytes };
   }
 }

@@ -1,5 +1,6 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { viewOf } from "../../common/frame.ts";
+import type { LookupTrail } from "../lookup-trail.ts";
 import { INDEX_ENTRY_BYTES } from "./index-entry.ts";
 import * as indexEntries from "./index-entry.ts";
 import type { SealedSegment } from "./sealed-segment.ts";
@@ -73,9 +74,13 @@ export class IndexEntryPages {
     return this.#versions.get(segment.stem) ?? 0;
   }
 
-  async indexEntry(segment: SealedSegment, index: LogIndex): Promise<indexEntries.IndexEntry> {
+  async indexEntry(
+    segment: SealedSegment,
+    index: LogIndex,
+    trail?: LookupTrail,
+  ): Promise<indexEntries.IndexEntry> {
     const at = index - segment.firstIndex;
-    const page = await this.#page(segment, Math.floor(at / PAGE_INDEX_ENTRIES));
+    const page = await this.#page(segment, Math.floor(at / PAGE_INDEX_ENTRIES), trail);
     return this.#indexEntryAt(page, at % PAGE_INDEX_ENTRIES);
   }
 
@@ -122,14 +127,18 @@ export class IndexEntryPages {
     segment: SealedSegment,
     key: IndexEntryKey,
     target: number,
+    trail?: LookupTrail,
   ): Promise<LogIndex | undefined> {
     if (this.#bounds.get(segment.stem) === undefined) {
-      const guessed = await this.#page(segment, guessPage(segment, key, target));
-      if (this.#settles(guessed, key, target)) return this.#floorIn(guessed, key, target);
+      const guess = guessPage(segment, key, target);
+      trail?.note("index", `if ${key}s grow evenly, page ${guess + 1} of the index has it`);
+      const guessed = await this.#page(segment, guess, trail);
+      if (this.#settles(guessed, key, target)) return this.#floorIn(guessed, key, target, trail);
+      trail?.note("index", "it is not on that page, so the node notes where each page begins");
     }
-    const bounds = await this.#boundsFor(segment, key, target);
-    const page = await this.#page(segment, bounds.pageOf(key, target));
-    return this.#floorIn(page, key, target);
+    const bounds = await this.#boundsFor(segment, key, target, trail);
+    const page = await this.#page(segment, bounds.pageOf(key, target), trail);
+    return this.#floorIn(page, key, target, trail);
   }
 
   /** Whether this page holds the entry that is searched, and the one after it. */
@@ -142,23 +151,33 @@ export class IndexEntryPages {
   }
 
   /** Where the pages of `segment` begin. One survey at a time, because each needs much memory. */
-  #boundsFor(segment: SealedSegment, key: IndexEntryKey, target: number): Promise<PageBounds> {
+  #boundsFor(
+    segment: SealedSegment,
+    key: IndexEntryKey,
+    target: number,
+    trail?: LookupTrail,
+  ): Promise<PageBounds> {
     const known = this.#bounds.get(segment.stem);
     if (known !== undefined) return Promise.resolve(known);
     const bounds = this.#surveyed.then(
-      () => this.#bounds.get(segment.stem) ?? this.#survey(segment, key, target),
+      () => this.#bounds.get(segment.stem) ?? this.#survey(segment, key, target, trail),
     );
     this.#surveyed = bounds.catch(() => undefined);
     return bounds;
   }
 
   /** Reads every index entry; keeps where pages begin, and the pages that the search needs. */
-  async #survey(segment: SealedSegment, key: IndexEntryKey, target: number): Promise<PageBounds> {
+  async #survey(
+    segment: SealedSegment,
+    key: IndexEntryKey,
+    target: number,
+    trail?: LookupTrail,
+  ): Promise<PageBounds> {
     const epoch = this.#epoch;
     const bounds = new PageBounds(pagesOf(segment));
     for (let from = 0; from < bounds.pages; from += SURVEY_PAGES) {
       const to = Math.min(bounds.pages, from + SURVEY_PAGES) - 1;
-      const piece = await this.#load(segment, from, to);
+      const piece = await this.#load(segment, from, to, trail);
       for (let at = 0; at < piece.count; at += PAGE_INDEX_ENTRIES)
         bounds.add(this.#indexEntryAt(piece, at));
       const found = bounds.pageOf(key, target);
@@ -169,9 +188,19 @@ export class IndexEntryPages {
     return bounds;
   }
 
-  #floorIn(page: Page, key: IndexEntryKey, target: number): LogIndex | undefined {
-    const inPage = lastAtMost(page.count, (row) => this.#indexEntryAt(page, row)[key], target);
-    const at = page.number * PAGE_INDEX_ENTRIES + inPage;
+  #floorIn(
+    page: Page,
+    key: IndexEntryKey,
+    target: number,
+    trail?: LookupTrail,
+  ): LogIndex | undefined {
+    trail?.note("index", `binary search in page ${page.number + 1} of ${pagesOf(page.segment)}`);
+    const keyAt = (row: number): number => {
+      const found = this.#indexEntryAt(page, row);
+      trail?.compared("index", `entry ${found.index}`, key, found[key]);
+      return found[key];
+    };
+    const at = page.number * PAGE_INDEX_ENTRIES + lastAtMost(page.count, keyAt, target);
     return at < 0 ? undefined : ((page.segment.firstIndex + at) as LogIndex);
   }
 
@@ -212,10 +241,10 @@ export class IndexEntryPages {
     return indexEntries.readIndexEntry(view, byte, segment.start);
   }
 
-  #page(segment: SealedSegment, number: number): Promise<Page> {
+  #page(segment: SealedSegment, number: number, trail?: LookupTrail): Promise<Page> {
     const key = pageKey(segment, number);
     const cached = this.#pages.get(key);
-    const page = cached ?? this.#load(segment, number);
+    const page = cached ?? this.#load(segment, number, number, trail);
     if (cached === undefined) page.catch(() => this.#pages.delete(key));
     this.#use(key, page);
     return page;
@@ -230,7 +259,12 @@ export class IndexEntryPages {
   }
 
   /** Pages number..to in one read. */
-  async #load(segment: SealedSegment, number: number, to = number): Promise<Page> {
+  async #load(
+    segment: SealedSegment,
+    number: number,
+    to = number,
+    trail?: LookupTrail,
+  ): Promise<Page> {
     const file = this.#files.indexPath(segment.stem);
     const first = segment.firstIndex + number * PAGE_INDEX_ENTRIES;
     const count = Math.min((to - number + 1) * PAGE_INDEX_ENTRIES, segment.lastIndex - first + 1);
@@ -243,6 +277,7 @@ export class IndexEntryPages {
       if (await this.#files.exists(file)) throw thrown;
       return 0;
     });
+    trail?.read("index", file, position, filled);
     if (filled < bytes.length)
       throw new IndexEntryCorruption(
         segment,

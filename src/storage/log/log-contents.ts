@@ -3,6 +3,7 @@ import { countHolding } from "../../common/binary-search.ts";
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { FrameBlock } from "../../common/frame.ts";
+import type { LookupTrail } from "../lookup-trail.ts";
 import type { FaultyEntry, LogEnd, LogStart, LogTail } from "../types.ts";
 import { startBehind, tailBehind } from "./log-tail.ts";
 import type { SealedSegment } from "./sealed-segment.ts";
@@ -285,8 +286,9 @@ export class SegmentList {
   }
 
   /** The segment that holds the record at `offset`. */
-  holdingOffset(offset: number): Segment | undefined {
-    return this.#segments[segmentHolding(this.#segments, offset)];
+  holdingOffset(offset: number, trail?: LookupTrail): Segment | undefined {
+    const segments = this.#segments;
+    return segments[segmentHolding(trail?.watchSegments(segments) ?? segments, offset)];
   }
 
   /** The first segment, of those that end at entry `from` or later, stamped up to `timestamp`. */

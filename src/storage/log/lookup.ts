@@ -15,6 +15,7 @@ import {
 } from "../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES } from "../../common/limits.ts";
 import { corruptionAt } from "../disk/corruption.ts";
+import type { LookupTrail } from "../lookup-trail.ts";
 import type { FrameRun, RecordLocation } from "../types.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import type { IndexEntryKey, IndexEntryPages } from "./index-pages.ts";
@@ -46,15 +47,16 @@ export class Lookup {
   }
 
   /** As `WriteAheadLog.locate`. */
-  locate(offset: Offset): Promise<RecordLocation> {
+  locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
     const { segments } = this.#contents;
     return this.#reader.lookUp(async () => {
       if (offset < (segments.first?.baseOffset ?? 0)) throw this.#contents.trimmedError();
-      const segment = segments.holdingOffset(offset);
+      const segment = segments.holdingOffset(offset, trail);
       assert(segment !== undefined, `offset ${offset} is asked of a log that does not hold it`);
-      const index = await this.#floor(segment, "offset", offset);
+      trail?.note("segment", `${segment.stem}.log holds offset ${offset}`);
+      const index = await this.#floor(segment, "offset", offset, trail);
       assert(index !== undefined, "a segment begins with its base offset");
-      return this.#locationOf(segment, index);
+      return this.#locationOf(segment, index, trail);
     });
   }
 
@@ -87,13 +89,18 @@ export class Lookup {
   }
 
   /** As `WriteAheadLog.locateTime`. */
-  locateTime(timestamp: number, from: LogIndex): Promise<RecordLocation | undefined> {
+  locateTime(
+    timestamp: number,
+    from: LogIndex,
+    trail?: LookupTrail,
+  ): Promise<RecordLocation | undefined> {
     return this.#reader.lookUp(async () => {
       const segment = this.#contents.segments.reaching(timestamp, from);
       if (segment === undefined || segment.lastIndex < segment.firstIndex) return undefined;
-      const before = await this.#floor(segment, "timestamp", timestamp - 1);
+      const before = await this.#floor(segment, "timestamp", timestamp - 1, trail);
       const index = before === undefined ? segment.firstIndex : ((before + 1) as LogIndex);
-      return this.#locationOf(segment, index);
+      trail?.note("index", `entry ${index} is the first one that is not older`);
+      return this.#locationOf(segment, index, trail);
     });
   }
 
@@ -202,17 +209,24 @@ export class Lookup {
     return footer.nonData.map(({ index }) => index);
   }
 
-  #floor(segment: Segment, key: IndexEntryKey, target: number): Promise<LogIndex | undefined> {
-    if (segment.sealed) return this.#indexEntries.floor(segment, key, target);
-    return Promise.resolve(floorInMemory(segment, key, target));
+  #floor(
+    segment: Segment,
+    key: IndexEntryKey,
+    target: number,
+    trail?: LookupTrail,
+  ): Promise<LogIndex | undefined> {
+    if (segment.sealed) return this.#indexEntries.floor(segment, key, target, trail);
+    trail?.note("index", "the segment is not sealed, so its index is in memory: binary search");
+    return Promise.resolve(floorInMemory(segment, key, target, trail));
   }
 
-  async #locationOf(segment: Segment, at: LogIndex): Promise<RecordLocation> {
+  async #locationOf(segment: Segment, at: LogIndex, trail?: LookupTrail): Promise<RecordLocation> {
     const { offset: baseOffset, ...indexEntry } = segment.sealed
-      ? await this.#indexEntries.indexEntry(segment, at)
+      ? await this.#indexEntries.indexEntry(segment, at, trail)
       : segment.indexEntries.indexEntry(at);
     const { index, recordCount, term, timestamp, position, length } = indexEntry;
     const file = `${segment.stem}.log`;
+    trail?.note("index", `the index says: entry ${index} has ${length} bytes at byte ${position}`);
     return { index, baseOffset, recordCount, term, timestamp, file, position, length };
   }
 }
@@ -222,9 +236,14 @@ function floorInMemory(
   segment: OpenSegment,
   key: IndexEntryKey,
   target: number,
+  trail?: LookupTrail,
 ): LogIndex | undefined {
   const { indexEntries, firstIndex } = segment;
-  const keyAt = (at: number) => indexEntries.indexEntry((firstIndex + at) as LogIndex)[key];
+  const keyAt = (at: number): number => {
+    const found = indexEntries.indexEntry((firstIndex + at) as LogIndex);
+    trail?.compared("index", `entry ${found.index}`, key, found[key]);
+    return found[key];
+  };
   const position = lastAtMost(indexEntries.count, keyAt, target);
   return position < 0 ? undefined : ((firstIndex + position) as LogIndex);
 }

@@ -2,6 +2,7 @@ import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import { type EntryType, type Frame, FrameBlock } from "../../common/frame.ts";
 import type { EntryId, LogTerms } from "../../raft/types.ts";
+import type { LookupTrail } from "../lookup-trail.ts";
 import type { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type {
   FaultyEntry,
@@ -213,8 +214,13 @@ export class WriteAheadLog {
    * @throws LogError OFFSET_TRIMMED when `from` is at or before `start`.
    * @throws FatalError("corruption") naming file and byte.
    */
-  read(from: LogIndex, maxBytes: number, upTo: LogIndex): FrameRun | Promise<FrameRun> {
-    return this.#reader.read(from, maxBytes, upTo);
+  read(
+    from: LogIndex,
+    maxBytes: number,
+    upTo: LogIndex,
+    trail?: LookupTrail,
+  ): FrameRun | Promise<FrameRun> {
+    return this.#reader.read(from, maxBytes, upTo, trail);
   }
 
   /**
@@ -230,8 +236,8 @@ export class WriteAheadLog {
    * The entry that holds `offset`, which must be below the tail's nextOffset.
    * @throws LogError OFFSET_TRIMMED when it lies before `start`.
    */
-  locate(offset: Offset): Promise<RecordLocation> {
-    return this.#halt.guard(this.#lookup.locate(offset));
+  locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
+    return this.#halt.guard(this.#lookup.locate(offset, trail));
   }
 
   /** The place of the entry at `index`; absent when this log does not hold it. */
@@ -251,8 +257,12 @@ export class WriteAheadLog {
    * The first entry stamped at or after `timestamp`, from the segment of entry `from` on; absent
    * when there is none. Default: from the first segment on.
    */
-  locateTime(timestamp: number, from = 0 as LogIndex): Promise<RecordLocation | undefined> {
-    return this.#halt.guard(this.#lookup.locateTime(timestamp, from));
+  locateTime(
+    timestamp: number,
+    from = 0 as LogIndex,
+    trail?: LookupTrail,
+  ): Promise<RecordLocation | undefined> {
+    return this.#halt.guard(this.#lookup.locateTime(timestamp, from, trail));
   }
 
   /** Offset after the records of the entry at `index` (0: the log start offset). */

@@ -11,6 +11,7 @@ import {
 } from "../compaction/compacted-reader.ts";
 import { type CompactedRun, FileCorruption } from "../compaction/types.ts";
 import type { File } from "../disk/file-system.ts";
+import type { LookupTrail } from "../lookup-trail.ts";
 import type { RecordLocation, SegmentStatus } from "../types.ts";
 import type { BlockCache } from "./block-cache.ts";
 import { checkpointPosition, footerOf, MAX_CHECKPOINT_BYTES, objectFile } from "./remote-object.ts";
@@ -76,8 +77,8 @@ export class RemoteLog {
   }
 
   /** The entry that holds the record at `offset`. @throws as `read` */
-  async locate(offset: Offset): Promise<RecordLocation> {
-    const { segment, frames } = await this.#frames(offset, 1);
+  async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
+    const { segment, frames } = await this.#frames(offset, 1, undefined, trail);
     return locationOf({ name: segment.object }, frames);
   }
 
@@ -85,11 +86,15 @@ export class RemoteLog {
    * The first record stamped at or after `timestamp`, from the segment of entry `from` on; absent:
    * the store has none. @throws as `read`
    */
-  async locateTime(timestamp: number, from: LogIndex): Promise<Offset | undefined> {
+  async locateTime(
+    timestamp: number,
+    from: LogIndex,
+    trail?: LookupTrail,
+  ): Promise<Offset | undefined> {
     for (const segment of this.#segments()) {
       if (segment.lastIndex < from || segment.lastTimestamp < timestamp) continue;
-      const found = await this.#using(segment, (opened, file) =>
-        this.#reader.locateTime(opened, file, timestamp),
+      const found = await this.#using(segment, trail, (opened, file) =>
+        this.#reader.locateTime(opened, file, timestamp, trail),
       );
       if (found !== undefined) return found;
     }
@@ -143,11 +148,12 @@ export class RemoteLog {
     offset: Offset,
     maxBytes: number,
     next?: LogIndex,
+    trail?: LookupTrail,
   ): Promise<{ readonly segment: RemoteSegment; readonly frames: CompactedFrames }> {
     const segment = (next && this.#segmentWith(next)) ?? this.#holding(offset);
     assert(segment !== undefined, `offset ${offset} is read where the store does not hold it`);
-    const frames = await this.#using(segment, async (opened, file) => {
-      const found = await this.#reader.read(opened, file, offset, maxBytes, next);
+    const frames = await this.#using(segment, trail, async (opened, file) => {
+      const found = await this.#reader.read(opened, file, offset, maxBytes, next, trail);
       const { first, last } = found?.run ?? {};
       if (
         first === undefined ||
@@ -163,13 +169,15 @@ export class RemoteLog {
   /** Reads again from the store when something is corrupt: it may have been the cache. */
   async #using<T>(
     segment: RemoteSegment,
+    trail: LookupTrail | undefined,
     read: (opened: ReadableFile, file: IndexedFile) => Promise<T>,
   ): Promise<T> {
     this.#needStore();
     const { object } = segment;
+    trail?.note("segment", `the remote storage has it in ${object}; reads go through a cache`);
     for (let attempt = 1; ; attempt++)
       try {
-        const file = await this.#fileOf(segment);
+        const file = await this.#fileOf(segment, trail);
         return await read(this.#opened(object, checkpointPosition(file)), file);
       } catch (thrown) {
         if (!(thrown instanceof FileCorruption)) throw thrown;
@@ -180,11 +188,12 @@ export class RemoteLog {
       }
   }
 
-  async #fileOf(segment: RemoteSegment): Promise<IndexedFile> {
+  async #fileOf(segment: RemoteSegment, trail?: LookupTrail): Promise<IndexedFile> {
     const { object, bytes } = segment;
     const known = this.#files.get(object);
     if (known !== undefined) return known;
-    const footer = await footerOf(this.#opened(object, bytes), segment);
+    const opened = this.#opened(object, bytes);
+    const footer = await footerOf(trail?.watch("segment", opened) ?? opened, segment);
     const file = objectFile(object, bytes, footer);
     this.#files.set(object, file);
     for (const oldest of this.#files.keys()) {

@@ -115,9 +115,9 @@ export class Viewer {
     this.#beginLesson();
     const { shown } = this;
     this.nowMs = shown.atMs ?? (shown.source === "sandbox" ? SANDBOX_START_MS : 0);
-    const { rule, entry } = shown.source === "run" ? shown : {};
+    const { rule, entry } = shown;
     this.banner = rule === undefined ? undefined : { text: rule, isBroken: true };
-    this.selected = entry && { kind: "entry", ...entry };
+    this.selected = entry && selectionOf(entry.node, entry.index);
     this.#seenMs = this.nowMs;
     this.isPlaying = shown.atMs === undefined && !prefersStill();
     if (shown.source === "sandbox" || shown.source === "run") {
@@ -328,7 +328,7 @@ export class Viewer {
     this.seek(violation.timeMs);
     const { index, node = new Moment(this.history, this.nowMs).leader } = violation;
     if (node === undefined || this.selected !== undefined) return;
-    this.select(index === undefined ? { kind: "node", node } : { kind: "entry", node, index });
+    this.select(selectionOf(node, index));
   }
 
   #forked(scenario: Scenario): void {
@@ -337,6 +337,10 @@ export class Viewer {
     this.#seenMs = this.nowMs;
     history.pushState(null, "", this.address());
   }
+}
+
+function selectionOf(node: string, index: number | undefined): Selection {
+  return index === undefined ? { kind: "node", node } : { kind: "entry", node, index };
 }
 
 export function prefersStill(): boolean {

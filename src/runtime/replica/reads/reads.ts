@@ -1,10 +1,12 @@
 import { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
+import { timeText } from "../../../common/event-text.ts";
 import type { Scheduler } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
 import type { TimePeriod } from "../../../common/time-period.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
+import { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 import { MAX_SKEW_MS } from "../log-time.ts";
@@ -12,7 +14,9 @@ import { RunDecrypter } from "../encryption.ts";
 import type {
   CallOptions,
   Consistency,
+  ExplainedLookup,
   LogOffsets,
+  LookupTarget,
   ReadAnswer,
   ReadOptions,
   StoredEntry,
@@ -66,21 +70,49 @@ export class LogReader {
     };
   }
 
-  async offsetAtTime(timestamp: number): Promise<Offset> {
+  async offsetAtTime(timestamp: number, trail?: LookupTrail): Promise<Offset> {
     // A client that asks for what was written just now may have a clock that is a little ahead.
     const nowMs = this.#context.clock.wallMs() + MAX_SKEW_MS;
-    const found = await this.#source.offsetAtTime(timestamp, nowMs, this.#context.state.periods);
+    const { periods } = this.#context.state;
+    const found = await this.#source.offsetAtTime(timestamp, nowMs, periods, trail);
     const { highWatermark } = this.#context.state;
     return Offset(Math.min(Math.max(found ?? highWatermark, this.logStartOffset), highWatermark));
   }
 
   /** @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE */
-  async locate(offset: Offset): Promise<RecordLocation> {
+  async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
     await this.#pass("local", {});
     return this.#retried(() => {
       // No record has the high watermark's offset yet: one past it is refused as `read` would.
       this.#checkRange(Offset(offset < this.#context.state.highWatermark ? offset : offset + 1));
-      return this.#source.locate(offset);
+      return this.#source.locate(offset, trail);
+    });
+  }
+
+  /** As `NodeApi.explain`. */
+  async explain(target: LookupTarget): Promise<ExplainedLookup> {
+    const trail = new LookupTrail();
+    const wanted =
+      "offset" in target ? target.offset : await this.#recordAtTime(target.timestamp, trail);
+    const location = await this.locate(wanted, trail);
+    const { index, baseOffset, recordCount } = location;
+    await this.#source.readLocated(index, trail);
+    const offset = Offset(Math.max(wanted, baseOffset));
+    if (offset > wanted) trail.note("record", `compaction removed offset ${wanted}`);
+    trail.note(
+      "record",
+      `the checksum of entry ${index} is right; offset ${offset} is record ` +
+        `${offset - baseOffset + 1} of ${recordCount} in its batch`,
+    );
+    return { ...location, offset, steps: trail.steps };
+  }
+
+  /** @throws LogError OFFSET_BEYOND_END when all records are older */
+  async #recordAtTime(timestamp: number, trail: LookupTrail): Promise<Offset> {
+    const offset = await this.offsetAtTime(timestamp, trail);
+    if (offset < this.#context.state.highWatermark) return offset;
+    throw new LogError("OFFSET_BEYOND_END", `no record is of ${timeText(timestamp)} or later`, {
+      hint: "give an earlier time",
     });
   }
 
@@ -464,12 +496,19 @@ export class RecordSource {
   }
 
   /** The entry that holds `offset`, or the next one if compaction dropped it. */
-  async locate(offset: Offset): Promise<RecordLocation> {
+  async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
     const prefix = this.#prefix;
-    if (this.#isRemote(offset)) return this.#remote.locate(offset);
-    if (prefix === undefined || offset >= this.#log.logStartOffset) return this.#log.locate(offset);
-    const found = await this.#intactPrefix(() => prefix.locate(offset));
-    return found ?? this.#log.locate(this.#log.logStartOffset);
+    const log = this.#log;
+    if (this.#isRemote(offset)) return this.#remote.locate(offset, trail);
+    if (prefix === undefined || offset >= log.logStartOffset) return log.locate(offset, trail);
+    const found = await this.#intactPrefix(() => prefix.locate(offset, trail));
+    return found ?? log.locate(log.logStartOffset, trail);
+  }
+
+  /** Reads the frame that `locate` has found. Before the log's start, `locate` has read it. */
+  async readLocated(index: LogIndex, trail: LookupTrail): Promise<void> {
+    if (index <= this.#log.start.last.index) return;
+    await this.#intact(index, () => this.#log.read(index, 1, index, trail));
   }
 
   /**
@@ -480,6 +519,7 @@ export class RecordSource {
     timestamp: number,
     nowMs: number,
     periods: readonly TimePeriod[],
+    trail?: LookupTrail,
   ): Promise<Offset | undefined> {
     const log = this.#log;
     const { start } = log;
@@ -490,20 +530,25 @@ export class RecordSource {
     const inLog = log.segments().filter(({ firstIndex, lastIndex }) => firstIndex <= lastIndex);
     const segment = segmentAtTime([...inPrefix, ...inLog], periods, timestamp, nowMs);
     if (segment === undefined) return undefined;
+    trail?.note(
+      "segment",
+      `each segment's last time is in memory; ${segment.file} is the first that is not older: ` +
+        timeText(segment.lastTimestamp),
+    );
     // An older record may match better.
     if (remote !== undefined && segment === inLog[0]) this.#needAllBefore(log.logStartOffset);
     if (prefix !== undefined && inPrefix.includes(segment)) {
       const { baseOffset } = segment;
-      const found = await this.#intactPrefix(() => prefix.locateTime(timestamp, baseOffset));
+      const found = await this.#intactPrefix(() => prefix.locateTime(timestamp, baseOffset, trail));
       if (found !== undefined && found < log.logStartOffset) return found;
     }
     if (remote !== undefined && inPrefix.includes(segment)) {
-      const found = await remote.locateTime(timestamp, segment.firstIndex);
+      const found = await remote.locateTime(timestamp, segment.firstIndex, trail);
       if (found !== undefined) return found;
     }
-    const located = await log.locateTime(timestamp, segment.firstIndex);
+    const located = await log.locateTime(timestamp, segment.firstIndex, trail);
     // The record may have moved from the log to the compacted log during the search.
-    if (start !== log.start) return this.offsetAtTime(timestamp, nowMs, periods);
+    if (start !== log.start) return this.offsetAtTime(timestamp, nowMs, periods, trail);
     return located?.baseOffset;
   }
 

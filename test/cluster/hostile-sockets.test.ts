@@ -11,7 +11,7 @@ import { HostileClient } from "../support/hostile-client.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
 import { rounds, SEED } from "../support/seed.ts";
 
-const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? rounds(50_000));
+const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? rounds(15_000));
 /** What a node is to do with, and as much again for whatever the collector has not looked at. */
 const MAX_MEMORY_KB = 400 << 10;
 

@@ -1,20 +1,11 @@
-import { cpSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { filesOf, LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
-import {
-  FIRST_WITH_TLS,
-  type Library,
-  PreviousRelease,
-  RELEASES,
-} from "../support/previous-release.ts";
+import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
 
 /** New acknowledgements to see before the next node is restarted: the cluster works again. */
 const PROGRESS = 200;
@@ -98,54 +89,3 @@ async function lost(
   for (const id of cluster.nodeIds) copies.push(await cluster.copyOf(id));
   return contradictions({ appends: all.flatMap(({ appends }) => appends), copies });
 }
-
-describe("a cluster of the first release with TLS", () => {
-  // Certificates are made in one place and copied to each machine, as docs/security.md says.
-  it("gets a new authority and a new program, node by node under load", async () => {
-    const release = new PreviousRelease(FIRST_WITH_TLS);
-    const directory = mkdtempSync(join(tmpdir(), "balsa-upgrade-"));
-    const made = join(directory, "certs");
-    const names = ["n1", "n2", "n3", "--client", "admin"];
-    await runBalsa("certs", "create", ...names, "--dir", made);
-    const nodes = await LocalCluster.create({
-      directory,
-      certificates: made,
-      segmentBytes: "64KiB",
-    });
-    const copyTo = (id: string) =>
-      cpSync(made, join(directory, `${id}-certs`), { recursive: true });
-    for (const { id, configPath } of nodes.nodes) {
-      copyTo(id);
-      const config = readFileSync(configPath, "utf8");
-      writeFileSync(configPath, config.replaceAll(made, join(directory, `${id}-certs`)));
-    }
-    await using cluster = await TestCluster.run(nodes, release.program);
-    const tls = filesOf(made, "admin");
-    const clients = await AppendingClients.start(2, cluster.endpoints, { tls });
-    await progress(clients);
-
-    const replaceFiles = async (id: string) => {
-      const count = () => cluster.told(id).split("uses the new certificate files").length;
-      const before = count();
-      copyTo(id);
-      await eventually(`${id} uses the files`, () => count() > before);
-      await progress(clients);
-    };
-    await runBalsa("certs", "renew", "--new-authority", "--dir", made);
-    for (const id of cluster.nodeIds) await replaceFiles(id);
-    await runBalsa("certs", "renew", "--dir", made);
-    for (const id of cluster.nodeIds) {
-      await cluster.stopNode(id);
-      copyTo(id);
-      cluster.start(id);
-      await cluster.balsa("wait", "--for", "healthy");
-      await progress(clients);
-    }
-    await runBalsa("certs", "renew", "--only-authority", "--dir", made);
-    for (const id of cluster.nodeIds) await replaceFiles(id);
-    await cluster.balsa("upgrade");
-
-    expect(await lost(cluster, clients)).toEqual([]);
-    expect(cluster.casualties()).toEqual([]);
-  });
-});

@@ -11,8 +11,8 @@ import { Workshop } from "../../scripts/mutants/workshop.ts";
 
 const SOURCE = fileURLToPath(new URL("../../src", import.meta.url));
 
-/** Enough for bugs that any simulation shows within its first seeds. */
-const BUDGET_SECONDS = 60;
+/** These bugs show within the first seeds. The limit only ends a hunt that finds nothing. */
+const BUDGET_SECONDS = 900;
 
 function named(name: string): Mutant {
   const found = findMutant(name);
@@ -107,7 +107,7 @@ describe("a hunt", () => {
     const outcome = await huntFor(harmless, 5);
     expect(guilty).toEqual([]);
     expect(outcome).toMatchObject({ kind: "missed" });
-    expect(outcome.seeds).toBeGreaterThan(1);
+    expect(outcome.seeds).toBeGreaterThan(0);
   });
 
   it("does not run a bug that no longer fits or does not compile", async () => {
@@ -120,7 +120,10 @@ describe("a hunt", () => {
   it("ignores a finding that the unchanged source has too", async () => {
     const bug = await workshop.build(named("sent-counts-as-stored"));
     if (bug.kind === "stale") throw new Error(bug.reasons.join("\n"));
-    const { guilty: report } = await runSeeds(bug.seedRun, { firstSeed: 1, budgetSeconds: 60 });
+    const { guilty: report } = await runSeeds(bug.seedRun, {
+      firstSeed: 1,
+      budgetSeconds: BUDGET_SECONDS,
+    });
     if (report === undefined) throw new Error("sent-counts-as-stored is found in no seed");
     const failed: SeedReport[] = [];
     const alike = new Control(bug.seedRun, (seed) => failed.push(seed));

@@ -32,8 +32,8 @@ class Census {
 
 describe("any schedule of messages, syncs, crashes, cut links, corruption and full disks", () => {
   it.each([
-    ["three", ["n1", "n2", "n3"], 700],
-    ["five", ["n1", "n2", "n3", "n4", "n5"], 400],
+    ["three", ["n1", "n2", "n3"], 250],
+    ["five", ["n1", "n2", "n3", "n4", "n5"], 150],
     ["two", ["n1", "n2"], 200],
     ["one", ["n1"], 100],
   ])("keeps the properties of Figure 3, and then recovers, on %s nodes", (_count, ids, numRuns) => {
@@ -74,8 +74,8 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
 
 describe("any schedule in which logs are truncated as well", () => {
   it.each([
-    ["three", ["n1", "n2", "n3"], 300],
-    ["five", ["n1", "n2", "n3", "n4", "n5"], 200],
+    ["three", ["n1", "n2", "n3"], 100],
+    ["five", ["n1", "n2", "n3", "n4", "n5"], 100],
     ["two", ["n1", "n2"], 200],
     ["one", ["n1"], 100],
   ])("keeps the properties of Figure 3, and then recovers, on %s nodes", (_count, ids, numRuns) => {

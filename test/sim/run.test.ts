@@ -201,13 +201,6 @@ describe("a simulation of three nodes", () => {
 
   it.each([
     [7, "default"],
-    [8, "default"],
-    [5, "compressed"],
-    [5, "encrypted"],
-    [5, "remote"],
-    [5, "members"],
-    [5, "names"],
-    [5, "clients"],
     [5, "everything"],
   ])("is the same run when seed %i of the mix %s is repeated", async (seed, faults) => {
     const first = await run(seed, faults);

@@ -10,9 +10,6 @@ export const RELEASES = [
   { commit: "58ebfe4e", clusterVersion: 5 },
 ] as const;
 
-/** The first commit with TLS. */
-export const FIRST_WITH_TLS = "0061e84";
-
 /** What `import "balsa"` gives. An old release has only a part of it. */
 export type Library = typeof library;
 

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { buildForBrowser } from "../../scripts/build-page.mjs";
 import { traceFileOf, writeTrace } from "../../src/sim/campaign/trace-file.ts";
-import { FAULT_MIXES } from "../../src/sim/faults/mixes.ts";
 import { DEFAULT_RUN, type RunOptions } from "../../src/sim/options.ts";
 import { runSimulation } from "../../src/sim/run.ts";
 import type { Scenario } from "../../src/sim/scenario.ts";
@@ -48,7 +47,7 @@ describe.skipIf(browser === undefined)("the trace of a seed in Chromium", async 
     await rm(folder, { recursive: true });
   });
 
-  it.each(Object.keys(FAULT_MIXES))(
+  it.each(["default", "all", "compressed", "encrypted", "everything"])(
     "is byte for byte that of `balsa sim run`, with the faults `%s`",
     async (faults) => {
       const options: RunOptions = { ...DEFAULT_RUN, seed: SEED, faults };

@@ -1,3 +1,3 @@
-n1: exec node --max-semi-space-size=2 --single-threaded-gc --no-incremental-marking --heap-growing-percent=100 --v8-pool-size=1 --no-allocation-site-pretenuring dist/bin/balsa.js start --config cluster/n1.yaml
-n2: exec node --max-semi-space-size=2 --single-threaded-gc --no-incremental-marking --heap-growing-percent=100 --v8-pool-size=1 --no-allocation-site-pretenuring dist/bin/balsa.js start --config cluster/n2.yaml
-n3: exec node --max-semi-space-size=2 --single-threaded-gc --no-incremental-marking --heap-growing-percent=100 --v8-pool-size=1 --no-allocation-site-pretenuring dist/bin/balsa.js start --config cluster/n3.yaml
+n1: exec bin/balsa start --config cluster/n1.yaml
+n2: exec bin/balsa start --config cluster/n2.yaml
+n3: exec bin/balsa start --config cluster/n3.yaml

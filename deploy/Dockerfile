@@ -27,6 +27,5 @@ ENV BALSA_DATA_DIR=/data/log
 # Clients, peers, metrics and probes.
 EXPOSE 7101 7201 7301
 STOPSIGNAL SIGTERM
-# The flags save memory and CPU: docs/operating.md, "Memory".
-ENTRYPOINT ["node", "--max-semi-space-size=2", "--single-threaded-gc", "--no-incremental-marking", "--heap-growing-percent=100", "--v8-pool-size=1", "--no-allocation-site-pretenuring", "/balsa/dist/bin/balsa.js"]
+ENTRYPOINT ["node", "/balsa/dist/bin/balsa.js"]
 CMD ["start"]

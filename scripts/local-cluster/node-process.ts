@@ -1,6 +1,5 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
-import { V8_FLAGS } from "#dist/server/v8-flags.js";
 import { repositoryPath } from "./repository-path.ts";
 
 export const BALSA = repositoryPath("dist/bin/balsa.js");
@@ -25,7 +24,7 @@ export class NodeProcess {
     program: string = BALSA,
   ) {
     const log = openSync(logPath, "a");
-    const command = [...V8_FLAGS, ...nodeFlags, program, "start", "--config", configPath];
+    const command = [...nodeFlags, program, "start", "--config", configPath];
     // An open stdin: the node ends with this process, even if that is killed.
     const env = { ...process.env, BALSA_SUPERVISED: "1" };
     this.#child = spawn(process.execPath, command, { stdio: ["pipe", log, log], env });

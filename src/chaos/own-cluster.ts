@@ -5,7 +5,6 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { NodeId } from "../common/brand.ts";
 import type { TraceEvent } from "../common/trace.ts";
-import { V8_FLAGS } from "../server/v8-flags.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 import { type ChaosCluster, type ChaosNode, driverMs, type UnexpectedExit } from "./cluster.ts";
 import { DiskSwitches, SWITCH_VARIABLE } from "./disk-switch.ts";
@@ -183,7 +182,7 @@ class OwnNode {
     if (this.#child !== undefined) return;
     const config = configPath(this.#directory, this.#nodeId);
     const args = ["--import", SHIM, MAIN, "start", "--config", config, "--log-format", "json"];
-    const child = spawn(process.execPath, [...V8_FLAGS, ...args], {
+    const child = spawn(process.execPath, args, {
       // In its own process group a Ctrl-C in the terminal reaches only the driver.
       detached: true,
       // A supervised node ends when its stdin closes, even if the driver was killed.

@@ -1,20 +1,32 @@
-/**
- * The flags with which every node is started, also by the Procfile and the Dockerfile. V8 reads
- * them at its start only: a running process cannot set them.
+import { setFlagsFromString } from "node:v8";
+
+/*
+ * These flags are set in the running process, so they apply however it was started. That works
+ * only for those that V8 reads at each collection. It reads `--max-semi-space-size` and
+ * `--v8-pool-size` once, and may crash when its choice of threads changes (`--single-threaded-gc`).
  *
- * V8 starts a full collection for every 64 MB of message buffers, although the heap is small. To
- * mark such a heap at once costs less than in small steps and with helper threads. It would also
- * let the heap grow to four times what is in use. One thread compiles, not four, because each keeps
- * memory of its own. Without the last flag, V8 puts the objects of an append among the old ones as
- * soon as a few have lived through a collection, and only a full one frees them.
- *
- * Node does not start with a flag that it does not know. Node 20, 22 and 24 know these.
+ * No `MALLOC_*` variable is set: every node would need one, for a twentieth of its memory.
  */
-export const V8_FLAGS: readonly string[] = [
-  "--max-semi-space-size=2",
-  "--single-threaded-gc",
-  "--no-incremental-marking",
-  "--heap-growing-percent=100",
-  "--v8-pool-size=1",
-  "--no-allocation-site-pretenuring",
+const V8_FLAGS: readonly (readonly [flag: string, unlessGiven: RegExp])[] = [
+  // The young generation keeps the 1 or 2 MiB that it has at the start. V8 frees the buffers of
+  // messages when it collects it, so a larger one holds many more of them.
+  ["--semi-space-growth-factor=1", /semi.space/],
+  // V8 starts a full collection for every 64 MB of buffers. To mark the small heap at once costs
+  // less than in steps.
+  ["--no-incremental-marking", /incremental.marking/],
+  // Else the heap may grow to four times what is in use.
+  ["--heap-growing-percent=100", /heap.growing/],
+  // Else the objects of appends are made among the old ones once a few have lived through a
+  // collection, and only a full one frees them.
+  ["--no-allocation-site-pretenuring", /site.pretenuring/],
 ];
+
+/**
+ * Tunes the garbage collector for a process that is a node and nothing else. Call it before the
+ * node's modules are loaded. What the user has told Node.js about the same matter wins.
+ */
+export function setV8Flags(): void {
+  const given = [...process.execArgv, process.env["NODE_OPTIONS"]].join(" ");
+  for (const [flag, unlessGiven] of V8_FLAGS)
+    if (!unlessGiven.test(given)) setFlagsFromString(flag);
+}

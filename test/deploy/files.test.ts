@@ -7,7 +7,6 @@ import { describe, expect, it } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { EXIT } from "../../src/cli/failure.ts";
 import { type NodeConfig, resolveConfig } from "../../src/runtime/config/config.ts";
-import { V8_FLAGS } from "../../src/server/v8-flags.ts";
 import { composeEnvironments, type Environment, kubernetesEnvironments } from "./environments.ts";
 
 /** The configuration that a node makes of its environment. @throws ConfigError */
@@ -140,8 +139,8 @@ describe("the systemd unit", () => {
     expect(valueOf("RestartPreventExitStatus")).toBe(final.join(" "));
   });
 
-  it("runs the node with the usual flags, and with a file of settings that is valid", () => {
-    const program = ["/usr/bin/env", "node", ...V8_FLAGS, "/opt/balsa/dist/bin/balsa.js"];
+  it("runs the node with a file of settings that is valid", () => {
+    const program = ["/usr/bin/env", "node", "/opt/balsa/dist/bin/balsa.js"];
     const words = [...program, "start", "--config", "/etc/balsa/node.yaml"];
     expect(valueOf("ExecStart")).toBe(words.join(" "));
     const path = "deploy/systemd/node.yaml";

@@ -1,6 +1,7 @@
 import { defineCommand } from "../command.ts";
 import { openFileLimit } from "../../server/process-metrics.ts";
 import { loadConfig } from "../../server/node-config.ts";
+import { setV8Flags } from "../../server/v8-flags.ts";
 import { configFlags, configFlagsIn } from "../config-flags.ts";
 import { exitBecause, exitOnUnexpected, stopRequests } from "../node-exit.ts";
 
@@ -24,6 +25,7 @@ export const start = defineCommand({
     ["start --config n1.yaml --segment-bytes 64KiB", "with one setting changed"],
   ],
   async run(args) {
+    setV8Flags();
     // Loaded first: the modules of the node open about a hundred files.
     const { portLimits } = await import("../../wire/port-limits.ts");
     const limits = portLimits(openFileLimit());

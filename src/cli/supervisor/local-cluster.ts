@@ -3,7 +3,6 @@ import { createServer } from "node:net";
 import { dirname, resolve } from "node:path";
 import { hostOf, portOf } from "../../common/address.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
-import { V8_FLAGS } from "../../server/v8-flags.ts";
 import type { TlsFiles } from "../../wire/tls.ts";
 import { readArguments } from "../arguments.ts";
 import { start } from "../commands/start.ts";
@@ -100,7 +99,7 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
 /** The nodes of `cluster/` in this package. Their data directories are relative. */
 const BUILT_IN = ["n1", "n2", "n3"].map((name) => {
   const config = packagePath(`cluster/${name}.yaml`);
-  const words = [process.execPath, ...V8_FLAGS, PROGRAM];
+  const words = [process.execPath, PROGRAM];
   const command = [...words, "start", "--config", config].map(shellWord).join(" ");
   return { name, command: `exec ${command}`, place: name };
 });

@@ -3,7 +3,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseProcfile, readLocalCluster } from "../../../src/cli/supervisor/local-cluster.ts";
-import { V8_FLAGS } from "../../../src/server/v8-flags.ts";
 
 describe("a Procfile", () => {
   it("of the project starts three nodes with fixed ports", async () => {
@@ -18,17 +17,10 @@ describe("a Procfile", () => {
   });
 
   it("of the project has plain `exec` commands that any other runner can start", () => {
-    const node = `exec node ${V8_FLAGS.join(" ")} dist/bin/balsa.js`;
     const commands = parseProcfile(readFileSync("Procfile", "utf8"), "Procfile");
     expect(commands.map(({ command }) => command)).toEqual(
-      ["n1", "n2", "n3"].map((name) => `${node} start --config cluster/${name}.yaml`),
+      ["n1", "n2", "n3"].map((name) => `exec bin/balsa start --config cluster/${name}.yaml`),
     );
-  });
-
-  it("of the project gives V8 the same flags as the image", () => {
-    const dockerfile = readFileSync("deploy/Dockerfile", "utf8");
-    const [, entry = ""] = /^ENTRYPOINT (.*)$/m.exec(dockerfile) ?? [];
-    expect(JSON.parse(entry)).toEqual(["node", ...V8_FLAGS, "/balsa/dist/bin/balsa.js"]);
   });
 
   describe("of another program", () => {

@@ -10,11 +10,11 @@ import type { WireNodeStatus } from "../wire/log-messages.ts";
 import { allSegments } from "../wire/segment-pages.ts";
 import {
   askFullStatus,
-  explainAdvertised,
   type ClusterArguments,
+  explainAdvertised,
   leaderOf,
-  resolveEndpoints,
 } from "./cluster-client.ts";
+import { resolveEndpoints } from "./endpoints.ts";
 import { EXIT, Failure, invalidValue } from "./failure.ts";
 
 const POLL_MS = 100;

@@ -1,17 +1,17 @@
-import { readFileSync } from "node:fs";
-import { createConnection } from "node:net";
-import { hostOf, notReachable, portOf } from "../common/address.ts";
+import { notReachable } from "../common/address.ts";
 import type { Client, ClientOptions } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
-import { InvalidValue, parseAddress, parseDurationMs } from "../runtime/config/quantity.ts";
+import { parseAddress, parseDurationMs } from "../runtime/config/quantity.ts";
 import { variablesIn } from "../runtime/config/variables.ts";
 import type { Access } from "../wire/identity.ts";
 import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
 import { statusWithSegments } from "../wire/segment-pages.ts";
 import type { ArgumentsOf, Flags } from "./command.ts";
-import { EXIT, Failure, invalidValue } from "./failure.ts";
+import { invalidValue } from "./failure.ts";
 import { say } from "./terminal.ts";
 import { tokenIn } from "./token-file.ts";
+import { resolveEndpoints } from "./endpoints.ts";
+import { inPlainWords, requireReachable } from "./reachability.ts";
 
 /** The flags of every command that talks to a cluster. */
 export const clusterFlags = {
@@ -155,97 +155,6 @@ async function explained(thrown: unknown, endpoints: readonly string[]): Promise
   }
 }
 
-/** Written by the supervisor of a local cluster, below the directory of its Procfile. */
-const CLUSTER_FILE = "data/cluster.json";
-
-const DEFAULT_ENDPOINTS = ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"];
-
-/** Flag, else environment, else the file of the local cluster, else its default ports. */
-export function resolveEndpoints(flag: string | undefined): readonly string[] {
-  if (flag !== undefined) return parseEndpoints("--endpoints", flag);
-  const variable = process.env["BALSA_ENDPOINTS"];
-  if (variable !== undefined && variable !== "") return parseEndpoints("BALSA_ENDPOINTS", variable);
-  return endpointsOfLocalCluster() ?? DEFAULT_ENDPOINTS;
-}
-
-function parseEndpoints(name: string, text: string): readonly string[] {
-  try {
-    return text.split(",").map(parseAddress);
-  } catch (error) {
-    if (error instanceof InvalidValue) throw invalidValue(name, error.message);
-    throw error;
-  }
-}
-
-function endpointsOfLocalCluster(): readonly string[] | undefined {
-  const { endpoints = [] } = localClusterFile();
-  return endpoints.length > 0 ? endpoints : undefined;
-}
-
-/** Names of the nodes of the local cluster, for completion by the shell. */
-export function localNodeNames(): readonly string[] {
-  return (localClusterFile().nodes ?? []).map(({ name }) => name);
-}
-
-function localClusterFile(): {
-  readonly endpoints?: readonly string[];
-  readonly nodes?: readonly { readonly name: string }[];
-} {
-  try {
-    return JSON.parse(readFileSync(CLUSTER_FILE, "utf8")) as object;
-  } catch {
-    // No cluster was started here.
-    return {};
-  }
-}
-
-const CONNECT_TIMEOUT_MS = 2_000;
-
-/**
- * Checks that a node listens. Without this check a wrong port is reported only after all retries of
- * the client.
- * @throws Failure when nothing listens at any endpoint
- */
-export async function requireReachable(endpoints: readonly string[]): Promise<void> {
-  const attempts = endpoints.map(async (endpoint) => {
-    const reason = await connectError(endpoint);
-    if (reason !== undefined) throw new Error(`${endpoint}: ${reason}`);
-  });
-  try {
-    await Promise.any(attempts);
-  } catch (thrown) {
-    const reasons = (thrown as AggregateError).errors.map((error) => (error as Error).message);
-    throw new Failure(
-      EXIT.cannotConnect,
-      "UNAVAILABLE",
-      `cannot connect to ${reasons.join("; ")}`,
-      localNodeNames().length > 0
-        ? "`balsa cluster restart` starts nodes that are down; --endpoints names another cluster"
-        : "`balsa cluster up` starts a cluster; --endpoints names another one",
-    );
-  }
-}
-
-/** Why nothing can be asked at an address; undefined: something listens there. */
-export function connectError(endpoint: string): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const socket = createConnection({ host: hostOf(endpoint), port: portOf(endpoint) });
-    const settle = (reason: string | undefined) => {
-      socket.destroy();
-      resolve(reason);
-    };
-    socket.setTimeout(CONNECT_TIMEOUT_MS, () => settle("no answer"));
-    socket.once("connect", () => settle(undefined));
-    socket.once("error", (error: NodeJS.ErrnoException) => settle(reasonOf(error)));
-  });
-}
-
-function reasonOf({ code, message }: NodeJS.ErrnoException): string {
-  if (code === "ECONNREFUSED") return "connection refused";
-  if (code === "ENOTFOUND") return "no such host";
-  return code ?? message;
-}
-
 type Nodes = readonly WireNodeStatus[];
 
 /**
@@ -300,7 +209,11 @@ async function askAll(
           settle();
         },
         async (thrown: unknown) => {
-          failure = await inPlainWords(endpoint, LogError.from(thrown));
+          failure = await inPlainWords(
+            endpoint,
+            LogError.from(thrown),
+            clientIdentity().tls !== undefined,
+          );
           settle();
         },
       );
@@ -312,50 +225,6 @@ async function askAll(
       .map(({ clientAddress, nodeId }) => [clientAddress, nodeId]),
   );
   return answer;
-}
-
-/** Names the address, and says in plain words what grpc-js reports about a connection. */
-async function inPlainWords(endpoint: string, error: LogError): Promise<LogError> {
-  const { message, cause } = error;
-  if (/ECONNREFUSED/.test(message))
-    return new LogError("UNAVAILABLE", `${endpoint}: connection refused`, { cause });
-  const closed = /^(Failed to connect|read ECONNRESET)|closed the connection/.test(message);
-  if (closed && clientIdentity().tls === undefined && (await usesTls(endpoint)))
-    return new LogError("UNAVAILABLE", `${endpoint} uses TLS`, {
-      hint: "name the authority of the cluster with --tls-ca or BALSA_TLS_CA",
-      cause,
-    });
-  if (closed && clientIdentity().tls !== undefined)
-    return new LogError("UNAVAILABLE", `${endpoint} closes the connection`, {
-      hint: "is this the port for clients? The one for nodes refuses them",
-      cause,
-    });
-  if (closed)
-    return new LogError("UNAVAILABLE", `${endpoint} closes the connection`, {
-      hint: "a forwarded port or a balancer does that when the node behind it is down",
-      cause,
-    });
-  if (!/Protocol error|does not implement|Received HTTP status|Parse Error/i.test(message))
-    return error;
-  return new LogError("UNAVAILABLE", `${endpoint} is not the client port of a Balsa node`, {
-    hint: "the client ports of a local cluster are 7101 to 7103: `balsa cluster status`",
-    cause,
-  });
-}
-
-async function usesTls(endpoint: string): Promise<boolean> {
-  const { connect: connectTls } = await import("node:tls");
-  return new Promise((resolve) => {
-    const [host, port] = [hostOf(endpoint), portOf(endpoint)];
-    // Nothing is sent: the answer only explains an error.
-    const socket = connectTls({ host, port, rejectUnauthorized: false, ALPNProtocols: ["h2"] });
-    const settle = (answer: boolean) => {
-      socket.destroy();
-      resolve(answer);
-    };
-    socket.setTimeout(CONNECT_TIMEOUT_MS, () => settle(false));
-    socket.once("secureConnect", () => settle(true)).once("error", () => settle(false));
-  });
 }
 
 /** The node that leads. Of two that claim to, the one with the higher term is right. */

@@ -14,7 +14,7 @@ import { COMPLETE, completionFor, completionWords } from "./completion.ts";
 import { contextFlags } from "./contexts.ts";
 import { EXIT, Failure } from "./failure.ts";
 import { write } from "./output.ts";
-import { printFailure } from "./terminal.ts";
+import { printFailure } from "./print-failure.ts";
 import { unknownCommand } from "./unknown-command.ts";
 
 const MAX_COLUMNS = 100;

@@ -1,7 +1,6 @@
 import { createInterface } from "node:readline/promises";
 import { styleText } from "node:util";
-import { EXIT, Failure, type FailureReport, reportOf } from "./failure.ts";
-import { write } from "./output.ts";
+import { EXIT, Failure } from "./failure.ts";
 import { printableLines } from "../common/printable.ts";
 
 type Style = Parameters<typeof styleText>[0];
@@ -75,87 +74,4 @@ export async function ask(question: string): Promise<string> {
   const answer = await terminal.question(question);
   terminal.close();
   return answer.trim();
-}
-
-const CLEAR_LINE_END = "\u001B[K";
-const CLEAR_BELOW = "\u001B[J";
-const CLEAR_ALL = "\u001B[H\u001B[2J";
-
-/** A text that is redrawn in place on a terminal; elsewhere each version follows the last one. */
-export class Screen {
-  readonly #stream: NodeJS.WriteStream;
-  #lines = 0;
-  /** Columns and rows of the last drawing. */
-  #size = "";
-
-  constructor(stream: NodeJS.WriteStream) {
-    this.#stream = stream;
-  }
-
-  async draw(page: string): Promise<void> {
-    const text = printableLines(page);
-    if (this.#stream.isTTY !== true) return write(`${this.#lines++ === 0 ? "" : "\n"}${text}`);
-    // The size is 0 where it is unknown.
-    const columns = this.#stream.columns || 80;
-    const rows = this.#stream.rows || 24;
-    // A wrapped line, or a text higher than the terminal, could not be redrawn in place.
-    const lines = text
-      .trimEnd()
-      .split("\n")
-      .slice(0, Math.max(1, rows - 1))
-      .map((line) => cut(line, columns));
-    const size = `${columns}x${rows}`;
-    // A terminal of another size may have wrapped the old lines, so their number is unknown.
-    let begin = this.#lines === 0 ? "" : `\u001B[${this.#lines}A\r`;
-    if (this.#lines > 0 && size !== this.#size) begin = CLEAR_ALL;
-    this.#size = size;
-    this.#lines = lines.length;
-    // Clearing comes first: after a full line it would delete the last character.
-    const drawn = lines.map((line) => `${CLEAR_LINE_END}${line}\n`).join("");
-    await write(`${begin}${drawn}${CLEAR_BELOW}`);
-  }
-}
-
-function cut(line: string, columns: number): string {
-  return [...line].slice(0, columns).join("");
-}
-
-/** Prints an error in the format of the command's output; returns the exit code. */
-export function printFailure(thrown: unknown, words: readonly string[]): number {
-  const report = reportOf(thrown);
-  if (wantsJson(words)) say(asJson(report));
-  else for (const line of asText(report)) process.stderr.write(`${line}\n`);
-  if (wantsStack(words) && thrown instanceof Error) say(stackOf(thrown));
-  return report.exitCode;
-}
-
-function asJson({ code, message, hint, retryable, outcome, details }: FailureReport): string {
-  return JSON.stringify({ error: { code, message, hint, retryable, outcome, ...details } });
-}
-
-function asText({ message, hint }: FailureReport): readonly string[] {
-  const color = wantsColor(process.stderr);
-  const linesOf = (text: string) => printableLines(text).split("\n");
-  const lines = linesOf(message).map((line) => `${paint(color, "red", "balsa:")} ${line}`);
-  if (hint === undefined) return lines;
-  return [...lines, ...linesOf(hint).map((line) => `  ${paint(color, "dim", line)}`)];
-}
-
-/** Looks at the words themselves: a command line that cannot be parsed has no parsed flags. */
-function wantsJson(words: readonly string[]): boolean {
-  return words.some((word, at) => {
-    if (word === "--json") return true;
-    const value = /^(?:-w=?|--write-out=)(.+)$/.exec(word)?.[1];
-    const format = value ?? (word === "-w" || word === "--write-out" ? words[at + 1] : undefined);
-    return format === "json" || format === "ndjson";
-  });
-}
-
-function wantsStack(words: readonly string[]): boolean {
-  return words.includes("--verbose") || (process.env["BALSA_DEBUG"] ?? "") !== "";
-}
-
-function stackOf(error: Error): string {
-  const cause = error.cause instanceof Error ? `\ncaused by ${stackOf(error.cause)}` : "";
-  return `${error.stack ?? error.message}${cause}`;
 }

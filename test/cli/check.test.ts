@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { CHECKS, mayStop, type Observed } from "../../src/cli/commands/check.ts";
+import { CHECKS } from "../../src/cli/health/checks.ts";
+import { mayStop } from "../../src/cli/health/may-stop.ts";
+import type { Observed } from "../../src/cli/health/observed.ts";
 import { LogError } from "../../src/common/errors.ts";
 import type { WireMember } from "../../src/wire/admin-messages.ts";
 import type { WireNodeStatus } from "../../src/wire/log-messages.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { parseFrom } from "../../src/cli/commands/tail.ts";
+import { parseFrom } from "../../src/cli/read-position.ts";
 
 describe("a position", () => {
   it.each([

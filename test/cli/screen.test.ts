@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { Screen } from "../../src/cli/terminal.ts";
+import { Screen } from "../../src/cli/screen.ts";
 
 function drawnOn(terminal: { isTTY?: boolean; columns?: number; rows?: number }) {
   let drawn = "";

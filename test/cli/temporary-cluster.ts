@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import type { ClusterFile } from "../../src/cli/supervisor/control.ts";
+import type { ClusterFile } from "../../src/cli/supervisor/cluster-file.ts";
 import { signalGroup, survivorsOf } from "../../src/cli/supervisor/processes.ts";
 import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 

@@ -10,7 +10,8 @@ import {
 import { readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
 import { createBackup } from "../../storage/backup/create-backup.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import { clusterAccess, clusterFlags, localNodeNames, withClient } from "../cluster-client.ts";
+import { clusterAccess, clusterFlags, withClient } from "../cluster-client.ts";
+import { localNodeNames } from "../endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { counted, grouped } from "../numbers.ts";

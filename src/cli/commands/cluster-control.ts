@@ -1,6 +1,6 @@
 import { constants } from "node:os";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import { localNodeNames } from "../cluster-client.ts";
+import { localNodeNames } from "../endpoints.ts";
 import { type Command, defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { clockTime, describeLine, parseLogLine } from "../../server/log-line.ts";

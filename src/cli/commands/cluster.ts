@@ -9,14 +9,13 @@ import { currentContext, LOCAL } from "../contexts.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { type OutputFormat, printObject } from "../output.ts";
 import { PROGRAM } from "../../server/package-files.ts";
+import { askSupervisor, findSupervisor } from "../supervisor/control.ts";
 import {
-  askSupervisor,
   type ClusterFile,
   clusterFilePath,
-  findSupervisor,
   readClusterFile,
   removeClusterFile,
-} from "../supervisor/control.ts";
+} from "../supervisor/cluster-file.ts";
 import {
   type LocalCluster,
   procfileFlag,

@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import { readTextFileSync, withHome } from "../../common/system-text-file.ts";
-import { clientIdentity, clusterFlags, resolveEndpoints } from "../cluster-client.ts";
+import { clientIdentity, clusterFlags } from "../cluster-client.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { argumentName, defineCommand } from "../command.ts";
 import {
   type Context,

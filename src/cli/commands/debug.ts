@@ -10,13 +10,13 @@ import {
   clusterAccess,
   type ClusterArguments,
   clusterFlags,
-  requireReachable,
-  resolveEndpoints,
 } from "../cluster-client.ts";
+import { requireReachable } from "../reachability.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { reportOf } from "../failure.ts";
 import { printObject } from "../output.ts";
-import { clusterFilePath, readClusterFile } from "../supervisor/control.ts";
+import { clusterFilePath, readClusterFile } from "../supervisor/cluster-file.ts";
 import { nodeLogPath } from "../supervisor/node-log.ts";
 import { packageVersion } from "../../server/package-files.ts";
 import { askTraces, traceFile } from "./trace.ts";

@@ -14,7 +14,8 @@ import { decodeRecordBatch } from "../../wire/record-batch.ts";
 import { defineCommand, integer } from "../command.ts";
 import { corruptionFound } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../hexdump.ts";
-import { GatheredOutput, type OutputFormat } from "../output.ts";
+import { GatheredOutput } from "../gathered-output.ts";
+import type { OutputFormat } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
 import { printable, printableLines } from "../../common/printable.ts";
 

@@ -1,14 +1,8 @@
 import type { Client, LogRecord } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LocateResponse } from "../../wire/log-messages.ts";
-import {
-  askStatus,
-  clusterAccess,
-  clusterFlags,
-  leaderOf,
-  resolveEndpoints,
-  withClient,
-} from "../cluster-client.ts";
+import { askStatus, clusterAccess, clusterFlags, leaderOf, withClient } from "../cluster-client.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand, integer } from "../command.ts";
 import { printObject, write } from "../output.ts";
 import { recordJson } from "../../wire/record-lines.ts";

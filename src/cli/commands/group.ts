@@ -6,7 +6,7 @@ import { grouped } from "../numbers.ts";
 import { type Column, printObject, printRows } from "../output.ts";
 import { printable } from "../../common/printable.ts";
 import { say } from "../terminal.ts";
-import { parseFrom } from "./tail.ts";
+import { parseFrom } from "../read-position.ts";
 
 const groupPositional = { group: { required: true, describe: "Name of the group" } } as const;
 

@@ -4,7 +4,8 @@ import { type ClusterArguments, clusterFlags, withClient } from "../cluster-clie
 import { defineCommand, integer } from "../command.ts";
 import { parseInteger } from "../../runtime/config/quantity.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
-import { GatheredOutput, type OutputFormat, printObject, write } from "../output.ts";
+import { GatheredOutput } from "../gathered-output.ts";
+import { type OutputFormat, printObject, write } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
 import { forStdout, printable } from "../../common/printable.ts";
 

@@ -4,11 +4,10 @@ import {
   type ClusterArguments,
   clusterFlags,
   leaderOf,
-  localNodeNames,
-  requireReachable,
-  resolveEndpoints,
   withClient,
 } from "../cluster-client.ts";
+import { localNodeNames, resolveEndpoints } from "../endpoints.ts";
+import { requireReachable } from "../reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";

@@ -18,7 +18,7 @@ import { grouped } from "../numbers.ts";
 import { printObject } from "../output.ts";
 import { say } from "../terminal.ts";
 import { noBackup } from "./backup.ts";
-import { parseUntil } from "./tail.ts";
+import { parseUntil } from "../read-position.ts";
 
 export const restore = defineCommand({
   details:

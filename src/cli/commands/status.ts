@@ -1,18 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
-import {
-  askFullStatus,
-  clusterFlags,
-  leaderOf,
-  requireReachable,
-  resolveEndpoints,
-} from "../cluster-client.ts";
+import { askFullStatus, clusterFlags, leaderOf } from "../cluster-client.ts";
+import { requireReachable } from "../reachability.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
 import { elapsedText, transferText } from "../numbers.ts";
 import { asTable, type Column, printObject, printRows, wrapped, write } from "../output.ts";
-import { Screen } from "../terminal.ts";
+import { Screen } from "../screen.ts";
 
 export const status = defineCommand({
   details:

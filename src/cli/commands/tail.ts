@@ -1,13 +1,16 @@
 import type { Client, LogRecord } from "../../client/index.ts";
-import { addressOfNode, clusterFlags, localNodeNames, withClient } from "../cluster-client.ts";
+import { addressOfNode, clusterFlags, withClient } from "../cluster-client.ts";
+import { localNodeNames } from "../endpoints.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
-import { GatheredOutput } from "../output.ts";
+import { GatheredOutput } from "../gathered-output.ts";
 import { recordJson } from "../../wire/record-lines.ts";
-import { type ReadFrom, readFromIn } from "../../wire/read-from.ts";
+import type { ReadFrom } from "../../wire/read-from.ts";
 import { forStdout } from "../../common/printable.ts";
 import { parseTemplate } from "../record-text.ts";
-import { leaveForOutput, printFailure, say } from "../terminal.ts";
+import { leaveForOutput, say } from "../terminal.ts";
+import { printFailure } from "../print-failure.ts";
+import { parseFrom, parseUntil, type ReadUntil } from "../read-position.ts";
 
 const flags = {
   offset: {
@@ -234,32 +237,4 @@ function printerFor({ format, writeOut }: Arguments, output: GatheredOutput) {
     if (value !== null) output.add(shown(value));
     output.addByte(NEWLINE);
   };
-}
-
-/** At least one of them. */
-interface ReadUntil {
-  readonly offset?: number;
-  readonly timestamp?: number;
-}
-
-/** Reads an offset or `@time`. @throws Failure */
-export function parseUntil(flag: string, text: string): ReadUntil {
-  const until = parseFrom(flag, text);
-  if (typeof until === "object" && !("last" in until)) return until;
-  throw invalidValue(
-    flag,
-    `"${text}" is neither an offset nor a time`,
-    "such as 1000, or @2026-01-31",
-  );
-}
-
-/** Reads `start`, `end`, `N`, `-N`, `@time`. @throws Failure */
-export function parseFrom(flag: string, text: string): ReadFrom {
-  const from = readFromIn(text);
-  if (from !== undefined) return from;
-  throw invalidValue(
-    flag,
-    `"${text}" is no position`,
-    "start, end, an offset, -N for the last N, or @time: @2026-01-31T12:00:00Z",
-  );
 }

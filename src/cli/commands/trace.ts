@@ -12,13 +12,9 @@ import {
 import { nearest, parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { SimulationEvent } from "../../sim/simulation.ts";
 import type { TraceResponse } from "../../wire/log-messages.ts";
-import {
-  addressOfNode,
-  clusterFlags,
-  clusterAccess,
-  requireReachable,
-  resolveEndpoints,
-} from "../cluster-client.ts";
+import { addressOfNode, clusterAccess, clusterFlags } from "../cluster-client.ts";
+import { requireReachable } from "../reachability.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { type ArgumentsOf, defineCommand, type OutputArguments } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { BEFORE_MS, findNodes } from "../live-page.ts";

@@ -3,12 +3,9 @@ import { once } from "node:events";
 import { isLoopback, portOf } from "../../common/address.ts";
 import { InvalidValue, parseAddress } from "../../runtime/config/quantity.ts";
 import { ViewServer, type ViewSource } from "../../view/server.ts";
-import {
-  type ClusterArguments,
-  clusterFlags,
-  requireReachable,
-  resolveEndpoints,
-} from "../cluster-client.ts";
+import { type ClusterArguments, clusterFlags } from "../cluster-client.ts";
+import { requireReachable } from "../reachability.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { findNodes, LiveSource, PAGE_PORTS, readPageFiles } from "../live-page.ts";

@@ -3,13 +3,8 @@ import type { ClusterMember } from "../../client/admin.ts";
 import { LogError } from "../../common/errors.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
-import {
-  askStatus,
-  clientIdentity,
-  clusterFlags,
-  leaderOf,
-  resolveEndpoints,
-} from "../cluster-client.ts";
+import { askStatus, clientIdentity, clusterFlags, leaderOf } from "../cluster-client.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { printObject } from "../output.ts";

@@ -2,12 +2,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LiveCluster } from "../../view/live-cluster.ts";
 import { SceneHistory } from "../../view/history.ts";
 import { type Question, why as whyOf } from "../../view/why.ts";
-import {
-  clusterAccess,
-  clusterFlags,
-  requireReachable,
-  resolveEndpoints,
-} from "../cluster-client.ts";
+import { clusterAccess, clusterFlags } from "../cluster-client.ts";
+import { requireReachable } from "../reachability.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { type ArgumentsOf, defineCommand } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { findNodes } from "../live-page.ts";

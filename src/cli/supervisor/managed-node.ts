@@ -4,7 +4,7 @@ import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { identify, type ProcessIdentity } from "../../storage/node-process-identity.ts";
 import { isLeaderReady, type LogLine, parseLogLine } from "../../server/log-line.ts";
-import type { ProcessReport, ProcessState } from "./control.ts";
+import type { ProcessReport, ProcessState } from "./cluster-file.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 import { WriteWatch } from "./messages.ts";
 import { NodeLog, nodeLogPath } from "./node-log.ts";

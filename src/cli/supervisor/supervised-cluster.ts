@@ -7,12 +7,8 @@ import {
   type UnexpectedExit,
 } from "../../chaos/cluster.ts";
 import { NodeTrace } from "../../chaos/node-trace.ts";
-import {
-  type ControlAnswer,
-  type ControlVerb,
-  type ProcessReport,
-  requireAnswer,
-} from "./control.ts";
+import { type ControlAnswer, type ControlVerb, requireAnswer } from "./control.ts";
+import type { ProcessReport } from "./cluster-file.ts";
 import { endOfNodeLog, type NodeLogPlace, readNodeLog } from "./node-log.ts";
 
 /** The cluster of `balsa cluster up`, whose supervisor kills, pauses and starts the nodes. */

@@ -1,36 +1,31 @@
 import { randomBytes } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 import { deferred } from "../../common/promises.ts";
 import { identify } from "../../storage/node-process-identity.ts";
-import { askStatus, connectError, leaderOf } from "../cluster-client.ts";
-import { EXIT, Failure } from "../failure.ts";
+import { askStatus } from "../cluster-client.ts";
+import { EXIT } from "../failure.ts";
 import { LiveSource, PAGE_PORTS, readPageFiles } from "../live-page.ts";
 import { isLeaderReady, type LogLine } from "../../server/log-line.ts";
 import type { LiveNode } from "../../view/live-cluster.ts";
 import { RequestError, ViewServer } from "../../view/server.ts";
 import {
   clusterFilePath,
+  type ProcessReport,
+  removeClusterFile,
+  writeClusterFile,
+} from "./cluster-file.ts";
+import {
   type ControlAnswer,
   type ControlRequest,
   type ControlServer,
-  type ProcessReport,
-  removeClusterFile,
   serveControl,
-  writeClusterFile,
 } from "./control.ts";
 import { type LocalCluster, type NodeProcess, requireFreePorts } from "./local-cluster.ts";
 import { ManagedNode } from "./managed-node.ts";
 import { clientOf, Narrator, WriteWatch } from "./messages.ts";
 import { writeLastRun } from "./remove-data.ts";
+import { NodeActions, POLL_TIMEOUT_MS } from "./node-actions.ts";
 
-const LEADER_PATIENCE_MS = 10_000;
 const PUBLISH_RETRY_MS = 1_000;
-/** How long `restart` waits for a node to serve clients. */
-const SERVING_PATIENCE_MS = 30_000;
-const POLL_MS = 50;
-const POLL_TIMEOUT_MS = 2_000;
-/** How long a rolling restart waits for a node that fetches what it missed. */
-const CATCH_UP_PATIENCE_MS = 300_000;
 
 /** Runs the nodes of a Procfile, prints what happens, and serves commands of other terminals. */
 export class Supervisor {
@@ -42,6 +37,7 @@ export class Supervisor {
   #published: Promise<void> = Promise.resolve();
   #publishAgain: NodeJS.Timeout | undefined;
   readonly #nodes: ManagedNode[];
+  readonly #actions: NodeActions;
   /** Reads the Procfile again. */
   readonly #readAgain: () => Promise<LocalCluster>;
   readonly #token = randomBytes(16).toString("hex");
@@ -61,6 +57,12 @@ export class Supervisor {
     this.#narrator = new Narrator(cluster.processes.map(({ name }) => name));
     this.#fileWatch = new WriteWatch(this.#file, (text) => this.#narrator.say(text));
     this.#nodes = cluster.processes.map((spec) => this.#manage(spec));
+    this.#actions = new NodeActions(this.#nodes, this.#narrator, {
+      isStopping: () => this.#stopping,
+      endpoints: () => this.#endpoints(),
+      nodeOf: (nodeId) => this.#nodeOf(nodeId),
+      publish: () => this.#publish(),
+    });
     this.#pageSource = new LiveSource(() => this.#liveNodes(), {
       verbs: ["append", "kill", "pause", "resume", "start"],
       run: (verb, nodeId) => this.#actForPage(verb, nodeId),
@@ -170,24 +172,24 @@ export class Supervisor {
       return this.#answer([`stopping ${gone.join(", ")}`]);
     }
     if (verb === "awaitLeader") {
-      const { name, term } = await this.#leader();
+      const { name, term } = await this.#actions.leader();
       return this.#answer([`${name} leads term ${term}`]);
     }
     if (verb === "restart" && request.rolling === true)
-      return this.#answer(await this.#restartRolling(request.nodes));
+      return this.#answer(await this.#actions.restartRolling(request.nodes));
     if (verb === "restart") await this.#readProcfile(request.nodes);
     const lines: string[] = [];
     // `restart` without names restarts all nodes that are down.
     const chosen =
       verb === "restart" && request.nodes.length === 0
         ? this.#nodes.filter(({ isUp }) => !isUp)
-        : await this.#select(request.nodes);
+        : await this.#actions.select(request.nodes);
     if (chosen.length === 0) lines.push("no node is down");
     for (const node of chosen) {
-      if (verb === "kill") lines.push(await this.#kill(node, signal));
-      if (verb === "pause") lines.push(this.#pause(node));
-      if (verb === "resume") lines.push(this.#resume(node));
-      if (verb === "restart") lines.push(await this.#restart(node));
+      if (verb === "kill") lines.push(await this.#actions.kill(node, signal));
+      if (verb === "pause") lines.push(this.#actions.pause(node));
+      if (verb === "resume") lines.push(this.#actions.resume(node));
+      if (verb === "restart") lines.push(await this.#actions.restart(node));
       await this.#publish();
     }
     return this.#answer(lines);
@@ -219,88 +221,6 @@ export class Supervisor {
     return this.#nodes.find(({ spec }) => spec.nodeId === nodeId);
   }
 
-  async #kill(node: ManagedNode, signal: NodeJS.Signals): Promise<string> {
-    if (!node.isUp) return `${node.name} is down already`;
-    await node.kill(signal);
-    const { name } = node;
-    return `${name} got ${signal} and stays down until \`balsa cluster restart ${name}\``;
-  }
-
-  #pause(node: ManagedNode): string {
-    if (!node.isUp) return `${node.name} is down`;
-    node.pause();
-    this.#narrator.sayOf(node.name, `is paused until \`balsa cluster resume ${node.name}\``);
-    return `${node.name} is paused until \`balsa cluster resume ${node.name}\``;
-  }
-
-  #resume(node: ManagedNode): string {
-    if (!node.isUp) return `${node.name} is down: \`balsa cluster restart ${node.name}\``;
-    if (node.report().state !== "paused") return `${node.name} is not paused`;
-    node.resume();
-    this.#narrator.sayOf(node.name, "continues");
-    return `${node.name} continues`;
-  }
-
-  async #restart(node: ManagedNode): Promise<string> {
-    await node.stop();
-    if (this.#stopping) throw refusal("the cluster is being stopped");
-    const done = node.report().starts === 0 ? "is started" : "is started again";
-    node.start();
-    this.#narrator.sayOf(node.name, done);
-    await this.#untilItServes(node);
-    if (node.isUp) return `${node.name} ${done}`;
-    return `${node.name} was started and is down again, ${node.report().reason}`;
-  }
-
-  /**
-   * Restarts nodes under load. Those that are down or paused come first, because no other may be
-   * stopped before they are back. The leader comes last, so the leadership moves only once.
-   */
-  async #restartRolling(selectors: readonly string[]): Promise<readonly string[]> {
-    const chosen = new Set(await this.#select(selectors.length === 0 ? ["all"] : selectors));
-    const { node: leader } = await this.#leader();
-    const others = [...chosen].filter((node) => node !== leader);
-    const inOrder = [...others.filter((node) => !isRunning(node)), ...others.filter(isRunning)];
-    if (leader !== undefined && chosen.has(leader)) inOrder.push(leader);
-    const lines: string[] = [];
-    for (const node of inOrder) {
-      if (isRunning(node))
-        for (const other of this.#nodes) if (other !== node) await this.#untilCaughtUp(other);
-      lines.push(await this.#restart(node));
-      await this.#publish();
-      await this.#untilCaughtUp(node);
-    }
-    return lines;
-  }
-
-  /** @throws Failure when the node does not catch up: another one must not be stopped now */
-  async #untilCaughtUp(awaited: ManagedNode): Promise<void> {
-    const { name, spec } = awaited;
-    const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
-    let wanted: number | undefined;
-    while (isRunning(awaited) && Date.now() < deadline && !this.#stopping) {
-      const nodes = await askStatus(this.#endpoints(), POLL_TIMEOUT_MS).catch(() => []);
-      const leader = leaderOf(nodes);
-      wanted ??= leader?.commitIndex;
-      if (leader?.nodeId === spec.nodeId) return;
-      const node = nodes.find(({ nodeId }) => nodeId === spec.nodeId);
-      const follows = node?.role === "follower" || node?.role === "learner";
-      if (follows && node.leaderId === leader?.nodeId && node.durableIndex >= (wanted ?? Infinity))
-        return;
-      await sleep(POLL_MS);
-    }
-    throw refusal(`${name} has not caught up; the other nodes were not restarted`);
-  }
-
-  /** So the next command finds it, and a restart of all nodes never stops two at once. */
-  async #untilItServes(node: ManagedNode): Promise<void> {
-    const deadline = Date.now() + SERVING_PATIENCE_MS;
-    while (node.isUp && !this.#stopping && Date.now() < deadline) {
-      if ((await connectError(node.spec.listenClient)) === undefined) return;
-      await sleep(POLL_MS);
-    }
-  }
-
   /** Lines of the Procfile that are new, or have changed, count from the next restart on. */
   async #readProcfile(names: readonly string[]): Promise<void> {
     if (names.every((name) => name === "leader" || name === "all")) return;
@@ -314,56 +234,6 @@ export class Supervisor {
       await requireFreePorts([spec]);
       this.#nodes.splice(old === undefined ? this.#nodes.length : at, 1, this.#manage(spec));
     }
-  }
-
-  async #select(selectors: readonly string[]): Promise<readonly ManagedNode[]> {
-    const chosen = new Set<ManagedNode>();
-    for (const selector of selectors) {
-      if (selector === "all") for (const node of this.#nodes) chosen.add(node);
-      else if (selector === "leader") {
-        const { name, node } = await this.#leader();
-        if (node === undefined)
-          throw refusal(
-            `${name} leads, and was started elsewhere`,
-            "stop it there; or `balsa leader transfer --to` a node of `balsa cluster status`",
-          );
-        chosen.add(node);
-      } else {
-        const node = this.#nodes.find(({ name }) => name === selector);
-        const names = this.#nodes.map(({ name }) => name).join(", ");
-        if (node === undefined)
-          throw refusal(
-            `there is no node "${selector}" in this Procfile`,
-            `nodes: ${names}; or leader, or all`,
-          );
-        chosen.add(node);
-      }
-    }
-    return [...chosen];
-  }
-
-  /** Who leads. Waits a while for a running election. */
-  async #leader(): Promise<Leader> {
-    const deadline = Date.now() + LEADER_PATIENCE_MS;
-    while (Date.now() < deadline && !this.#stopping) {
-      const leading = this.#nodes.filter((node) => isRunning(node) && roleOf(node) === "leader");
-      // A deposed leader may still claim to lead: the highest term is right.
-      leading.sort((a, b) => b.report().term - a.report().term);
-      const [node] = leading;
-      if (node !== undefined) return { name: node.name, term: node.report().term, node };
-      if (this.#nodes.some((each) => roleOf(each) === "follower")) {
-        const found = leaderOf(await askStatus(this.#endpoints(), POLL_TIMEOUT_MS).catch(() => []));
-        if (found !== undefined && this.#nodeOf(found.nodeId) === undefined)
-          return { name: found.nodeId, term: found.term, node: undefined };
-      }
-      await sleep(POLL_MS);
-    }
-    throw new Failure(
-      EXIT.noQuorum,
-      "NO_QUORUM",
-      "no node leads at the moment",
-      `a majority must be up: \`balsa cluster status\``,
-    );
   }
 
   #answer(lines: readonly string[]): ControlAnswer {
@@ -422,24 +292,4 @@ function liveNodeOf(node: ManagedNode): LiveNode {
     return { state: hasEndedItself ? "halted" : "down", reason };
   };
   return { nodeId, address, process };
-}
-
-interface Leader {
-  readonly name: string;
-  readonly term: number;
-  /** Absent: a member that was started elsewhere. */
-  readonly node: ManagedNode | undefined;
-}
-
-function roleOf(node: ManagedNode): ProcessReport["role"] {
-  return node.report().role;
-}
-
-/** Neither down nor paused. */
-function isRunning(node: ManagedNode): boolean {
-  return node.report().state === "running";
-}
-
-function refusal(message: string, hint?: string): Failure {
-  return new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", message, hint);
 }

@@ -2,7 +2,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { askSupervisor, type ClusterFile } from "../../../src/cli/supervisor/control.ts";
+import { askSupervisor } from "../../../src/cli/supervisor/control.ts";
+import type { ClusterFile } from "../../../src/cli/supervisor/cluster-file.ts";
 import { stopOrphans } from "../../../src/cli/supervisor/processes.ts";
 import { identify, type ProcessIdentity } from "../../../src/storage/node-process-identity.ts";
 

@@ -1,0 +1,78 @@
+import { fstatSync, writeFileSync } from "node:fs";
+import { write } from "./output.ts";
+
+let isFile: boolean | undefined;
+
+/** Resolves when the system has all bytes: unlike after {@link write}, none wait in the process. */
+async function writeThrough(bytes: Uint8Array): Promise<void> {
+  isFile ??= fstatSync(process.stdout.fd).isFile();
+  // The stream takes it for a success when a full disk accepts only a part.
+  if (isFile) return writeFileSync(process.stdout.fd, bytes);
+  await new Promise<void>((resolve, reject) => {
+    process.stdout.write(bytes, (error) => (error ? reject(error) : resolve()));
+  });
+}
+
+const CHUNK_BYTES = 256 << 10;
+
+/** Gathers many small pieces into few writes; waits while the reader of stdout is slow. */
+export class GatheredOutput {
+  #elements = 0;
+  #chunk = Buffer.allocUnsafe(CHUNK_BYTES);
+  #length = 0;
+  readonly #full: Uint8Array[] = [];
+
+  add(piece: Uint8Array | string): void {
+    const bytes = typeof piece === "string" ? Buffer.from(piece) : piece;
+    if (bytes.length > this.#chunk.length - this.#length) this.#turn();
+    if (bytes.length > this.#chunk.length) this.#full.push(Uint8Array.from(bytes));
+    else {
+      this.#chunk.set(bytes, this.#length);
+      this.#length += bytes.length;
+    }
+  }
+
+  get hasElements(): boolean {
+    return this.#elements > 0;
+  }
+
+  /** What is added next is an element of the JSON array that makes up the whole output. */
+  beginElement(): void {
+    this.add(this.#elements++ === 0 ? "[\n " : ",\n ");
+  }
+
+  endArray(): void {
+    this.add(this.#elements === 0 ? "[]\n" : "\n]\n");
+  }
+
+  /** One byte, without the cost of a piece. */
+  addByte(byte: number): void {
+    if (this.#length === this.#chunk.length) this.#turn();
+    this.#chunk[this.#length++] = byte;
+  }
+
+  /** Writes when at least one chunk is full. */
+  async flushWhenFull(): Promise<void> {
+    if (this.#full.length > 0) await this.flush();
+  }
+
+  async flush(): Promise<void> {
+    this.#turn();
+    for (const bytes of this.#full.splice(0)) await write(bytes);
+  }
+
+  /** Resolves when all that was added has left the process. @throws the error of the system */
+  async flushThrough(): Promise<void> {
+    this.#turn();
+    for (const bytes of this.#full.splice(0)) await writeThrough(bytes);
+  }
+
+  /** Continues after the bytes so far, which the stream may still use, or in a new chunk. */
+  #turn(): void {
+    if (this.#length === 0) return;
+    this.#full.push(this.#chunk.subarray(0, this.#length));
+    const rest = this.#chunk.subarray(this.#length);
+    this.#chunk = rest.length >= CHUNK_BYTES / 2 ? rest : Buffer.allocUnsafe(CHUNK_BYTES);
+    this.#length = 0;
+  }
+}

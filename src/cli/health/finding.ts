@@ -1,0 +1,28 @@
+type Level = "ok" | "warning" | "critical" | "unknown";
+
+export interface Finding {
+  readonly level: Level;
+  readonly what: string;
+  /** What to do; empty where all is well. */
+  readonly fix: string;
+}
+
+export interface NamedFinding extends Finding {
+  readonly name: string;
+}
+
+export function warning(what: string, fix: string): Finding {
+  return { level: "warning", what, fix };
+}
+
+export function critical(what: string, fix: string): Finding {
+  return { level: "critical", what, fix };
+}
+
+export function unknown(what: string): Finding {
+  return { level: "unknown", what, fix: "" };
+}
+
+export function sentence({ what, fix }: Finding): string {
+  return fix === "" ? what : `${what}. To do: ${fix}`;
+}

@@ -1,0 +1,46 @@
+import { listed } from "../../common/event-text.ts";
+import { majorityOf } from "../../common/membership.ts";
+import { leaderOf } from "../cluster-client.ts";
+import { invalidValue } from "../failure.ts";
+import { critical, type Finding } from "./finding.ts";
+import { isDown, lagsOf, MAX_LAG_ENTRIES, type Observed, valuesIn } from "./observed.ts";
+
+/** Whether the other nodes go on when this one stops. */
+export function mayStop(cluster: Observed, nodeId: string): string | readonly Finding[] {
+  const { members, metrics, nodes } = cluster;
+  const names = members.map((one) => one.nodeId);
+  const member = members.find((one) => one.nodeId === nodeId);
+  if (member === undefined)
+    throw invalidValue("--stop", `there is no node "${nodeId}"`, `nodes: ${names.join(", ")}`);
+  const leader = leaderOf(nodes)?.nodeId;
+  if (leader === undefined)
+    return [critical("the log has stopped already: no node leads", "`balsa check` says more")];
+  if (members.some(({ role }) => role !== "voter" && role !== "learner"))
+    return [critical("the members are changing", "ask again when `balsa members list` is quiet")];
+  if (member.role === "learner") return `${nodeId} does not vote: no append waits for it`;
+  const voters = members.filter(({ role }) => role === "voter").map((one) => one.nodeId);
+  const others = voters.filter((one) => one !== nodeId);
+  const lags = lagsOf(cluster);
+  const problems = new Map<string, string>();
+  for (const other of others) {
+    const status = nodes.find((one) => one.nodeId === other);
+    const page = metrics.get(other);
+    if (status === undefined || isDown(status)) problems.set(other, "is down");
+    else if (status.leaderId !== leader) problems.set(other, `does not follow ${leader}`);
+    else if (status.role === "nonVoter") problems.set(other, "does not vote");
+    else if ((lags.get(other) ?? 0) > MAX_LAG_ENTRIES) problems.set(other, "is far behind");
+    else if (typeof page === "string" && valuesIn(page, "balsa_raft_damaged")[0] === 1)
+      problems.set(other, `may need ${nodeId} to repair an entry`);
+  }
+  const ready = others.filter((one) => !problems.has(one));
+  const needed = majorityOf(voters);
+  if (ready.length >= needed) {
+    const spare = ready.length - needed;
+    const more = spare === 0 ? "no other voter may fail meanwhile" : `${spare} more may fail`;
+    return `${listed(ready)} go on without ${nodeId}; ${more}`;
+  }
+  const why = [...problems].map(([other, problem]) => `${other} ${problem}`).join(", ");
+  if (why === "")
+    return [critical(`without ${nodeId} there is no majority`, "add voters: `balsa members add`")];
+  return [critical(`the log would stop without ${nodeId}: ${why}`, "repair that first")];
+}

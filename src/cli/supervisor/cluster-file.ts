@@ -1,0 +1,67 @@
+import { readFileSync, rmSync } from "node:fs";
+import { mkdir, rename, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { ProcessIdentity } from "../../storage/node-process-identity.ts";
+
+export type ProcessState = "running" | "paused" | "stopping" | "down";
+
+/** One node as its supervisor sees it. */
+export interface ProcessReport {
+  readonly name: string;
+  readonly nodeId: string;
+  readonly state: ProcessState;
+  readonly process: ProcessIdentity | undefined;
+  readonly role: "leader" | "follower" | "unknown";
+  readonly term: number;
+  /** Milliseconds since 1970 of the last change of `state`. */
+  readonly sinceMs: number;
+  readonly starts: number;
+  /** Why it is down, when it is. */
+  readonly reason: string | undefined;
+  readonly client: string;
+  readonly peer: string;
+  readonly dataDirectory: string;
+}
+
+/** `data/cluster.json`: how other commands find the running local cluster and its supervisor. */
+export interface ClusterFile {
+  readonly version: 1;
+  readonly supervisor: ProcessIdentity;
+  /** Loopback port and secret of the supervisor's control channel. */
+  readonly control: { readonly port: number; readonly token: string };
+  readonly startedAtMs: number;
+  /** Client addresses of all nodes. */
+  readonly endpoints: readonly string[];
+  readonly nodes: readonly ProcessReport[];
+}
+
+export function clusterFilePath(directory: string): string {
+  return join(directory, "data", "cluster.json");
+}
+
+export function readClusterFile(path: string): ClusterFile | undefined {
+  try {
+    const file = JSON.parse(readFileSync(path, "utf8")) as ClusterFile;
+    return file.version === 1 ? file : undefined;
+  } catch {
+    // There is no file.
+    return undefined;
+  }
+}
+
+/** Replaces the file atomically. It holds a secret, so only its owner may read it. */
+export async function writeClusterFile(path: string, file: ClusterFile): Promise<void> {
+  const partial = `${path}.partial`;
+  await mkdir(dirname(path), { recursive: true });
+  await writeFile(partial, `${JSON.stringify(file, undefined, 2)}\n`, { mode: 0o600 });
+  await rename(partial, path);
+}
+
+/** Removes the file. If that fails, its readers find that the supervisor does not answer. */
+export function removeClusterFile(path: string): void {
+  try {
+    for (const name of [path, `${path}.partial`]) rmSync(name, { force: true });
+  } catch {
+    // A file system that became read-only must not keep the cluster from stopping.
+  }
+}

@@ -1,0 +1,193 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { askStatus, leaderOf } from "../cluster-client.ts";
+import { connectError } from "../reachability.ts";
+import { EXIT, Failure } from "../failure.ts";
+import type { ProcessReport } from "./cluster-file.ts";
+import { ManagedNode } from "./managed-node.ts";
+import { Narrator } from "./messages.ts";
+
+const LEADER_PATIENCE_MS = 10_000;
+
+/** How long `restart` waits for a node to serve clients. */
+const SERVING_PATIENCE_MS = 30_000;
+const POLL_MS = 50;
+export const POLL_TIMEOUT_MS = 2_000;
+/** How long a rolling restart waits for a node that fetches what it missed. */
+const CATCH_UP_PATIENCE_MS = 300_000;
+
+interface Leader {
+  readonly name: string;
+  readonly term: number;
+  /** Absent: a member that was started elsewhere. */
+  readonly node: ManagedNode | undefined;
+}
+
+function roleOf(node: ManagedNode): ProcessReport["role"] {
+  return node.report().role;
+}
+
+/** Neither down nor paused. */
+function isRunning(node: ManagedNode): boolean {
+  return node.report().state === "running";
+}
+
+function refusal(message: string, hint?: string): Failure {
+  return new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", message, hint);
+}
+
+/** What the actions need of their supervisor. */
+interface Supervision {
+  isStopping(): boolean;
+  endpoints(): readonly string[];
+  nodeOf(nodeId: string): ManagedNode | undefined;
+  /** Writes the cluster file. */
+  publish(): Promise<void>;
+}
+
+/** What commands do to supervised nodes. An action answers with what it did, in words. */
+export class NodeActions {
+  readonly #nodes: readonly ManagedNode[];
+  readonly #narrator: Narrator;
+  readonly #supervisor: Supervision;
+
+  /** `nodes` is the supervisor's own list, which changes with the Procfile. */
+  constructor(nodes: readonly ManagedNode[], narrator: Narrator, supervisor: Supervision) {
+    this.#nodes = nodes;
+    this.#narrator = narrator;
+    this.#supervisor = supervisor;
+  }
+
+  async kill(node: ManagedNode, signal: NodeJS.Signals): Promise<string> {
+    if (!node.isUp) return `${node.name} is down already`;
+    await node.kill(signal);
+    const { name } = node;
+    return `${name} got ${signal} and stays down until \`balsa cluster restart ${name}\``;
+  }
+
+  pause(node: ManagedNode): string {
+    if (!node.isUp) return `${node.name} is down`;
+    node.pause();
+    this.#narrator.sayOf(node.name, `is paused until \`balsa cluster resume ${node.name}\``);
+    return `${node.name} is paused until \`balsa cluster resume ${node.name}\``;
+  }
+
+  resume(node: ManagedNode): string {
+    if (!node.isUp) return `${node.name} is down: \`balsa cluster restart ${node.name}\``;
+    if (node.report().state !== "paused") return `${node.name} is not paused`;
+    node.resume();
+    this.#narrator.sayOf(node.name, "continues");
+    return `${node.name} continues`;
+  }
+
+  async restart(node: ManagedNode): Promise<string> {
+    await node.stop();
+    if (this.#supervisor.isStopping()) throw refusal("the cluster is being stopped");
+    const done = node.report().starts === 0 ? "is started" : "is started again";
+    node.start();
+    this.#narrator.sayOf(node.name, done);
+    await this.#untilItServes(node);
+    if (node.isUp) return `${node.name} ${done}`;
+    return `${node.name} was started and is down again, ${node.report().reason}`;
+  }
+
+  /**
+   * Restarts nodes under load. Those that are down or paused come first, because no other may be
+   * stopped before they are back. The leader comes last, so the leadership moves only once.
+   */
+  async restartRolling(selectors: readonly string[]): Promise<readonly string[]> {
+    const chosen = new Set(await this.select(selectors.length === 0 ? ["all"] : selectors));
+    const { node: leader } = await this.leader();
+    const others = [...chosen].filter((node) => node !== leader);
+    const inOrder = [...others.filter((node) => !isRunning(node)), ...others.filter(isRunning)];
+    if (leader !== undefined && chosen.has(leader)) inOrder.push(leader);
+    const lines: string[] = [];
+    for (const node of inOrder) {
+      if (isRunning(node))
+        for (const other of this.#nodes) if (other !== node) await this.#untilCaughtUp(other);
+      lines.push(await this.restart(node));
+      await this.#supervisor.publish();
+      await this.#untilCaughtUp(node);
+    }
+    return lines;
+  }
+
+  /** @throws Failure when the node does not catch up: another one must not be stopped now */
+  async #untilCaughtUp(awaited: ManagedNode): Promise<void> {
+    const { name, spec } = awaited;
+    const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
+    let wanted: number | undefined;
+    while (isRunning(awaited) && Date.now() < deadline && !this.#supervisor.isStopping()) {
+      const nodes = await askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []);
+      const leader = leaderOf(nodes);
+      wanted ??= leader?.commitIndex;
+      if (leader?.nodeId === spec.nodeId) return;
+      const node = nodes.find(({ nodeId }) => nodeId === spec.nodeId);
+      const follows = node?.role === "follower" || node?.role === "learner";
+      if (follows && node.leaderId === leader?.nodeId && node.durableIndex >= (wanted ?? Infinity))
+        return;
+      await sleep(POLL_MS);
+    }
+    throw refusal(`${name} has not caught up; the other nodes were not restarted`);
+  }
+
+  /** So the next command finds it, and a restart of all nodes never stops two at once. */
+  async #untilItServes(node: ManagedNode): Promise<void> {
+    const deadline = Date.now() + SERVING_PATIENCE_MS;
+    while (node.isUp && !this.#supervisor.isStopping() && Date.now() < deadline) {
+      if ((await connectError(node.spec.listenClient)) === undefined) return;
+      await sleep(POLL_MS);
+    }
+  }
+
+  async select(selectors: readonly string[]): Promise<readonly ManagedNode[]> {
+    const chosen = new Set<ManagedNode>();
+    for (const selector of selectors) {
+      if (selector === "all") for (const node of this.#nodes) chosen.add(node);
+      else if (selector === "leader") {
+        const { name, node } = await this.leader();
+        if (node === undefined)
+          throw refusal(
+            `${name} leads, and was started elsewhere`,
+            "stop it there; or `balsa leader transfer --to` a node of `balsa cluster status`",
+          );
+        chosen.add(node);
+      } else {
+        const node = this.#nodes.find(({ name }) => name === selector);
+        const names = this.#nodes.map(({ name }) => name).join(", ");
+        if (node === undefined)
+          throw refusal(
+            `there is no node "${selector}" in this Procfile`,
+            `nodes: ${names}; or leader, or all`,
+          );
+        chosen.add(node);
+      }
+    }
+    return [...chosen];
+  }
+
+  /** Who leads. Waits a while for a running election. */
+  async leader(): Promise<Leader> {
+    const deadline = Date.now() + LEADER_PATIENCE_MS;
+    while (Date.now() < deadline && !this.#supervisor.isStopping()) {
+      const leading = this.#nodes.filter((node) => isRunning(node) && roleOf(node) === "leader");
+      // A deposed leader may still claim to lead: the highest term is right.
+      leading.sort((a, b) => b.report().term - a.report().term);
+      const [node] = leading;
+      if (node !== undefined) return { name: node.name, term: node.report().term, node };
+      if (this.#nodes.some((each) => roleOf(each) === "follower")) {
+        const found = leaderOf(
+          await askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []),
+        );
+        if (found !== undefined && this.#supervisor.nodeOf(found.nodeId) === undefined)
+          return { name: found.nodeId, term: found.term, node: undefined };
+      }
+      await sleep(POLL_MS);
+    }
+    throw new Failure(
+      EXIT.noQuorum,
+      "NO_QUORUM",
+      "no node leads at the moment",
+      `a majority must be up: \`balsa cluster status\``,
+    );
+  }
+}

@@ -1,0 +1,33 @@
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import { describe, expect, it } from "vitest";
+
+const FLAGS = new URL("../../dist/server/v8-flags.js", import.meta.url);
+
+/** Keeps objects alive for a while, which makes V8 grow its young generation. */
+const SCRIPT = `
+  import { getHeapSpaceStatistics } from "node:v8";
+  import { setV8Flags } from ${JSON.stringify(FLAGS)};
+  setV8Flags();
+  const kept = [];
+  for (let at = 0; at < 1e6; at++) kept[at % 50_000] = { at, list: [at] };
+  const young = getHeapSpaceStatistics().find((space) => space.space_name === "new_space");
+  console.log((young.space_used_size + young.space_available_size) / 2 ** 20);`;
+
+async function youngMebibytes(...nodeFlags: readonly string[]): Promise<number> {
+  const words = [...nodeFlags, "--input-type=module", "--eval", SCRIPT];
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, words);
+  // V8 names a flag that it does not know there.
+  expect(stderr).toBe("");
+  return Number(stdout);
+}
+
+describe("the flags of V8", () => {
+  it("keep the young generation small", async () => {
+    expect(await youngMebibytes()).toBeLessThanOrEqual(2);
+  });
+
+  it("leave it to a user who has set its size", async () => {
+    expect(await youngMebibytes("--max-semi-space-size=8")).toBeGreaterThan(2);
+  });
+});

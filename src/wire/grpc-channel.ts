@@ -1,4 +1,4 @@
-import { Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
+import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
 import { LogError } from "../common/errors.ts";
 import type { CallName, Channel, MethodOf } from "./call-port.ts";
 import { adminService, logService } from "./protos.ts";

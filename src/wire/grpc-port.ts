@@ -191,7 +191,7 @@ export class GrpcPort {
     const refusal = guard.refusal(call);
     if (refusal !== undefined) {
       this.calls.refused.rights++;
-      refuse(stream, refusal);
+      refuse(stream, refusal, this.#options.scheduler);
       guard.ended?.(call, refusal.code);
       return false;
     }
@@ -211,7 +211,7 @@ export class GrpcPort {
 }
 
 /** Answers a call that no handler gets. What its client still sends is not read. */
-function refuse(stream: ServerHttp2Stream, refusal: LogError): void {
+function refuse(stream: ServerHttp2Stream, refusal: LogError, scheduler: Scheduler): void {
   const { code, details, metadata } = toStatus(refusal);
   stream.respond(
     {
@@ -223,7 +223,8 @@ function refuse(stream: ServerHttp2Stream, refusal: LogError): void {
     },
     { endStream: true },
   );
-  stream.close(constants.NGHTTP2_NO_ERROR);
+  // In newer versions of Node a reset in the same turn drops the answer, which is not sent yet.
+  scheduler.defer(() => stream.close(constants.NGHTTP2_NO_ERROR));
 }
 
 /** With which code a call ended. */

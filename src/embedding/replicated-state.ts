@@ -6,7 +6,9 @@ import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/
 import { TimeSlice } from "../client/time-slice.ts";
 import { pause } from "../runtime/context.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
-import type { AppendAck, NodeApi, ReadAnswer } from "../runtime/node-api.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
+import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
+import type { AppendAck } from "../runtime/replica/appends/append-api.ts";
 import { HighWatermarkWaiters } from "../runtime/replica/reads/reads.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import { encodeRecordBatch } from "../wire/record-batch.ts";
@@ -164,7 +166,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     await this.#within(timeoutMs, async (signal) => {
       while (!signal.aborted)
         try {
-          const { highWatermark } = await node.offsets("linearizable");
+          const { highWatermark } = await node.log().reader.offsets("linearizable");
           if (highWatermark === 0) return;
           return await this.#applied.wait(Offset(highWatermark - 1), { signal });
         } catch (thrown) {
@@ -190,7 +192,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     while (!this.#isStopped)
       try {
         const { signal } = this.#leadership;
-        const answer = await node.read(this.#position, READ_BYTES, "local");
+        const answer = await node.log().reader.read(this.#position, READ_BYTES, "local");
         this.#readError = undefined;
         this.#logStart = Math.max(answer.logStartOffset, answer.compactedTo ?? 0);
         if (this.#position < this.#logStart) {
@@ -203,7 +205,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         await this.#save();
         if (this.#position < answer.highWatermark) continue;
         if (this.#isOlder) await this.#checkLost();
-        await node.waitBeyond(this.#position, { signal });
+        await node.log().reader.waitBeyond(this.#position, { signal });
       } catch (thrown) {
         if (thrown instanceof MachineError) {
           this.stop();
@@ -239,7 +241,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const logStart = this.#logStart;
     // A snapshot is committed before the trim that needs it, but this node may not have it yet.
     if (this.#search?.logStart !== logStart) {
-      const { highWatermark } = await this.#options.node.offsets("linearizable");
+      const { highWatermark } = await this.#options.node.log().reader.offsets("linearizable");
       this.#search = { logStart, end: highWatermark };
     }
     if (this.#position < this.#search.end) return;
@@ -340,7 +342,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     try {
       // Only what this node has read again is certain to be complete for all others.
       if (content !== undefined) await this.#applied.wait(await this.#append(covered, content));
-      await node.lifecycle.trim(Offset(this.#newest.covered));
+      await node.log().maintenance.trim(Offset(this.#newest.covered));
     } catch {
       if (!this.#isStopped) await pause(scheduler, SAVE_AGAIN_MS);
     }
@@ -357,7 +359,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
       const headers = [{ name: SNAPSHOT_HEADER, value: place }];
       const payload = encodeRecordBatch([{ key: undefined, value, headers }]);
       const ack = await new Promise<AppendAck | LogError>((settle) =>
-        node.append({ payload, recordCount: 1, producer: undefined }, settle),
+        node.log().proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
       );
       if (ack instanceof LogError) throw ack;
       if (piece + 1 === pieces) return ack.offset;

@@ -12,7 +12,7 @@ const READ_BYTES = 1 << 20;
 /** Interval between reads while the log cannot be read. */
 const RETRY_MS = 10;
 
-type LocalLog = Pick<NodeApi, "read" | "waitBeyond">;
+type LocalNode = Pick<NodeApi, "log">;
 
 interface CatchUp {
   readonly upTo: Offset;
@@ -25,7 +25,7 @@ interface CatchUp {
  */
 export class CommandApplier {
   readonly machines = new StateMachines();
-  readonly #log: LocalLog;
+  readonly #node: LocalNode;
   readonly #scheduler: Scheduler;
   readonly #fail: (error: FatalError) => void;
   /** Beginning of the ids of this process's commands; unique in the log. */
@@ -38,12 +38,12 @@ export class CommandApplier {
   #stopped = false;
 
   constructor(
-    log: LocalLog,
+    node: LocalNode,
     scheduler: Scheduler,
     fail: (error: FatalError) => void,
     session: string,
   ) {
-    this.#log = log;
+    this.#node = node;
     this.#scheduler = scheduler;
     this.#fail = fail;
     this.#session = session;
@@ -88,8 +88,9 @@ export class CommandApplier {
   async #follow(): Promise<void> {
     while (!this.#stopped) {
       try {
-        await this.#log.waitBeyond(this.#next);
-        const { run } = await this.#log.read(this.#next, READ_BYTES, "local");
+        const { reader } = this.#node.log();
+        await reader.waitBeyond(this.#next);
+        const { run } = await reader.read(this.#next, READ_BYTES, "local");
         const [only, ...more] = run.chunks;
         const bytes = only !== undefined && more.length === 0 ? only : Buffer.concat(run.chunks);
         for (const frame of iterateFrames(bytes)) this.#apply(frame);

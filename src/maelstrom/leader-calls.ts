@@ -1,7 +1,7 @@
 import type { NodeId } from "../common/brand.ts";
 import { ERROR_CODES, type ErrorCode, LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
-import type { LifecycleApi, NodeApi } from "../runtime/node-api.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import { countRecords } from "../wire/record-batch.ts";
 import { type Body, isWhole, refused, unavailable } from "./message.ts";
@@ -9,13 +9,7 @@ import type { PeerCalls } from "./peer-calls.ts";
 import { base64, fromJson, toJson } from "./peer-codec.ts";
 
 /** The part of a node that this adapter uses. */
-export interface AdaptedNode
-  extends Pick<
-    NodeApi,
-    "nodeId" | "append" | "offsets" | "read" | "waitBeyond" | "status" | "healthy" | "onChange"
-  > {
-  readonly lifecycle: Pick<LifecycleApi, "changeSettings">;
-}
+export type AdaptedNode = Pick<NodeApi, "log" | "nodeId" | "status">;
 
 /** The result of one attempt: done, refused without effect, or not known. */
 export type Attempt = "done" | "unknown" | LogError;
@@ -68,19 +62,24 @@ export class LeaderCalls {
     return leaderId === undefined || leaderId === nodeId ? here() : there(leaderId);
   }
 
-  #appendHere(payload: Uint8Array): Promise<Attempt> {
-    return new Promise((resolve) => {
-      this.#node.append({ payload, recordCount: 1, producer: undefined }, (result) =>
-        resolve(result instanceof LogError ? attemptOf(result) : "done"),
-      );
-    });
+  async #appendHere(payload: Uint8Array): Promise<Attempt> {
+    const batch = { payload, recordCount: 1, producer: undefined };
+    try {
+      const { proposals } = this.#node.log();
+      const result = await new Promise((settle) => proposals.append(batch, settle));
+      return result instanceof LogError ? attemptOf(result) : "done";
+    } catch (thrown) {
+      return attemptOf(LogError.from(thrown));
+    }
   }
 
-  #changeHere(changes: Partial<LogSettings>): Promise<Attempt> {
-    return this.#node.lifecycle.changeSettings(changes).then(
-      () => "done" as const,
-      (thrown: unknown) => attemptOf(LogError.from(thrown)),
-    );
+  async #changeHere(changes: Partial<LogSettings>): Promise<Attempt> {
+    try {
+      await this.#node.log().maintenance.changeSettings(changes);
+      return "done";
+    } catch (thrown) {
+      return attemptOf(LogError.from(thrown));
+    }
   }
 
   /** Without an answer the outcome is unknown. */

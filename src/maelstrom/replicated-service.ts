@@ -1,7 +1,8 @@
 import { LogError } from "../common/errors.ts";
+import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
+import type { CommandApplier } from "./command-applier.ts";
 import type { AdaptedNode, Attempt, LeaderCalls, Patience } from "./leader-calls.ts";
 import { type Body, unavailable, undecided, WorkbenchError } from "./message.ts";
-import type { CommandApplier } from "./command-applier.ts";
 import { type Command, encodeCommand, type StateMachines } from "./state-machines.ts";
 
 /**
@@ -9,21 +10,21 @@ import { type Command, encodeCommand, type StateMachines } from "./state-machine
  * ends at `endMs` at the latest.
  */
 export class ReplicatedService {
-  readonly #node: Pick<AdaptedNode, "offsets">;
-  readonly #replica: CommandApplier;
+  readonly #node: Pick<AdaptedNode, "log">;
+  readonly #applier: CommandApplier;
   readonly #leader: LeaderCalls;
   readonly #patience: Patience;
   readonly #endMs: number;
 
   constructor(
-    node: Pick<AdaptedNode, "offsets">,
-    replica: CommandApplier,
+    node: Pick<AdaptedNode, "log">,
+    applier: CommandApplier,
     leader: LeaderCalls,
     patience: Patience,
     endMs: number,
   ) {
     this.#node = node;
-    this.#replica = replica;
+    this.#applier = applier;
     this.#leader = leader;
     this.#patience = patience;
     this.#endMs = endMs;
@@ -35,7 +36,7 @@ export class ReplicatedService {
    * @throws WorkbenchError (rejects) an indefinite one if the command may be in the log
    */
   async carryOut(command: Command): Promise<Body> {
-    const { id, result: applied } = this.#replica.expectCommand();
+    const { id, result: applied } = this.#applier.expectCommand();
     try {
       const refusal = this.#refusalOf(encodeCommand({ id, command }));
       const late = () => undecided("it is not known whether this took effect, or will");
@@ -47,7 +48,7 @@ export class ReplicatedService {
       if (result instanceof WorkbenchError) throw result;
       return result;
     } finally {
-      this.#replica.forget(id);
+      this.#applier.forget(id);
     }
   }
 
@@ -57,15 +58,17 @@ export class ReplicatedService {
    */
   async current(): Promise<StateMachines> {
     const barrier = this.#patience.untilAccepted(async () => {
-      const offsets = await this.#node
-        .offsets("linearizable")
-        .catch((thrown: unknown) => LogError.from(thrown));
-      if (!(offsets instanceof LogError)) await this.#replica.caughtUp(offsets.highWatermark);
+      const offsets = await this.#offsets().catch((thrown: unknown) => LogError.from(thrown));
+      if (!(offsets instanceof LogError)) await this.#applier.caughtUp(offsets.highWatermark);
       return offsets;
     });
     const late = () => unavailable("no majority confirmed the read in time");
     await this.#patience.until(this.#endMs, barrier, late);
-    return this.#replica.machines;
+    return this.#applier.machines;
+  }
+
+  async #offsets(): Promise<LogOffsets> {
+    return this.#node.log().reader.offsets("linearizable");
   }
 
   /** Sets `segment.bytes`. @throws WorkbenchError (rejects) */

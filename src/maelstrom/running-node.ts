@@ -35,7 +35,7 @@ export class RunningNode {
   readonly #node: LogNode;
   readonly #transport: JsonPeerTransport;
   readonly #calls: PeerCalls;
-  readonly #replica: CommandApplier;
+  readonly #applier: CommandApplier;
   readonly #leader: LeaderCalls;
   readonly #patience: Patience;
   readonly #segments: SegmentListing;
@@ -53,12 +53,12 @@ export class RunningNode {
     this.#node = node;
     this.#transport = transport;
     this.#calls = calls;
-    this.#replica = new CommandApplier(node, scheduler, ports.halt, `${node.nodeId}.${session}`);
+    this.#applier = new CommandApplier(node, scheduler, ports.halt, `${node.nodeId}.${session}`);
     this.#leader = new LeaderCalls(node, calls);
     this.#patience = new Patience(node, clock, scheduler);
-    this.#segments = new SegmentListing(node, this.#replica, this.#patience, clock);
+    this.#segments = new SegmentListing(node, this.#applier, this.#patience, clock);
     this.ready = this.#patience.untilHealthy(FORMED_WITHIN_MS);
-    this.#replica.start();
+    this.#applier.start();
   }
 
   /** @throws FatalError */
@@ -87,7 +87,7 @@ export class RunningNode {
   contextUntil(endMs: number): RequestContext {
     const service = new ReplicatedService(
       this.#node,
-      this.#replica,
+      this.#applier,
       this.#leader,
       this.#patience,
       endMs,
@@ -104,7 +104,7 @@ export class RunningNode {
   }
 
   async close(): Promise<void> {
-    this.#replica.stop();
+    this.#applier.stop();
     await this.#node.close();
   }
 }

@@ -23,20 +23,20 @@ interface ShownSegment {
 /** This node's segments, for `wal_segment_info`. */
 export class SegmentListing {
   readonly #node: Pick<NodeApi, "status">;
-  readonly #replica: CommandApplier;
+  readonly #applier: CommandApplier;
   readonly #patience: Patience;
   readonly #clock: Clock;
   #waiting: (() => void)[] = [];
 
   constructor(
     node: Pick<NodeApi, "status">,
-    replica: CommandApplier,
+    applier: CommandApplier,
     patience: Patience,
     clock: Clock,
   ) {
     this.#clock = clock;
     this.#node = node;
-    this.#replica = replica;
+    this.#applier = applier;
     this.#patience = patience;
   }
 
@@ -73,7 +73,7 @@ export class SegmentListing {
       file,
       start_offset: baseOffset,
       end_offset: nextOffset,
-      size_bytes: this.#replica.recordBytes(firstIndex),
+      size_bytes: this.#applier.recordBytes(firstIndex),
       sealed: state === "sealed",
     };
   }

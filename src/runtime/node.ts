@@ -1,52 +1,27 @@
 import { AssertionError } from "../common/assert.ts";
-import { LogIndex, type NodeId, Offset, type Term } from "../common/brand.ts";
+import { type NodeId, Offset, type Term } from "../common/brand.ts";
 import { FatalError, LogError } from "../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
-import type { Cancel } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
-import type { LogTerms } from "../raft/types.ts";
 import { inlineWorkers } from "../storage/compaction/index.ts";
-import { openDataDirectory, withNewDisk } from "../storage/data-directory.ts";
+import { type DataDirectory, openDataDirectory, withNewDisk } from "../storage/data-directory.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
-import type { DirectorySpace } from "../storage/disk/reserve.ts";
-import type { DataDirectory } from "../storage/data-directory.ts";
-import type { RecordLocation } from "../storage/types.ts";
-import type {
-  FetchAnswer,
-  FetchRequest,
-  FilePiece,
-  PeerHandler,
-} from "../transport/peer-transport.ts";
+import type { FetchAnswer, FetchRequest, PeerHandler } from "../transport/peer-transport.ts";
 import { batchCodec } from "../wire/record-batch.ts";
-import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { ClusterMembers } from "./cluster-members.ts";
-import { type NodeContext, type NodeOptions, type NodePorts, pause, Tracer } from "./context.ts";
-import { addLogGauges, addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
+import { type NodeContext, type NodeOptions, type NodePorts, pause } from "./context.ts";
+import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { type MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
-import type {
-  AppendBatch,
-  CallOptions,
-  Consistency,
-  ImmutableFile,
-  KeyIndexApi,
-  LifecycleApi,
-  ExplainedLookup,
-  LogOffsets,
-  LookupTarget,
-  MembersApi,
-  CursorsApi,
-  NewLeader,
-  NodeApi,
-  NodeStatus,
-  ProducerOpened,
-  ReadAnswer,
-  ReadOptions,
-  Settle,
-  StoredEntry,
-} from "./node-api.ts";
+import { addNodeGauges } from "./metrics/node-gauges.ts";
 import { RuntimeMetrics } from "./metrics/node-metrics.ts";
+import type { NodeApi, NodeStatus } from "./node-api.ts";
+import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { PeerValidation } from "./peers/peer-validation.ts";
+import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
+import type { LogApi, LogStatus } from "./replica/log-api.ts";
+import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
 import { Replica } from "./replica/replica.ts";
+import { Tracer } from "./tracer.ts";
 
 /** A node that waits to be added says so again after this. */
 const REMIND_EVERY_MS = 600_000;
@@ -92,16 +67,14 @@ export class LogNode implements NodeApi {
     this.#directory = directory;
     this.#metrics = metrics;
     this.#startedAtMs = ports.clock.nowMs();
-    addStatusGauges(metrics, () => this.status());
-    addLogGauges(metrics, () => this.#replica?.maintenance.view());
     this.#space = new DiskSpaceMonitor(context, directory.space, (low) =>
       this.#replica?.diskSpaceChanged(low),
     );
-    addReplicaGauges(
-      metrics,
-      () => this.#replica?.view(),
-      () => this.#space.freeBytes,
-    );
+    const status = () => this.status();
+    addNodeGauges(metrics, status, () => this.#space.freeBytes);
+    addStatusGauges(metrics, status);
+    addLogGauges(metrics, () => this.#replica?.maintenance.statistics());
+    addReplicaGauges(metrics, () => this.#replica?.statistics());
     this.#validation = new PeerValidation(context, directory, {
       admissionChanged: (peer, admitted) =>
         this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),
@@ -145,70 +118,12 @@ export class LogNode implements NodeApi {
     return this.#replica?.healthy ?? false;
   }
 
-  append(batch: AppendBatch, settle: Settle): void {
-    if (this.#replica === undefined) return settle(this.#notReady());
-    this.#replica.proposals.append(batch, settle);
+  log(): LogApi {
+    return this.#ready();
   }
 
-  openProducer(id: number, epoch: number): ProducerOpened {
-    return this.#ready().proposals.openProducer(id, epoch);
-  }
-
-  async offsets(consistency: Consistency, options?: ReadOptions): Promise<LogOffsets> {
-    return this.#ready().reader.offsets(consistency, options);
-  }
-
-  async offsetAtTime(timestamp: number): Promise<Offset> {
-    return this.#ready().reader.offsetAtTime(timestamp);
-  }
-
-  async locate(offset: Offset): Promise<RecordLocation> {
-    return this.#ready().reader.locate(offset);
-  }
-
-  async explain(target: LookupTarget): Promise<ExplainedLookup> {
-    return this.#ready().reader.explain(target);
-  }
-
-  async entry(index: LogIndex): Promise<StoredEntry> {
-    return this.#ready().reader.entry(index);
-  }
-
-  async read(
-    from: Offset,
-    maxBytes: number,
-    consistency: Consistency,
-    options?: ReadOptions,
-  ): Promise<ReadAnswer> {
-    return this.#ready().reader.read(from, maxBytes, consistency, options);
-  }
-
-  async waitBeyond(offset: Offset, options?: CallOptions): Promise<void> {
-    return this.#ready().reader.waitBeyond(offset, options);
-  }
-
-  async readFile(file: ImmutableFile, position: number): Promise<FilePiece | undefined> {
-    return this.#ready().fileServer.read(file, position);
-  }
-
-  get keyIndex(): KeyIndexApi {
-    return this.#ready().keyIndex;
-  }
-
-  get lifecycle(): LifecycleApi {
-    return this.#replica?.maintenance ?? this.#emptyLifecycle();
-  }
-
-  get members(): MembersApi {
-    return this.#replica?.members ?? this.#unknownMembers();
-  }
-
-  get cursors(): CursorsApi {
-    return this.#ready().cursors;
-  }
-
-  async transferLeadership(to?: NodeId): Promise<NewLeader> {
-    return this.#ready().transfer.request(to);
+  get recoveredLog(): LogApi | undefined {
+    return this.#replica;
   }
 
   status(): NodeStatus {
@@ -234,10 +149,6 @@ export class LogNode implements NodeApi {
 
   trace(afterSeq?: number): readonly TraceEvent[] {
     return this.#context.tracer.recorded(afterSeq);
-  }
-
-  terms(): LogTerms | undefined {
-    return this.#replica?.terms();
   }
 
   onChange(listener: () => void): () => void {
@@ -457,42 +368,10 @@ export class LogNode implements NodeApi {
 
   /** @throws LogError UNAVAILABLE before the log is recovered */
   #ready(): Replica {
-    if (this.#replica === undefined) throw this.#notReady();
-    return this.#replica;
-  }
-
-  #notReady(): LogError {
-    return new LogError("UNAVAILABLE", `${this.nodeId} is not ready: ${this.#waiting}`, {
+    if (this.#replica !== undefined) return this.#replica;
+    throw new LogError("UNAVAILABLE", `${this.nodeId} is not ready: ${this.#waiting}`, {
       hint: "try again, or ask another node",
     });
-  }
-
-  /** Before the log is recovered there is nothing to show, and nothing can be changed. */
-  #emptyLifecycle(): LifecycleApi {
-    const refuse = () => Promise.reject(this.#notReady());
-    return {
-      changeSettings: refuse,
-      trim: refuse,
-      triggerSnapshot: refuse,
-      roll: refuse,
-      upgrade: refuse,
-      settings: () => undefined,
-      retentionStatus: () => [],
-      snapshots: () => ({ index: LogIndex(0), checkpoints: [], corrupt: [], transfers: [] }),
-    };
-  }
-
-  #unknownMembers(): MembersApi {
-    const refuse = () => {
-      throw this.#notReady();
-    };
-    return {
-      present: refuse,
-      change: async () => refuse(),
-      unavailable: refuse,
-      isAt: async () => refuse(),
-      learners: () => [],
-    };
   }
 
   #halt(thrown: unknown): void {
@@ -513,7 +392,7 @@ export class LogNode implements NodeApi {
   }
 }
 
-const NOT_RECOVERED = {
+const NOT_RECOVERED: LogStatus = {
   raft: undefined,
   voter: false,
   logStartOffset: Offset(0),
@@ -529,64 +408,4 @@ function asFatal(thrown: unknown): FatalError {
   const message = thrown instanceof Error ? thrown.message : String(thrown);
   const kind = thrown instanceof AssertionError ? "a safety invariant does not hold" : "a bug";
   return new FatalError("invariant", `${kind}: ${message}`, thrown);
-}
-
-/** How often free space is checked while there is plenty. */
-const CHECK_EVERY_MS = 1000;
-/**
- * A follower that catches up may write everything above the limit within one second, so near the
- * limit the space is checked often: 50 ms at 2 GB/s are less than the limit leaves.
- */
-const CHECK_NEAR_EVERY_MS = 50;
-/** Near: less than so many times the limit is left. */
-const NEAR = 8;
-
-/** Checks the free disk space, and reports when it falls below the limit or has recovered. */
-export class DiskSpaceMonitor {
-  readonly #context: NodeContext;
-  readonly #space: Pick<DirectorySpace, "check">;
-  readonly #changed: (low: boolean) => void;
-  #low = false;
-  #freeBytes: number | undefined;
-  #stopped = false;
-  #cancel: Cancel | undefined;
-
-  constructor(
-    context: NodeContext,
-    space: Pick<DirectorySpace, "check">,
-    changed: (low: boolean) => void,
-  ) {
-    this.#context = context;
-    this.#space = space;
-    this.#changed = changed;
-  }
-
-  /** As of the last check; absent before the first. */
-  get freeBytes(): number | undefined {
-    return this.#freeBytes;
-  }
-
-  start(): void {
-    this.#check().catch(this.#context.fail);
-  }
-
-  stop(): void {
-    this.#stopped = true;
-    this.#cancel?.();
-  }
-
-  async #check(): Promise<void> {
-    const { options, scheduler, tracer } = this.#context;
-    const { lowBytes } = options.space ?? DEFAULT_SPACE_MARKS;
-    const { low, freeBytes } = await this.#space.check();
-    if (this.#stopped) return;
-    this.#freeBytes = freeBytes;
-    if (low !== this.#low) {
-      this.#low = low;
-      tracer.trace(low ? "disk.low" : "disk.recovered", { freeBytes });
-      this.#changed(low);
-    }
-    const near = !low && freeBytes < NEAR * lowBytes;
-    this.#cancel = scheduler.after(near ? CHECK_NEAR_EVERY_MS : CHECK_EVERY_MS, () => this.start());
-  }
 }

@@ -5,7 +5,7 @@ import { systemClock, systemRandom, systemScheduler } from "../common/system-por
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
 import { addEmbeddedGauges, type EmbeddedState } from "../runtime/replica/embedded-state.ts";
-import { addPortMetrics, type CountedPort } from "../runtime/replica/gauges.ts";
+import { addPortMetrics, type CountedPort } from "../runtime/metrics/port-metrics.ts";
 import { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import { measuredFileSystem } from "../runtime/metrics/node-metrics.ts";
 import { LogNode } from "../runtime/node.ts";
@@ -83,7 +83,8 @@ export async function runNode(
     halt,
     embedded,
   });
-  if (embedded !== undefined) addEmbeddedGauges(metrics, embedded, () => node.lifecycle.settings());
+  if (embedded !== undefined)
+    addEmbeddedGauges(metrics, embedded, () => node.recoveredLog?.maintenance.settings());
   await addDiskSize(metrics, config.node.dataDirectory);
   const open: { close(): Promise<void> }[] = [compactionWorkers, node];
   const close = async () => {

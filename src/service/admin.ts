@@ -1,9 +1,9 @@
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { settingText } from "../runtime/config/quantity.ts";
-import type { ImmutableFile } from "../runtime/node-api.ts";
+import type { ImmutableFile } from "../runtime/replica/log-api.ts";
+import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
-import type * as admin from "../wire/admin-messages.ts";
 import type {
   ChangeSettingsRequest,
   WireLogSettings,
@@ -13,9 +13,10 @@ import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { pageOf } from "../wire/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 import { metricsText } from "./metrics-text.ts";
+import type * as admin from "../wire/admin-messages.ts";
 
 export function getSettings({ node }: ServiceContext): Promise<admin.GetSettingsResponse> {
-  const settings = node.lifecycle.settings();
+  const settings = node.recoveredLog?.maintenance.settings();
   return Promise.resolve({ settings: settings === undefined ? null : toWireSettings(settings) });
 }
 
@@ -23,7 +24,7 @@ export async function changeSettings(
   { node }: ServiceContext,
   request: admin.ChangeSettingsRequest,
 ): Promise<admin.GetSettingsResponse> {
-  const changed = await node.lifecycle.changeSettings(requestedChanges(request));
+  const changed = await node.log().maintenance.changeSettings(requestedChanges(request));
   return { settings: toWireSettings(changed) };
 }
 
@@ -31,31 +32,32 @@ export async function trim(
   { node }: ServiceContext,
   { beforeOffset }: admin.TrimRequest,
 ): Promise<admin.TrimResponse> {
-  return { logStartOffset: await node.lifecycle.trim(beforeOffset as Offset) };
+  return { logStartOffset: await node.log().maintenance.trim(beforeOffset as Offset) };
 }
 
 export async function triggerSnapshot({
   node,
 }: ServiceContext): Promise<admin.TriggerSnapshotResponse> {
-  const index = await node.lifecycle.triggerSnapshot();
-  const ends = node.lifecycle.retentionStatus().find(({ segment }) => segment.lastIndex === index);
+  const { maintenance } = node.log();
+  const index = await maintenance.triggerSnapshot();
+  const ends = maintenance.retentionStatus().find(({ segment }) => segment.lastIndex === index);
   // A segment that is deleted by now ended at the log start.
   return { index, offset: ends?.segment.nextOffset ?? node.status().logStartOffset };
 }
 
 export async function roll({ node }: ServiceContext): Promise<admin.RollResponse> {
-  return { firstIndex: await node.lifecycle.roll() };
+  return { firstIndex: await node.log().maintenance.roll() };
 }
 
 export async function upgrade({ node }: ServiceContext): Promise<admin.UpgradeResponse> {
-  return { clusterVersion: await node.lifecycle.upgrade() };
+  return { clusterVersion: await node.log().maintenance.upgrade() };
 }
 
-export function transferLeadership(
+export async function transferLeadership(
   { node }: ServiceContext,
   { to }: admin.TransferLeadershipRequest,
 ): Promise<admin.TransferLeadershipResponse> {
-  return node.transferLeadership(to === "" ? undefined : to);
+  return node.log().transfer.request(to === "" ? undefined : to);
 }
 
 export function segments(
@@ -63,7 +65,7 @@ export function segments(
   page: SegmentsRequest,
 ): Promise<admin.SegmentsResponse> {
   const { logStartOffset, highWatermark } = node.status();
-  const statuses = node.lifecycle.retentionStatus((all) => pageOf(all, page));
+  const statuses = node.recoveredLog?.maintenance.retentionStatus((all) => pageOf(all, page)) ?? [];
   return Promise.resolve({
     nodeId: node.nodeId,
     logStartOffset,
@@ -81,7 +83,8 @@ export function segments(
 }
 
 export function snapshots({ node }: ServiceContext): Promise<admin.SnapshotsResponse> {
-  const { index, checkpoints, corrupt, transfers } = node.lifecycle.snapshots();
+  const status = node.recoveredLog?.maintenance.snapshots() ?? NO_SNAPSHOTS;
+  const { index, checkpoints, corrupt, transfers } = status;
   return Promise.resolve({
     nodeId: node.nodeId,
     index,
@@ -95,7 +98,8 @@ export async function readFile(
   { node }: ServiceContext,
   request: admin.ReadFileRequest,
 ): Promise<admin.ReadFileResponse> {
-  const piece = await node.readFile(fileOf(request), request.position);
+  const file = fileOf(request);
+  const piece = await node.log().fileServer.read(file, request.position);
   return piece === undefined
     ? { content: new Uint8Array(0) }
     : { totalBytes: piece.totalBytes, content: piece.bytes };

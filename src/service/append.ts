@@ -1,7 +1,14 @@
 import type { Offset, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
-import type { AppendAck, Expectation, NodeApi } from "../runtime/node-api.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
+import type {
+  AppendAck,
+  AppendBatch,
+  Expectation,
+  Settle,
+} from "../runtime/replica/appends/append-api.ts";
+import type { LogApi } from "../runtime/replica/log-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-port.ts";
 import type {
   AppendFailure,
@@ -40,6 +47,17 @@ export async function append(
   return { offset, term, index, duplicate };
 }
 
+/** A node that is not ready refuses an append as its log does: by `settle`. */
+function appendOrRefuse(node: NodeApi, batch: AppendBatch, settle: Settle): void {
+  let log: LogApi;
+  try {
+    log = node.log();
+  } catch (thrown) {
+    return settle(LogError.from(thrown));
+  }
+  log.proposals.append(batch, settle);
+}
+
 async function submit(
   { node, metrics, continueSpan }: ServiceContext,
   pending: PendingAppends,
@@ -52,7 +70,7 @@ async function submit(
     throw new LogError("BACKPRESSURE", "too many bytes wait for a majority", {
       hint: "send again a little later",
     });
-  if (producerId !== 0) node.openProducer(producerId, producerEpoch);
+  if (producerId !== 0) node.log().proposals.openProducer(producerId, producerEpoch);
   const producer =
     producerId === 0
       ? undefined
@@ -61,7 +79,7 @@ async function submit(
   pending.add(bytes);
   const span = continueSpan?.(request.traceparent);
   const result = await new Promise<AppendAck | LogError>((resolve) => {
-    node.append({ payload: batch, recordCount, producer, expect, span }, resolve);
+    appendOrRefuse(node, { payload: batch, recordCount, producer, expect, span }, resolve);
   });
   pending.remove(bytes);
   span?.end(result instanceof LogError ? result : undefined);
@@ -170,7 +188,8 @@ class AppendStream {
         hint: "send open { producer_id, producer_epoch } with an id that is not 0",
       });
     const { node } = this.#context;
-    const { term, barrier } = node.openProducer(open.producerId, open.producerEpoch);
+    const { proposals } = node.log();
+    const { term, barrier } = proposals.openProducer(open.producerId, open.producerEpoch);
     this.#opened = { ...open, term };
     this.#write({ opened: { term, barrier, leaderId: node.nodeId }, acks: null, failures: [] });
   }
@@ -195,12 +214,12 @@ class AppendStream {
     this.#pending++;
     this.#pendingBytes += bytes;
     this.#allPending.add(bytes);
-    const { node } = this.#context;
+    const { proposals } = this.#context.node.log();
     const producer = { id: producerId, epoch: producerEpoch, sequence };
     const span = this.#context.continueSpan?.(traceparent);
     const expect = expectationOf(append);
     const waiting = { sequence, recordCount, bytes: length, span };
-    node.append({ payload: batch, recordCount, producer, expect, span }, (result) =>
+    proposals.append({ payload: batch, recordCount, producer, expect, span }, (result) =>
       this.#answer(waiting, result),
     );
   }

@@ -1,7 +1,7 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../common/limits.ts";
-import type { GroupPlace, CursorOpened } from "../runtime/node-api.ts";
+import type { CursorOpened, GroupPlace } from "../runtime/replica/appends/append-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-port.ts";
 import type {
   ForgetNameRequest,
@@ -23,7 +23,7 @@ export async function openName(
   { node }: ServiceContext,
   { holder, name, resumes }: OpenNameRequest,
 ): Promise<OpenNameResponse> {
-  const opened = await node.cursors.open("producer", name, { holder, resumes });
+  const opened = await node.log().cursors.open("producer", name, { holder, resumes });
   const { id, epoch, next, term, barrier } = opened;
   return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier };
 }
@@ -31,7 +31,8 @@ export async function openName(
 /** `Names`: what this node knows, and the end of the log, from which a group's lag follows. */
 export async function names({ node }: ServiceContext): Promise<NamesResponse> {
   const { highWatermark } = node.status();
-  const found = node.cursors.all().map(({ epoch, id, kind, name, next, usedMs }) => ({
+  const { cursors } = node.log();
+  const found = cursors.all().map(({ epoch, id, kind, name, next, usedMs }) => ({
     kind,
     ...(name !== undefined && { name }),
     producerId: id,
@@ -47,7 +48,7 @@ export async function seekGroup(
   { node }: ServiceContext,
   { group, nextOffset }: SeekGroupRequest,
 ): Promise<object> {
-  await node.cursors.seek(group, nextOffset as Offset);
+  await node.log().cursors.seek(group, nextOffset as Offset);
   return {};
 }
 
@@ -58,7 +59,7 @@ export async function forgetName(
 ): Promise<object> {
   if (kind !== "producer" && kind !== "group")
     throw new LogError("INVALID_ARGUMENT", `kind is "${kind}": give "producer" or "group"`);
-  await node.cursors.forget(kind, name);
+  await node.log().cursors.forget(kind, name);
   return {};
 }
 
@@ -116,7 +117,7 @@ class GroupStream {
       throw new LogError("INVALID_ARGUMENT", `lease_ms is ${leaseMs}`, {
         hint: `give a number from ${MIN_LEASE_MS} to ${MAX_LEASE_MS}`,
       });
-    this.#place = this.#context.node.cursors.join(group, {
+    this.#place = this.#context.node.log().cursors.join(group, {
       leaseMs: leaseMs || DEFAULT_LEASE_MS,
       epoch,
       first: firstOffset as Offset,
@@ -148,7 +149,7 @@ class GroupStream {
       while (this.#wanted !== undefined && !this.#ended) {
         const { mayGoBack, next: committed } = this.#wanted;
         this.#wanted = undefined;
-        await this.#context.node.cursors.move(id, epoch, committed, mayGoBack);
+        await this.#context.node.log().cursors.move(id, epoch, committed, mayGoBack);
         if (!this.#ended && !this.#call.write({ active: null, committed })) this.#call.pause();
       }
     } catch (thrown) {

@@ -1,7 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import type { IncomingMessage } from "node:http";
 import { LogError } from "../common/errors.ts";
-import type { Consistency } from "../runtime/node-api.ts";
+import type { Consistency } from "../runtime/replica/reads/read-api.ts";
 import { type ReadFrom, readFromIn } from "../wire/read-from.ts";
 
 /** What a reader asks for. */

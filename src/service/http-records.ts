@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { foreignSite, hostOf } from "../common/address.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import type { Scheduler } from "../common/ports.ts";
-import type { LogOffsets } from "../runtime/node-api.ts";
+import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
 import { type ServerCall, visibleError } from "../wire/call-port.ts";
 import type { GuardedCall } from "../wire/grpc-port.ts";
 import type { Connection } from "../wire/connections.ts";
@@ -206,7 +206,7 @@ export class HttpRecords {
     const follows = wantsEvents(request);
     const signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     if (follows && consistency === "linearizable") context.calls.needLeader(signal);
-    const ends = await context.node.offsets(consistency, { signal });
+    const ends = await context.node.log().reader.offsets(consistency, { signal });
     const from = await this.#offsetOf(wanted, ends);
     const end = follows ? Number.POSITIVE_INFINITY : ends.highWatermark;
     if (from > end)
@@ -235,7 +235,7 @@ export class HttpRecords {
     if (from === "end") return highWatermark;
     if ("offset" in from) return from.offset;
     if ("last" in from) return Math.max(logStartOffset, highWatermark - from.last);
-    return this.#options.context.node.offsetAtTime(from.timestamp);
+    return this.#options.context.node.log().reader.offsetAtTime(from.timestamp);
   }
 
   /** Answers an error. An append that only the leader can serve is led there. */

@@ -1,6 +1,6 @@
 import { LogError, type Outcome } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
-import type { CursorOpened } from "../runtime/node-api.ts";
+import type { CursorOpened } from "../runtime/replica/appends/append-api.ts";
 import { JsonRecords } from "../wire/json-records.ts";
 import { asUtf8 } from "../wire/input-encoding.ts";
 import { type BatchRecord, encodeRecordBatch, recordSize } from "../wire/record-batch.ts";
@@ -69,7 +69,7 @@ export class Upload {
   /** Continues after the lines that earlier requests with this name have appended. */
   async open(name: string): Promise<void> {
     this.#isNamed = true;
-    this.#producer = await this.#log.context.node.cursors.open("producer", name);
+    this.#producer = await this.#log.context.node.log().cursors.open("producer", name);
   }
 
   /** Whether the same request can be sent again, and no record is written twice. */

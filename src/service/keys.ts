@@ -1,6 +1,7 @@
 import type { Offset } from "../common/brand.ts";
 import { readNewest } from "../runtime/replica/reads/key-index.ts";
-import type { NodeApi, ReadAnswer } from "../runtime/node-api.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
+import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { frameRecords, selectRecords } from "../wire/frame-records.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
@@ -14,7 +15,7 @@ export async function getKey(
 ): Promise<GetResponse> {
   const minHighWatermark = bound as Offset | undefined;
   const options = { signal, minHighWatermark };
-  const found = await readNewest(node, key, readConsistency(consistency), options);
+  const found = await readNewest(node.log(), key, readConsistency(consistency), options);
   const { frame, highWatermark } = found;
   const [record = null] = frame === undefined ? [] : frameRecords(frame);
   metrics.fetched(1, record?.value?.length ?? 0);
@@ -29,7 +30,7 @@ type Selection = (answer: ReadAnswer, signal: AbortSignal) => Promise<SelectedAn
  * where the others have been compacted away.
  */
 export function selectionOf(
-  node: Pick<NodeApi, "keyIndex">,
+  node: Pick<NodeApi, "log">,
   { keyPrefix, newestOnly = false }: TailRequest,
 ): Selection | undefined {
   if (keyPrefix === undefined && !newestOnly) return undefined;
@@ -39,7 +40,7 @@ export function selectionOf(
   return async (answer, signal) => {
     const bytes = frameBytes(answer);
     const nextOffset = answer.nextOffset ?? offsetAfterFrames(bytes);
-    const { keyIndex } = node;
+    const { keyIndex } = node.log();
     // The index must know the records that it judges.
     if (newestOnly) await keyIndex.reached(nextOffset, { signal });
     // What compaction has dropped here has newer records below `compactedTo`.

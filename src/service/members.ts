@@ -10,6 +10,7 @@ import {
   withoutMember,
 } from "../common/membership.ts";
 import { InvalidValue, isReachable, parseAddress, parseName } from "../runtime/config/quantity.ts";
+import type { MembersApi } from "../runtime/replica/members/members-api.ts";
 import type {
   ChangeMemberRequest,
   ChangeMemberResponse,
@@ -28,7 +29,7 @@ export function members({ node }: ServiceContext): Promise<MembersResponse> {
   const { membership } = raft.configuration;
   const { learners = [], outgoing = [], preferred = [], promotions = [], voters } = membership;
   const catchUps = new Map<string, WireCatchUp>();
-  for (const { nodeId, isClose: close, ...progress } of node.members.learners())
+  for (const { nodeId, isClose: close, ...progress } of node.log().members.learners())
     catchUps.set(nodeId, { ...progress, close });
   const roleOf = (nodeId: string): string => {
     if (voters.includes(nodeId))
@@ -57,9 +58,10 @@ export async function changeMember(
   { node }: ServiceContext,
   request: ChangeMemberRequest,
 ): Promise<ChangeMemberResponse> {
-  const isLost = await losesVoter(node, request);
-  const present = node.members.present();
-  const down = new Set(node.members.unavailable());
+  const log = node.log();
+  const isLost = await losesVoter(log.members, request);
+  const present = log.members.present();
+  const down = new Set(log.members.unavailable());
   if (isLost) down.add(request.nodeId);
   const wanted = withChange(present, request, down);
   const { refusal, ...effect } = effectOf(present, wanted ?? present, down);
@@ -68,8 +70,8 @@ export async function changeMember(
   if (request.dryRun) return response;
   if (refusal !== undefined) throw isLost ? notThere(request) : refusal;
   // A leader that is removed hands over first: the next one makes the change, and no client waits.
-  if (!wanted.voters.includes(node.nodeId)) await node.transferLeadership();
-  await node.members.change(wanted);
+  if (!wanted.voters.includes(node.nodeId)) await log.transfer.request();
+  await log.members.change(wanted);
   return response;
 }
 
@@ -78,7 +80,7 @@ export async function changeMember(
  * soon as it is in their logs, so a mistake could cost the majority that is needed to correct it.
  */
 async function losesVoter(
-  { members }: ServiceContext["node"],
+  members: MembersApi,
   { change, nodeId, peerAddress }: ChangeMemberRequest,
 ): Promise<boolean> {
   if (change !== "update" || !members.present().voters.includes(nodeId)) return false;
@@ -98,7 +100,7 @@ export async function preferLeaders(
   { nodeIds }: PreferLeadersRequest,
 ): Promise<MembersResponse> {
   const { node } = context;
-  const present = node.members.present();
+  const present = node.log().members.present();
   const { preferred = [], voters } = present;
   const stranger = nodeIds.find((nodeId) => !voters.includes(nodeId));
   if (stranger !== undefined)
@@ -106,7 +108,7 @@ export async function preferLeaders(
       hint: `voters: ${voters.join(", ")}`,
     });
   if (nodeIds.join() !== preferred.join())
-    await node.members.change({ ...present, preferred: [...new Set(nodeIds)] });
+    await node.log().members.change({ ...present, preferred: [...new Set(nodeIds)] });
   return members(context);
 }
 

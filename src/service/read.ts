@@ -1,7 +1,7 @@
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { decodeHeader, FRAME_HEADER_BYTES } from "../common/frame.ts";
-import type { Consistency, ReadAnswer } from "../runtime/node-api.ts";
+import type { Consistency, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { frameRecords, halvedAbove, iterateFrames } from "../wire/frame-records.ts";
 import type {
   EntryRequest,
@@ -40,7 +40,8 @@ export async function read(
   const from = request.fromOffset as Offset;
   const maxBytes = readBytes(request.maxBytes);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
-  const answer = await node.read(from, maxBytes, consistency, { signal, minHighWatermark });
+  const { reader } = node.log();
+  const answer = await reader.read(from, maxBytes, consistency, { signal, minHighWatermark });
   const ends = endsOf(answer);
   if (answer.run.byteLength === 0)
     return { ...ends, records: [], frames: NO_FRAMES, nextOffset: answer.nextOffset ?? from };
@@ -71,8 +72,9 @@ export async function findAppends(
 ): Promise<FindAppendsResponse> {
   const from = fromOffset as Offset;
   calls.needLeader(signal);
-  await node.waitBeyond(from, { signal });
-  const answer = await node.read(from, MAX_READ_BYTES, "local", { signal });
+  const { reader } = node.log();
+  await reader.waitBeyond(from, { signal });
+  const answer = await reader.read(from, MAX_READ_BYTES, "local", { signal });
   const { compactedTo = 0, nextOffset = from } = answer;
   if (answer.run.byteLength === 0) return { appends: [], nextOffset, compactedTo };
   const frames = frameBytes(answer);
@@ -93,16 +95,20 @@ export async function offsets(
 ): Promise<OffsetsResponse> {
   const consistency = readConsistency(request.consistency);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
-  const ends = await node.offsets(consistency, { signal, minHighWatermark });
+  const { reader } = node.log();
+  const ends = await reader.offsets(consistency, { signal, minHighWatermark });
   const { logStartOffset, highWatermark, term } = ends;
   const answer = { logStartOffset, highWatermark, term };
   if (request.atTimestamp === undefined) return answer;
-  return { ...answer, offsetAtTimestamp: await node.offsetAtTime(request.atTimestamp) };
+  return { ...answer, offsetAtTimestamp: await reader.offsetAtTime(request.atTimestamp) };
 }
 
 /** `Entry`: the bytes of a committed entry, and their place on this node. */
-export function entry({ node }: ServiceContext, { index }: EntryRequest): Promise<EntryResponse> {
-  return node.entry(index as LogIndex);
+export async function entry(
+  { node }: ServiceContext,
+  { index }: EntryRequest,
+): Promise<EntryResponse> {
+  return node.log().reader.entry(index as LogIndex);
 }
 
 /** `Locate`: the file and the position of a committed record on this node. */
@@ -111,9 +117,10 @@ export async function locate(
   { offset, explain, atTimestamp: timestamp }: LocateRequest,
 ): Promise<LocateResponse> {
   const { nodeId } = node;
-  if (explain !== true) return { nodeId, ...(await node.locate(offset as Offset)), steps: [] };
+  const { reader } = node.log();
+  if (explain !== true) return { nodeId, ...(await reader.locate(offset as Offset)), steps: [] };
   const target = timestamp === undefined ? { offset: offset as Offset } : { timestamp };
-  return { nodeId, ...(await node.explain(target)) };
+  return { nodeId, ...(await reader.explain(target)) };
 }
 
 /** @throws LogError INVALID_ARGUMENT for a value of a later version, which arrives as a number */

@@ -3,6 +3,7 @@ import { CLUSTER_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import type { NodeApi, NodeStatus } from "../runtime/node-api.ts";
+import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
 import type { ServerStream } from "../wire/call-port.ts";
 import type {
   StatusRequest,
@@ -47,7 +48,8 @@ function ownStatus(
   const { node, version, httpAddress } = context;
   const { raft } = status;
   const clientAddress = status.clientAddresses.get(node.nodeId) ?? "";
-  const { index: snapshotIndex, transfers } = node.lifecycle.snapshots();
+  const { index: snapshotIndex, transfers } =
+    node.recoveredLog?.maintenance.snapshots() ?? NO_SNAPSHOTS;
   return {
     term: raft?.currentTerm ?? 0,
     leaderId: raft?.leaderId ?? "",
@@ -116,8 +118,8 @@ export function watch(
     const status = context.node.status();
     const view = viewOf(context, status, afterSeq);
     afterSeq = view.events.at(-1)?.seq ?? afterSeq;
-    const { lifecycle } = context.node;
-    const newest = lifecycle.retentionStatus((all) => all.slice(-MAX_WATCHED_SEGMENTS));
+    const maintenance = context.node.recoveredLog?.maintenance;
+    const newest = maintenance?.retentionStatus((all) => all.slice(-MAX_WATCHED_SEGMENTS)) ?? [];
     const segments = newest.map(({ segment, reason }) => ({ ...segment, reason }));
     call.write({ ...ownStatus(context, status, segments), view }, () => (isWriting = false));
   };
@@ -137,7 +139,7 @@ function viewOf(
   { raft }: NodeStatus,
   afterSeq: number,
 ): WireNodeView {
-  const { prev, runs } = node.terms() ?? { prev: { index: 0 }, runs: [] };
+  const { prev, runs } = node.recoveredLog?.terms() ?? { prev: { index: 0 }, runs: [] };
   let next = prev.index + 1;
   const terms = runs.map(({ term, count }) => {
     const firstIndex = next;
@@ -150,7 +152,7 @@ function viewOf(
     ready: raft?.ready ?? false,
     firstIndex: raft?.firstIndex ?? 0,
     firstFaulty: raft?.firstFaulty,
-    segmentBytes: node.lifecycle.settings()?.segmentBytes,
+    segmentBytes: node.recoveredLog?.maintenance.settings()?.segmentBytes,
     terms: terms.slice(-MAX_TERM_RUNS),
     electionDueUs: microseconds(raft?.electionDeadlineMs),
     readers: calls.readers(),

@@ -1,7 +1,7 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import type { ReadAnswer } from "../runtime/node-api.ts";
+import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { accept, type ServerStream } from "../wire/call-port.ts";
 import type { TailRequest, TailResponse } from "../wire/log-messages.ts";
 import type { Received } from "../wire/method.ts";
@@ -71,7 +71,8 @@ export async function* tailMessages(
   let position = request.fromOffset as Offset;
 
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
-  const ends = await node.offsets(consistency, { signal, minHighWatermark });
+  const log = node.log();
+  const ends = await log.reader.offsets(consistency, { signal, minHighWatermark });
   const { highWatermark, logStartOffset } = ends;
   if (position < logStartOffset)
     throw new LogError("OFFSET_TRIMMED", `offset ${position} is gone`, {
@@ -84,8 +85,8 @@ export async function* tailMessages(
   for (;;) {
     reader.nextOffset = position;
     // Past the end that this node knows, a tail waits.
-    await node.waitBeyond(position, { signal });
-    const found = await node.read(position, maxBytes, "local", { signal });
+    await log.reader.waitBeyond(position, { signal });
+    const found = await log.reader.read(position, maxBytes, "local", { signal });
     const answer = select === undefined ? found : await select(found, signal);
     const before = position;
     for (const next of messagesOf(answer, position, request.rawFrames, maxBytes)) {

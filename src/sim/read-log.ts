@@ -1,7 +1,8 @@
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { payloadOf } from "../common/frame.ts";
-import type { NodeApi, ReadAnswer } from "../runtime/node-api.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
+import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import type { ReadResponse } from "../wire/log-messages.ts";
 import { type BatchRecord, decodeRecordBatch } from "../wire/record-batch.ts";
@@ -84,7 +85,7 @@ function fromOffset(entry: ReadEntry, from: number): ReadEntry {
 
 async function readFrom(node: NodeApi, from: number): Promise<LogPage | undefined> {
   try {
-    return pageOf(await node.read(Offset(from), 1 << 20, "local"));
+    return pageOf(await node.log().reader.read(Offset(from), 1 << 20, "local"));
   } catch (thrown) {
     if (thrown instanceof LogError && thrown.code === "OFFSET_TRIMMED") return undefined;
     throw thrown;

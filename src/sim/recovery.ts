@@ -147,7 +147,9 @@ export async function repairAll(simulation: Simulation): Promise<readonly string
 
 function corruptFiles(simulation: Simulation): readonly string[] {
   return simulation.running.flatMap(({ nodeId, node }) =>
-    (node?.lifecycle.snapshots().corrupt ?? []).map(({ file }) => `${nodeId}: ${file}`),
+    (node?.recoveredLog?.maintenance.snapshots().corrupt ?? []).map(
+      ({ file }) => `${nodeId}: ${file}`,
+    ),
   );
 }
 

@@ -101,7 +101,7 @@ export async function refusalsWithoutMajority(simulation: Simulation): Promise<r
     if (node?.status().raft === undefined) continue;
     const { healthy } = node;
     const append = await outcomeOf(simulation, appendTo(node));
-    const read = await outcomeOf(simulation, node.read(Offset(0), 1, "linearizable"));
+    const read = await outcomeOf(simulation, node.log().reader.read(Offset(0), 1, "linearizable"));
     refusals.push({ nodeId, cause: "no majority", healthy, append, read });
   }
   return refusals;
@@ -109,8 +109,9 @@ export async function refusalsWithoutMajority(simulation: Simulation): Promise<r
 
 function appendTo(node: NodeApi): Promise<void> {
   const batch = { payload: payloadOf("refused"), recordCount: 1, producer: undefined };
+  const { proposals } = node.log();
   return new Promise((resolve, reject) =>
-    node.append(batch, (result) => (result instanceof LogError ? reject(result) : resolve())),
+    proposals.append(batch, (result) => (result instanceof LogError ? reject(result) : resolve())),
   );
 }
 

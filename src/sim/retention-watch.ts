@@ -81,7 +81,8 @@ export class RetentionWatch implements Watcher {
   #deleting(nodeId: NodeId, object: string): void {
     const { hosts, time } = this.#simulation;
     const node = hosts.find((host) => host.nodeId === nodeId)?.node;
-    const isNamed = node?.lifecycle.retentionStatus().some((one) => one.object === object) === true;
+    const segments = node?.recoveredLog?.maintenance.retentionStatus() ?? [];
+    const isNamed = segments.some((one) => one.object === object);
     if (isNamed) this.#early.push({ nodeId, timeMs: time.nowMs, object });
   }
 
@@ -96,12 +97,12 @@ export class RetentionWatch implements Watcher {
 
   #trimmed({ time: timeMs, facts }: TraceEvent, host: SimHost): void {
     const logStartOffset = Number(facts["logStartOffset"]);
-    const { lifecycle } = host.node ?? {};
-    const segments = lifecycle?.retentionStatus().map(({ segment }) => segment) ?? [];
+    const maintenance = host.node?.recoveredLog?.maintenance;
+    const segments = maintenance?.retentionStatus().map(({ segment }) => segment) ?? [];
     // A restarted node traces older trims again.
     if (segments.length === 0 || this.#trimmedTo.has(logStartOffset)) return;
     this.#trimmedTo.add(logStartOffset);
-    const settings = lifecycle?.settings();
+    const settings = maintenance?.settings();
     const { retentionBytes, retentionMs } = settings ?? {};
     // A compaction may have made the log smaller since the leader decided.
     if (settings !== undefined && compacts(settings) && retentionBytes !== undefined) return;
@@ -131,9 +132,9 @@ export class RetentionWatch implements Watcher {
   }
 
   #sizeOf({ nodeId, node, leads }: SimHost): readonly LogSize[] {
-    const settings = node?.lifecycle.settings();
+    const settings = node?.recoveredLog?.maintenance.settings();
     if (node === undefined || settings === undefined) return [];
-    const statuses = node.lifecycle.retentionStatus();
+    const statuses = node.log().maintenance.retentionStatus();
     // A segment without records goes together with the next one that has some.
     const end = statuses.findIndex(({ segment }) => hasRecords(segment)) + 1;
     const oldest = statuses.slice(0, end);

@@ -85,7 +85,8 @@ export function namesOf({ running }: Simulation): readonly KnownNames[] {
   return running.flatMap(({ nodeId, node }) => {
     const { appliedIndex } = node?.status().raft ?? {};
     if (node === undefined || appliedIndex === undefined) return [];
-    const names = node.cursors.all().map(({ kind, name = "", next }) => ({ kind, name, next }));
+    const { cursors } = node.log();
+    const names = cursors.all().map(({ kind, name = "", next }) => ({ kind, name, next }));
     return [{ nodeId, appliedIndex, names }];
   });
 }

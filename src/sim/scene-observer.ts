@@ -3,7 +3,7 @@ import type { MessageRecord, NodePicture, SceneRecord } from "../common/scene.ts
 import { type PictureChanges, NodePictures } from "../common/scene-changes.ts";
 import type { TraceFacts } from "../common/trace.ts";
 import type { Message, RaftStatus } from "../raft/index.ts";
-import { parseTermRuns } from "../runtime/context.ts";
+import { parseTermRuns } from "../runtime/tracer.ts";
 import type { SimHost } from "./host.ts";
 import type { DeliveredMessage } from "./network.ts";
 import type { Simulation, SimulationEvent } from "./simulation.ts";
@@ -172,17 +172,18 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
   if (!process.alive) return { process: "down", reason: undefined };
   if (node === undefined) return { process: "starting" };
   const { waiting, voter, logStartOffset, highWatermark, raft } = node.status();
+  const maintenance = node.recoveredLog?.maintenance;
   return {
     process: process.paused ? "paused" : "up",
     reason: waiting,
     ...(raft === undefined && { role: "waiting" }),
     ...(raft !== undefined && !voter && !isLearner(raft) && { role: "nonVoter" }),
-    segments: node.lifecycle.retentionStatus().map(({ segment, reason }) => {
+    segments: (maintenance?.retentionStatus() ?? []).map(({ segment, reason }) => {
       const { firstTimestamp: _, lastTimestamp: __, ...picture } = segment;
       return { ...picture, reason, state: reason === "compacted" ? "compacted" : picture.state };
     }),
-    segmentBytes: node.lifecycle.settings()?.segmentBytes,
-    snapshotIndex: node.lifecycle.snapshots().index,
+    segmentBytes: maintenance?.settings()?.segmentBytes,
+    snapshotIndex: maintenance?.snapshots().index ?? 0,
     logStartOffset,
     highWatermark,
   };

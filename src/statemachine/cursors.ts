@@ -89,8 +89,8 @@ export function hasExpired({ usedMs }: Cursor, timestamp: number): boolean {
 }
 
 /**
- * The cursors of a log: its named producers and consumer groups. The table depends on its entries alone, so it survives
- * leaders, restarts, snapshots and compaction.
+ * The cursors of a log: its named producers and consumer groups. The table depends on its entries
+ * alone, so it survives leaders, restarts, snapshots and compaction.
  */
 export class CursorTable {
   readonly #cursors: Map<number, Cursor>;

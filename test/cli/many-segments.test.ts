@@ -24,7 +24,7 @@ beforeAll(async () => {
   cluster = await startFakeCluster(3);
   for (const node of cluster.nodes) {
     node.segments = SEGMENTS;
-    node.lifecycle.segments = SEGMENTS.map((segment) => ({
+    node.maintenance.segments = SEGMENTS.map((segment) => ({
       segment,
       reason: "retained",
       explanation,

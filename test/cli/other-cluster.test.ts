@@ -18,7 +18,7 @@ describe("a follower whose leader's address leads to another cluster", () => {
     follower.commitAll();
     follower.addresses.set("n1", local.address);
     const hint = new LogError("NOT_LEADER", "the leader is n1", { leader: local.address });
-    follower.lifecycle.trim = () => Promise.reject(hint);
+    follower.maintenance.trim = () => Promise.reject(hint);
     for (const words of [
       ["append", "a3"],
       ["segments", "trim", "--before-offset", "2", "--yes"],

@@ -8,8 +8,8 @@ import { withinSomeLimit } from "../support/until.ts";
 describe("settings", () => {
   it("are the leader's, unlimited ones null", async () => {
     await using cluster = await startFakeCluster(2);
-    cluster.node("n1").lifecycle.current = {
-      ...cluster.node("n1").lifecycle.current,
+    cluster.node("n1").maintenance.current = {
+      ...cluster.node("n1").maintenance.current,
       retentionBytes: 8 << 20,
       minCleanableDirtyRatio: 0.25,
     };
@@ -34,7 +34,7 @@ describe("settings", () => {
 
   it("are changed by the leader, which returns all of them", async () => {
     await using cluster = await startFakeCluster(3);
-    const follower = cluster.node("n3").lifecycle;
+    const follower = cluster.node("n3").maintenance;
     const leader = cluster.addressOf("n1");
     follower.refuse = new LogError("NOT_LEADER", "the leader is n1", { leader });
     await using client = await connect(cluster.addressOf("n3"));
@@ -44,7 +44,7 @@ describe("settings", () => {
       minCleanableDirtyRatio: 0.3,
     });
     expect(changed).toMatchObject({ retentionMs: 60_000, segmentMs: null, segmentBytes: 64 << 20 });
-    expect(cluster.node("n1").lifecycle.current).toMatchObject({
+    expect(cluster.node("n1").maintenance.current).toMatchObject({
       retentionMs: 60_000,
       segmentMs: undefined,
       minCleanableDirtyRatio: 0.3,
@@ -63,7 +63,7 @@ describe("settings", () => {
     await using client = await connect(cluster.addressOf("n1"));
     const changing = client.admin.changeSettings(changes as Partial<LogSettings>);
     await expect(changing).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message });
-    expect(cluster.node("n1").lifecycle.calls).toEqual([]);
+    expect(cluster.node("n1").maintenance.calls).toEqual([]);
   });
 });
 
@@ -73,19 +73,19 @@ describe("a change that only the leader makes", () => {
     const [n1, n2] = cluster.nodes;
     const leader = cluster.addressOf("n1");
     if (n2 !== undefined)
-      n2.lifecycle.refuse = new LogError("NOT_LEADER", "the leader is n1", { leader });
+      n2.maintenance.refuse = new LogError("NOT_LEADER", "the leader is n1", { leader });
     await using client = await connect(cluster.addressOf("n2"));
     expect(await client.admin.trim(5)).toEqual({ logStartOffset: 5 });
     expect(await client.admin.roll()).toEqual({ firstIndex: 1 });
     expect(await client.admin.triggerSnapshot()).toEqual({ index: 0, offset: 0 });
-    expect(n1?.lifecycle.calls).toEqual(["trim 5", "roll", "triggerSnapshot"]);
+    expect(n1?.maintenance.calls).toEqual(["trim 5", "roll", "triggerSnapshot"]);
   });
 
   it("waits for the end of an election", async () => {
     await using cluster = await startFakeCluster(1);
-    const { lifecycle } = cluster.node("n1");
+    const { maintenance } = cluster.node("n1");
     let refusals = 0;
-    lifecycle.roll = async () => {
+    maintenance.roll = async () => {
       if (++refusals < 4) throw new LogError("NO_QUORUM", "no leader is known");
       return LogIndex(9);
     };
@@ -96,7 +96,7 @@ describe("a change that only the leader makes", () => {
 
   it("fails with the last error when its time is over", async () => {
     await using cluster = await startFakeCluster(1);
-    cluster.node("n1").lifecycle.refuse = new LogError("NO_QUORUM", "no leader is known");
+    cluster.node("n1").maintenance.refuse = new LogError("NO_QUORUM", "no leader is known");
     await using client = await connect(cluster.addressOf("n1"));
     await withinSomeLimit((timeoutMs) =>
       expect(client.admin.trim(1, { timeoutMs })).rejects.toMatchObject({
@@ -108,7 +108,7 @@ describe("a change that only the leader makes", () => {
 
   it("has an unknown outcome when its time is over before the answer", async () => {
     await using cluster = await startFakeCluster(1);
-    cluster.node("n1").lifecycle.roll = () => new Promise(() => undefined);
+    cluster.node("n1").maintenance.roll = () => new Promise(() => undefined);
     await using client = await connect(cluster.addressOf("n1"));
     await expect(client.admin.roll({ timeoutMs: 100 })).rejects.toMatchObject({
       code: "TIMEOUT",
@@ -119,9 +119,9 @@ describe("a change that only the leader makes", () => {
 
   it("is tried once without retries, or after an error that will not pass", async () => {
     await using cluster = await startFakeCluster(1);
-    const { lifecycle } = cluster.node("n1");
+    const { maintenance } = cluster.node("n1");
     let asked = 0;
-    lifecycle.roll = async () => {
+    maintenance.roll = async () => {
       asked++;
       throw new LogError("NO_QUORUM", "no leader is known");
     };
@@ -129,7 +129,7 @@ describe("a change that only the leader makes", () => {
     await using once = await connect({ endpoints, retry: false });
     await expect(once.admin.roll()).rejects.toMatchObject({ code: "NO_QUORUM" });
     expect(asked).toBe(1);
-    lifecycle.refuse = new LogError("INVALID_ARGUMENT", "retention.bytes is too small");
+    maintenance.refuse = new LogError("INVALID_ARGUMENT", "retention.bytes is too small");
     await using client = await connect(endpoints);
     await expect(client.admin.changeSettings({ retentionBytes: 1 })).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
@@ -160,10 +160,10 @@ describe("a call to one member", () => {
       lastIndex: LogIndex(2),
     };
     const outlook = { segment, reason: "active", explanation: "takes appends" } as const;
-    cluster.node("n3").lifecycle.segments = [
+    cluster.node("n3").maintenance.segments = [
       { ...outlook, goesAtWallMs: undefined, object: undefined },
     ];
-    cluster.node("n3").lifecycle.snapshot = {
+    cluster.node("n3").maintenance.snapshot = {
       index: LogIndex(7),
       checkpoints: [],
       corrupt: [],

@@ -3,7 +3,7 @@ import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { type Frame, payloadOf } from "../../src/common/frame.ts";
 import { readNewest } from "../../src/runtime/replica/reads/key-index.ts";
-import type { AppendAck } from "../../src/runtime/node-api.ts";
+import type { AppendAck } from "../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../src/runtime/node.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../../src/wire/record-batch.ts";
 import { SmallCluster } from "./maintenance/small-cluster.ts";
@@ -28,7 +28,7 @@ function put(
   const payload = encodeRecordBatch([{ key: Buffer.from(key), value: bytes, headers: [] }]);
   const lastKeyOffset = typeof ifOffset === "number" ? Offset(ifOffset) : ifOffset;
   const batch = { payload, recordCount: 1, producer: undefined, expect: { lastKeyOffset } };
-  return new Promise((settle) => node.append(batch, settle));
+  return new Promise((settle) => node.log().proposals.append(batch, settle));
 }
 
 function offsetOf(outcome: Outcome): number {
@@ -43,7 +43,7 @@ function refused(actualOffset: number | null) {
 /** The newest record of the key, which may be a deletion. */
 async function frameOf(cluster: SmallCluster, key: string): Promise<Frame | undefined> {
   const leader = await cluster.leader();
-  const reading = readNewest(leader, Buffer.from(key), "linearizable", {});
+  const reading = readNewest(leader.log(), Buffer.from(key), "linearizable", {});
   return (await cluster.result(reading)).frame;
 }
 
@@ -94,7 +94,7 @@ describe("compare and set", () => {
     expect(await frameOf(cluster, "c")).toBeDefined();
     while ((await frameOf(cluster, "c")) !== undefined) {
       offsetOf(await write("filler", "x".repeat(100)));
-      await cluster.result(leader.lifecycle.triggerSnapshot());
+      await cluster.result(leader.log().maintenance.triggerSnapshot());
     }
     offsetOf(await write("c", "2", null));
   });
@@ -105,7 +105,7 @@ describe("compare and set", () => {
     const cluster = await SmallCluster.started(8, KEYED);
     const leader = await cluster.leader();
     const first = offsetOf(await cluster.result(put(leader, "a", "1", null)));
-    await cluster.result(leader.lifecycle.trim(Offset(first + 1)));
+    await cluster.result(leader.log().maintenance.trim(Offset(first + 1)));
     expect(await frameOf(cluster, "a")).toBeUndefined();
     offsetOf(await cluster.result(put(leader, "a", "2", null)));
   });
@@ -152,7 +152,7 @@ describe("compare and set", () => {
     cluster.simulation.kill(cluster.host(before.nodeId));
     const leader = await cluster.leader();
     // A tail that waits at the end continues with the no-op.
-    await cluster.result(leader.read(Offset(0), 1, "linearizable"));
+    await cluster.result(leader.log().reader.read(Offset(0), 1, "linearizable"));
     const { offset } = (await cluster.result(put(leader, "b", "1"))) as AppendAck;
     expect(await valueOf(cluster, "b")).toEqual({ offset, value: "1" });
   });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
-import { parseTermRuns, termRunsText, Tracer } from "../../src/runtime/context.ts";
+import { parseTermRuns, termRunsText, Tracer } from "../../src/runtime/tracer.ts";
 
 function tracer(): Tracer {
   const clock = { nowMs: () => 1, wallMs: () => 2 };

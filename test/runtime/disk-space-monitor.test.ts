@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { DiskSpaceMonitor } from "../../src/runtime/node.ts";
+import { DiskSpaceMonitor } from "../../src/runtime/disk-space-monitor.ts";
 import { testContext } from "../support/node-context.ts";
 import { turns } from "../support/until.ts";
 

@@ -68,7 +68,7 @@ describe("a disk that forgot what it had acknowledged", () => {
     const old = copyOf(host);
     host.disk.wipe();
     await cluster.restarted(host);
-    const { members } = await cluster.leader();
+    const { members } = (await cluster.leader()).log();
     const present = members.present();
     const voters = present.voters.filter((voter) => voter !== nodeId);
     const learners = { learners: [nodeId], promotions: [{ nodeId }] };

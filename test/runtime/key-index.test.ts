@@ -264,15 +264,19 @@ describe("a read by key", () => {
       log.append("c=1", "a=2");
       log.compact(4, [0]);
     };
-    const node = {
-      keyIndex: log.index,
+    const reader = {
       offsets: async () => ({ ...log.state, logStartOffset: log.logStartOffset, term: Term(1) }),
       read: (from: Offset) => {
         replace();
         return log.read(from);
       },
     };
-    const { frame } = await readNewest(node, bytes("a"), "linearizable", {});
+    const { frame } = await readNewest(
+      { keyIndex: log.index, reader },
+      bytes("a"),
+      "linearizable",
+      {},
+    );
     expect(frame?.header.baseOffset).toBe(3);
   });
 });

@@ -26,7 +26,7 @@ async function change(
 ): Promise<void> {
   for (;;) {
     const leader = await cluster.leader();
-    const changing = leader.members.change({ voters, learners, nodes });
+    const changing = leader.log().members.change({ voters, learners, nodes });
     const error = await cluster.result(changing).catch((thrown: unknown) => LogError.from(thrown));
     if (error === undefined) break;
     // The log does not name the disk of a new voter yet.
@@ -94,7 +94,10 @@ async function turbulence(seed: number): Promise<void> {
       const learners = others.filter(() => draw(2) === 0);
       const leader = await cluster.leader();
       // Refused while another change is under way.
-      leader.members.change({ voters, learners }).catch(() => undefined);
+      leader
+        .log()
+        .members.change({ voters, learners })
+        .catch(() => undefined);
       await cluster.simulation.runFor(draw(300));
     } else if (down === undefined) {
       down = hosts[draw(hosts.length)];
@@ -197,7 +200,7 @@ describe("a cluster whose members change", () => {
     cluster.simulation.kill(cluster.host("n4"));
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
     const leader = await cluster.leader();
-    const refused = cluster.result(leader.members.change({ voters: ALL }));
+    const refused = cluster.result(leader.log().members.change({ voters: ALL }));
     await expect(refused).rejects.toMatchObject({ code: "UNAVAILABLE" });
     await cluster.restarted(cluster.host("n4"));
     await cluster.agreed();
@@ -265,7 +268,10 @@ describe("a cluster whose members change", () => {
     const leader = await cluster.leader();
     const host = cluster.host(leader.nodeId);
     cluster.simulation.kill(await cluster.follower());
-    leader.lifecycle.changeSettings({ retentionMs: 987_654_321 }).catch(() => undefined);
+    leader
+      .log()
+      .maintenance.changeSettings({ retentionMs: 987_654_321 })
+      .catch(() => undefined);
     await cluster.simulation.runFor(200);
     // The entry moves from the journal to its segment.
     cluster.simulation.kill(host);

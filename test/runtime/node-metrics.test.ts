@@ -1,8 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../src/common/brand.ts";
-import { addReplicaGauges, type ReplicaStatistics } from "../../src/runtime/replica/gauges.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
+import { addNodeGauges } from "../../src/runtime/metrics/node-gauges.ts";
 import { ProposalMetrics } from "../../src/runtime/metrics/node-metrics.ts";
+import { addReplicaGauges, type ReplicaStatistics } from "../../src/runtime/replica/gauges.ts";
 import { valuesOf } from "../support/metric-values.ts";
 
 /** Entries 11..20, ten records each; the first five of them are sealed. */
@@ -23,15 +24,11 @@ function log() {
   } as unknown as ReplicaStatistics["log"];
 }
 
-function gauges(view: Partial<ReplicaStatistics> | undefined, freeBytes?: number) {
+function gauges(view: Partial<ReplicaStatistics> | undefined) {
   const metrics = new NodeMetrics();
   const all = { log: log(), peers: [], groups: [], pendingProposals: 0 };
   const counts = { committed: 0, applied: 0 };
-  addReplicaGauges(
-    metrics,
-    () => view && { ...all, ...counts, ...view },
-    () => freeBytes,
-  );
+  addReplicaGauges(metrics, () => view && { ...all, ...counts, ...view });
   return valuesOf(metrics);
 }
 
@@ -40,15 +37,13 @@ describe("the gauges of a replica", () => {
     expect(gauges(undefined)).toEqual({});
   });
 
-  it("show what waits, what was decided and the free space", () => {
+  it("show what waits and what was decided", () => {
     const decided = { committed: 7, applied: 6, pendingProposals: 3 };
-    expect(gauges(decided, 1e9)).toEqual({
+    expect(gauges(decided)).toEqual({
       balsa_proposals_pending: 3,
       balsa_proposals_committed_total: 7,
       balsa_proposals_applied_total: 6,
-      balsa_disk_free_bytes: 1e9,
     });
-    expect(gauges({})).not.toHaveProperty("balsa_disk_free_bytes");
   });
 
   it("show how far groups are, by number: anybody may read the page, and names are data", () => {
@@ -67,6 +62,21 @@ describe("the gauges of a replica", () => {
     const told = gauges({ peers: [{ peer: "n2", matchIndex: LogIndex(match) }] });
     expect(told["balsa_peer_match_offset{peer=n2}"]).toBe(offset);
     expect(told["balsa_peer_lag_records{peer=n2}"]).toBe(lag);
+  });
+});
+
+describe("the gauges of a node", () => {
+  it("show the free space once it is known", () => {
+    const metrics = new NodeMetrics();
+    let freeBytes: number | undefined;
+    addNodeGauges(
+      metrics,
+      () => ({ uptimeMs: 1500, waiting: "starting" }),
+      () => freeBytes,
+    );
+    expect(valuesOf(metrics)).toEqual({ balsa_uptime_seconds: 1.5, balsa_node_waiting: 1 });
+    freeBytes = 1e9;
+    expect(valuesOf(metrics)).toMatchObject({ balsa_disk_free_bytes: 1e9 });
   });
 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
-import type { AppendAck } from "../../src/runtime/node-api.ts";
+import type { AppendAck } from "../../src/runtime/replica/appends/append-api.ts";
 import type { ProposalQueue } from "../../src/runtime/replica/appends/proposals.ts";
 import { LeadershipTransfer, SlowDiskWatch } from "../../src/runtime/replica/members/transfer.ts";
 import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
@@ -17,9 +17,13 @@ describe("a leadership transfer", () => {
     const payload = encodeRecordBatch([RECORD]);
     const outcomes: (AppendAck | LogError)[] = [];
     const append = () =>
-      old.append({ payload, recordCount: 1, producer: undefined }, (said) => outcomes.push(said));
+      old
+        .log()
+        .proposals.append({ payload, recordCount: 1, producer: undefined }, (said) =>
+          outcomes.push(said),
+        );
     for (let i = 0; i < 5; i++) append();
-    const moved = old.transferLeadership();
+    const moved = old.log().transfer.request();
     for (let i = 0; i < 5; i++) append();
     const { leaderId } = await cluster.result(moved);
     expect(leaderId).not.toBe(old.nodeId);
@@ -35,7 +39,7 @@ describe("a leadership transfer", () => {
     const leader = await cluster.leader();
     const { nodeId } = await cluster.follower();
     cluster.simulation.kill(cluster.host(nodeId));
-    const moved = leader.transferLeadership(nodeId);
+    const moved = leader.log().transfer.request(nodeId);
     const appended = cluster.append("k", "v");
     await expect(cluster.result(moved)).rejects.toMatchObject({ code: "ABORTED" });
     expect(await appended).toMatchObject({ term: 1 });

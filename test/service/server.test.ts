@@ -61,7 +61,7 @@ describe("Status", () => {
 describe("Status of snapshots", () => {
   it("has the newest snapshot and the transfers", async () => {
     await using cluster = await startFakeCluster(1);
-    cluster.node("n1").lifecycle.snapshot = {
+    cluster.node("n1").maintenance.snapshot = {
       index: LogIndex(12),
       checkpoints: [],
       corrupt: [],

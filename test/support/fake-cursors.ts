@@ -1,13 +1,13 @@
 import { FIRST_NAMED_ID } from "../../src/common/frame.ts";
 import { Offset, Term } from "../../src/common/brand.ts";
 import type {
-  GroupMember,
-  GroupPlace,
   CursorOpened,
   CursorOpening,
   CursorsApi,
   CursorStatus,
-} from "../../src/runtime/node-api.ts";
+  GroupMember,
+  GroupPlace,
+} from "../../src/runtime/replica/appends/append-api.ts";
 import type { CursorKind } from "../../src/statemachine/cursors.ts";
 
 /** Named producers and groups in memory. A group has one member: the last one that joined. */

@@ -2,33 +2,36 @@ import { LogIndex, type NodeId, Offset, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type EntryType, type Frame } from "../../src/common/frame.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
+import type { LogTerms, Membership } from "../../src/raft/types.ts";
 import type { MetricFamily } from "../../src/runtime/metrics/metrics.ts";
+import type { NodeApi, NodeStatus } from "../../src/runtime/node-api.ts";
+import { ProducerFences } from "../../src/runtime/replica/appends/admission.ts";
 import type {
   AppendAck,
   AppendBatch,
-  CallOptions,
-  Consistency,
-  ImmutableFile,
-  KeyIndexApi,
+  ProducerOpened,
+} from "../../src/runtime/replica/appends/append-api.ts";
+import type { ImmutableFile, LogApi } from "../../src/runtime/replica/log-api.ts";
+import type {
   LearnerProgress,
-  LogOffsets,
   MembersApi,
   NewLeader,
-  NodeApi,
-  NodeStatus,
-  ProducerOpened,
+} from "../../src/runtime/replica/members/members-api.ts";
+import type {
+  CallOptions,
+  Consistency,
+  KeyIndexApi,
+  LogOffsets,
   ReadAnswer,
   ReadOptions,
   StoredEntry,
-} from "../../src/runtime/node-api.ts";
-import { ProducerFences } from "../../src/runtime/replica/appends/admission.ts";
+} from "../../src/runtime/replica/reads/read-api.ts";
 import { HighWatermarkWaiters } from "../../src/runtime/replica/reads/reads.ts";
-import type { LogTerms, Membership } from "../../src/raft/types.ts";
 import type { RecordLocation } from "../../src/storage/types.ts";
 import type { FilePiece } from "../../src/transport/peer-transport.ts";
 import { frameRecords } from "../../src/wire/frame-records.ts";
-import { FakeLifecycle } from "./fake-lifecycle.ts";
 import { FakeCursors } from "./fake-cursors.ts";
+import { FakeMaintenance } from "./fake-maintenance.ts";
 import { fakeStatus } from "./fake-status.ts";
 
 type Settle = (result: AppendAck | LogError) => void;
@@ -39,7 +42,7 @@ type Settle = (result: AppendAck | LogError) => void;
  */
 export class FakeNode implements NodeApi {
   readonly nodeId: NodeId;
-  readonly lifecycle = new FakeLifecycle();
+  readonly maintenance = new FakeMaintenance();
   readonly cursors = new FakeCursors();
   /** What {@link metrics} answers. */
   families: readonly MetricFamily[] = [];
@@ -100,6 +103,24 @@ export class FakeNode implements NodeApi {
   constructor(nodeId: NodeId) {
     this.nodeId = nodeId;
     this.membership = { voters: [nodeId] };
+  }
+
+  log(): LogApi {
+    return {
+      proposals: this,
+      cursors: this.cursors,
+      reader: this,
+      keyIndex: this.keyIndex,
+      maintenance: this.maintenance,
+      members: this.members,
+      transfer: { request: (to) => this.transferLeadership(to) },
+      fileServer: { read: (file, position) => this.readFile(file, position) },
+      terms: () => this.terms(),
+    };
+  }
+
+  get recoveredLog(): LogApi {
+    return this.log();
   }
 
   get listeners(): number {

@@ -296,7 +296,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/reads/key-index.ts",
-        find: "await node.keyIndex.reached(end, options);",
+        find: "await keyIndex.reached(end, options);",
         replace: "void end;",
       },
     ],

@@ -7,15 +7,16 @@ import type { Cancel } from "../../common/ports.ts";
 import type { Effect, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { FrameRun } from "../../storage/types.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
-import type { Applier } from "./applier.ts";
-import { memberFacts, type NodeContext, type StepObserver } from "../context.ts";
-import type { PeerMessages } from "./peer-messages.ts";
+import type { NodeContext, StepObserver } from "../context.ts";
+import { memberFacts } from "../tracer.ts";
 import type { ProposalQueue } from "./appends/proposals.ts";
+import type { Applier } from "./applier.ts";
+import type { LeadershipTransfer } from "./members/transfer.ts";
+import type { PeerMessages } from "./peer-messages.ts";
 import type { LogReader } from "./reads/reads.ts";
 import type { Core, EventPayload, ReplicaContext } from "./replica-context.ts";
 import type { SnapshotReceiver } from "./snapshots/receiver.ts";
 import type { SnapshotSender } from "./snapshots/sender.ts";
-import type { LeadershipTransfer } from "./members/transfer.ts";
 
 type RunEffect = (effect: Effect, payload: EventPayload) => void;
 

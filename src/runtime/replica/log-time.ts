@@ -76,8 +76,8 @@ export class LogTime {
   }
 
   /**
-   * Asks the voters whose clocks are not known: older programs send their time only in handshakes. A
-   * leader calls it every second.
+   * Asks the voters whose clocks are not known: older programs send their time only in handshakes.
+   * A leader calls it every second.
    */
   askOthers(): void {
     const { clock, members } = this.#context;

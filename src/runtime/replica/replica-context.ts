@@ -3,16 +3,16 @@ import type { Proposal } from "../../raft/events.ts";
 import type { RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { CompactedLog } from "../../storage/compaction/index.ts";
-import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { DataDirectory } from "../../storage/data-directory.ts";
+import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { StampInput } from "../../storage/types.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import type { NodeContext } from "../context.ts";
+import type { PeerValidation } from "../peers/peer-validation.ts";
+import type { Expectation, Settle } from "./appends/append-api.ts";
 import type { Leadership } from "./leadership.ts";
 import type { LogTime } from "./log-time.ts";
-import type { Expectation, Settle } from "../node-api.ts";
-import type { PeerValidation } from "../peers/peer-validation.ts";
 import type { Unrepaired } from "./unrepaired.ts";
 
 /**

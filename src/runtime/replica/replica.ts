@@ -1,11 +1,12 @@
 import type { LogIndex, NodeId, Term } from "../../common/brand.ts";
 import type { FatalError, LogError } from "../../common/errors.ts";
-import { Raft } from "../../raft/index.ts";
 import { membersOf } from "../../common/membership.ts";
+import { Raft } from "../../raft/index.ts";
 import type { Configuration, EntryId, LogTerms } from "../../raft/types.ts";
 import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
 import { CompactedLog } from "../../storage/compaction/index.ts";
+import type { DataDirectory } from "../../storage/data-directory.ts";
 import {
   join,
   LOG_DIRECTORY,
@@ -13,20 +14,23 @@ import {
   SNAPSHOT_DIRECTORY,
 } from "../../storage/disk/layout.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
-import type { DataDirectory } from "../../storage/data-directory.ts";
 import { BlockCache, DEFAULT_REMOTE_CACHE_BYTES } from "../../storage/remote/block-cache.ts";
 import { missing, RemoteLog } from "../../storage/remote/remote-log.ts";
 import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
+import type { NodeContext } from "../context.ts";
+import type { PeerValidation } from "../peers/peer-validation.ts";
+import { memberFacts, termRunsText, type Tracer } from "../tracer.ts";
+import { Cursors } from "./appends/cursors.ts";
+import { ProposalQueue } from "./appends/proposals.ts";
 import { Applier } from "./applier.ts";
-import { memberFacts, type NodeContext, termRunsText, type Tracer } from "../context.ts";
 import { CoreLoop, Effects } from "./core-loop.ts";
 import { keysWith, needKeys } from "./encryption.ts";
 import { EntryRepair, Scrubber } from "./entry-repair.ts";
 import type { ReplicaStatistics } from "./gauges.ts";
-import { KeyIndex } from "./reads/key-index.ts";
 import { Leadership } from "./leadership.ts";
+import type { LogApi, LogStatus } from "./log-api.ts";
 import { LogTime } from "./log-time.ts";
 import { originOf, type RestoredState, restoreState } from "./maintenance/checkpoints.ts";
 import { Cleaner, TransferPins } from "./maintenance/cleaner.ts";
@@ -34,25 +38,22 @@ import { LogMaintenance } from "./maintenance/log-maintenance.ts";
 import { RemoteTier } from "./maintenance/remote-tier.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./maintenance/retention.ts";
 import { MemberChanges } from "./members/member-changes.ts";
-import { Cursors } from "./appends/cursors.ts";
-import type { NodeStatus } from "../node-api.ts";
+import { LeadershipTransfer } from "./members/transfer.ts";
 import { PeerMessages } from "./peer-messages.ts";
-import type { PeerValidation } from "../peers/peer-validation.ts";
-import { ProposalQueue } from "./appends/proposals.ts";
+import { KeyIndex } from "./reads/key-index.ts";
 import { LogReader } from "./reads/reads.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { fetchStartCheckpoint, FileRepair } from "./snapshots/file-repair.ts";
 import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
 import { SnapshotSender } from "./snapshots/sender.ts";
-import { LeadershipTransfer } from "./members/transfer.ts";
 import { Unrepaired } from "./unrepaired.ts";
 
 /**
  * One replicated log on this node: the consensus core, the log, and everything that connects them
  * with each other, with clients and with the replicas of the same log on other nodes.
  */
-export class Replica {
+export class Replica implements LogApi {
   readonly core: CoreLoop;
   readonly leader: Leadership;
   readonly messages: PeerMessages;
@@ -254,10 +255,7 @@ export class Replica {
     if (this.#started) this.#entryRepair.start();
   }
 
-  status(): Pick<
-    NodeStatus,
-    "raft" | "corruption" | "voter" | "logStartOffset" | "highWatermark" | "nextOffset"
-  > {
+  status(): LogStatus {
     const { core, log, state } = this.#context;
     return {
       // The core does not wait for every corrupt entry.
@@ -270,7 +268,7 @@ export class Replica {
     };
   }
 
-  segments(): NodeStatus["segments"] {
+  segments(): readonly SegmentStatus[] {
     return this.#context.log.segments();
   }
 
@@ -279,7 +277,7 @@ export class Replica {
   }
 
   /** What the metrics of the replica are computed from. */
-  view(): ReplicaStatistics {
+  statistics(): ReplicaStatistics {
     const { core, log, state } = this.#context;
     const { peers, commitIndex, appliedIndex } = core.status();
     const groups = state.cursors.all().filter(({ kind }) => kind === "group");

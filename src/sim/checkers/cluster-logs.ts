@@ -2,7 +2,7 @@ import { countHolding } from "../../common/binary-search.ts";
 import { LogIndex, type NodeId, Term } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { LogTerms } from "../../raft/types.ts";
-import { parseTermRuns } from "../../runtime/context.ts";
+import { parseTermRuns } from "../../runtime/tracer.ts";
 import type { ReadEntry, ReadLog, RunRecord } from "../history.ts";
 
 /** A number among an event's facts. */

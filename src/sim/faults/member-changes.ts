@@ -56,7 +56,8 @@ function request(
   if (wanted === undefined) return done();
   if (!isPrudent(simulation, wanted)) return;
   // The leader may end before it answers: then nobody asks again.
-  leader.members.change(wanted).then(() => injection.after(0, done), again);
+  const { members } = leader.log();
+  members.change(wanted).then(() => injection.after(0, done), again);
 }
 
 /**
@@ -201,8 +202,9 @@ function removeMember(injection: FaultInjection): void {
 function remove(injection: FaultInjection, nodeId: NodeId, removed: () => void): void {
   // As `balsa members remove` does: the next leader makes the change.
   const leader = injection.simulation.running.find(isLeader);
+  const transfer = leader?.node?.recoveredLog?.transfer;
   if (leader?.nodeId === nodeId && injection.random.next() < 0.5)
-    void leader.node?.transferLeadership().catch(() => undefined);
+    void transfer?.request().catch(() => undefined);
   const change = (present: Membership) =>
     membersOf(present).has(nodeId) ? withoutMember(present, nodeId) : undefined;
   request(injection, change, removed);

@@ -85,8 +85,9 @@ function transferLeadership(injection: FaultInjection): void {
   const leader = simulation.running.find(isLeader);
   const to = random.next() < 0.5 ? undefined : pick(random, simulation.hosts)?.nodeId;
   if (leader?.node === undefined) return injection.skip();
+  const { transfer } = leader.node.log();
   // The leader may refuse, or end before it answers.
-  void leader.node.transferLeadership(to).catch(() => undefined);
+  void transfer.request(to).catch(() => undefined);
   injection.begin({})();
 }
 

@@ -184,13 +184,11 @@ async function acknowledged(simulation: Simulation, { value, key }: KeyedValue):
     assert(tries < 200, "an append to a healthy cluster succeeds");
     const leader = simulation.running.find((host) => isLeader(host) && host.node?.healthy === true);
     let answered = leader === undefined;
-    leader?.node?.append(
-      { payload: payloadOf(value, key), recordCount: 1, producer: undefined },
-      (result) => {
-        answered = true;
-        done ||= !(result instanceof Error);
-      },
-    );
+    const batch = { payload: payloadOf(value, key), recordCount: 1, producer: undefined };
+    leader?.node?.log().proposals.append(batch, (result) => {
+      answered = true;
+      done ||= !(result instanceof Error);
+    });
     await simulation.runUntil(() => answered && leader !== undefined, leader ? LIMIT_MS : 100);
   }
 }

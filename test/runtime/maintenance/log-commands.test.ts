@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import type { LogError } from "../../../src/common/errors.ts";
-import type { AppendAck } from "../../../src/runtime/node-api.ts";
+import type { AppendAck } from "../../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import { encodeRecordBatch } from "../../../src/wire/record-batch.ts";
 import { SmallCluster } from "./small-cluster.ts";
@@ -11,33 +11,33 @@ describe("an operator", () => {
     const cluster = await SmallCluster.started(15, {});
     await cluster.fill(5);
     const leader = await cluster.leader();
-    const { lifecycle } = leader;
-    const first = await cluster.result(lifecycle.roll());
-    expect(await cluster.result(lifecycle.roll())).toBe(first);
-    expect(await cluster.result(lifecycle.triggerSnapshot())).toBe(first - 1);
+    const { maintenance } = leader.log();
+    const first = await cluster.result(maintenance.roll());
+    expect(await cluster.result(maintenance.roll())).toBe(first);
+    expect(await cluster.result(maintenance.triggerSnapshot())).toBe(first - 1);
     await cluster.fill(5);
-    expect(await cluster.result(lifecycle.triggerSnapshot())).toBeGreaterThan(first);
-    expect(await cluster.result(lifecycle.trim(Offset(5)))).toBe(5);
+    expect(await cluster.result(maintenance.triggerSnapshot())).toBeGreaterThan(first);
+    expect(await cluster.result(maintenance.trim(Offset(5)))).toBe(5);
     await cluster.until("the first segment is gone everywhere", () =>
       cluster.nodes.every((node) => node.status().segments[0]?.baseOffset === 5),
     );
-    expect(await cluster.result(lifecycle.trim(Offset(2)))).toBe(5);
+    expect(await cluster.result(maintenance.trim(Offset(2)))).toBe(5);
     const other = (await cluster.follower()).node as LogNode;
     const asks: readonly Promise<number>[] = [
-      other.lifecycle.trim(Offset(7)),
-      other.lifecycle.roll(),
-      other.lifecycle.triggerSnapshot(),
+      other.log().maintenance.trim(Offset(7)),
+      other.log().maintenance.roll(),
+      other.log().maintenance.triggerSnapshot(),
     ];
     for (const asked of asks)
       await expect(cluster.result(asked)).rejects.toMatchObject({ code: "NOT_LEADER" });
-    expect(other.lifecycle.settings()).toEqual(lifecycle.settings());
+    expect(other.log().maintenance.settings()).toEqual(maintenance.settings());
   });
 
   it("cannot set values that contradict each other", async () => {
     const cluster = await SmallCluster.started(16, {});
-    const { lifecycle } = await cluster.leader();
+    const { maintenance } = (await cluster.leader()).log();
     await expect(
-      cluster.result(lifecycle.changeSettings({ retentionBytes: 100 })),
+      cluster.result(maintenance.changeSettings({ retentionBytes: 100 })),
     ).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
       message: expect.stringContaining("retention.bytes 100 is less than one segment.bytes 2048"),
@@ -85,7 +85,7 @@ describe("a full disk", () => {
       new Promise<AppendAck | LogError>((settle) => {
         const record = { key: undefined, value: Buffer.from("v"), headers: [] };
         const payload = encodeRecordBatch([record]);
-        leader.append({ payload, recordCount: 1, producer: undefined }, settle);
+        leader.log().proposals.append({ payload, recordCount: 1, producer: undefined }, settle);
       });
     await cluster.until("all disks are low", () =>
       cluster.simulation.hosts.every(({ nodeId }) =>
@@ -93,7 +93,7 @@ describe("a full disk", () => {
       ),
     );
     expect(await cluster.result(refused())).toMatchObject({ code: "STORAGE_FULL" });
-    expect(await cluster.result(leader.lifecycle.trim(Offset(55)))).toBe(55);
+    expect(await cluster.result(leader.log().maintenance.trim(Offset(55)))).toBe(55);
     await cluster.until("what was trimmed is gone, and appends go on", () => {
       const recovered = cluster.simulation.trace.filter(({ event }) => event === "disk.recovered");
       return new Set(recovered.map(({ node }) => node)).size === 3;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
-import type { SegmentRetention } from "../../../src/runtime/node-api.ts";
+import type { SegmentRetention } from "../../../src/runtime/replica/maintenance/maintenance-api.ts";
 import { Rescue } from "../../../src/runtime/rescue.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../src/sim/host.ts";
@@ -25,7 +25,7 @@ async function filled(seed: number, count: number): Promise<RemoteCluster> {
 
 async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
   const leader = await cluster.leader();
-  await cluster.result(leader.lifecycle.roll());
+  await cluster.result(leader.log().maintenance.roll());
   const closed = () => leader.status().segments.filter(({ state }) => state === "closed").length;
   await cluster.until("all is sealed", () => closed() === 0);
   const { clusterId = "", clusterVersion } = leader.status();
@@ -38,8 +38,12 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
       sources: [
         {
           nodeId: leader.nodeId,
-          segments: async () => leader.lifecycle.retentionStatus().map(({ segment }) => segment),
-          read: (file, position) => leader.readFile(file, position),
+          segments: async () =>
+            leader
+              .log()
+              .maintenance.retentionStatus()
+              .map(({ segment }) => segment),
+          read: (file, position) => leader.log().fileServer.read(file, position),
         },
       ],
       wallMs: 1_000_000,
@@ -99,7 +103,10 @@ describe("a log whose old part is in the remote storage", () => {
     // One object that is missing delays none of the others.
     await cluster.fill(60);
     const ownObjects = () =>
-      node.lifecycle.retentionStatus().filter(({ object }) => object?.startsWith(newId));
+      node
+        .log()
+        .maintenance.retentionStatus()
+        .filter(({ object }) => object?.startsWith(newId));
     await cluster.until("all others are copied", () => ownObjects().length > before.length);
     cluster.store.objects.set(first, lost);
     expect(await cluster.offsetsOf(node)).toEqual(upTo(160));
@@ -109,7 +116,7 @@ describe("a log whose old part is in the remote storage", () => {
     cluster.simulation.kill(n1);
     node = await cluster.restarted(n1);
     await cluster.until("the new cluster has copies of its own", () =>
-      node.lifecycle.retentionStatus().every(copied),
+      node.log().maintenance.retentionStatus().every(copied),
     );
     expect(objectsOf(cluster, clusterId).toSorted()).toEqual(before.toSorted());
     for (const name of before) cluster.store.objects.delete(name);

@@ -4,7 +4,7 @@ import {
   type RetentionStatusInput,
   retentionStatusOf,
 } from "../../../src/runtime/replica/maintenance/retention-status.ts";
-import { SEGMENT_REASONS } from "../../../src/runtime/node-api.ts";
+import { SEGMENT_REASONS } from "../../../src/runtime/replica/maintenance/maintenance-api.ts";
 import { inputOf, MINUTE_MS, NOW_MS, segmentsOf, settingsOf } from "./segments.ts";
 
 function told(changes: Partial<RetentionStatusInput>): readonly string[] {

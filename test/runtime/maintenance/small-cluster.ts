@@ -1,7 +1,7 @@
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { payloadOf } from "../../../src/common/frame.ts";
-import type { AppendAck } from "../../../src/runtime/node-api.ts";
+import type { AppendAck } from "../../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import { isLeader, type SimHost } from "../../../src/sim/host.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
@@ -100,7 +100,7 @@ export class SmallCluster {
       const leader = await this.leader();
       const answer = await this.result(
         new Promise<AppendAck | LogError>((settle) =>
-          leader.append({ payload, recordCount: 1, producer: undefined }, settle),
+          leader.log().proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
         ),
       );
       if (!(answer instanceof LogError)) return answer;
@@ -146,7 +146,7 @@ export class SmallCluster {
         run,
         nextOffset = from,
         highWatermark,
-      } = await this.result(node.read(from, 4096, "local"));
+      } = await this.result(node.log().reader.read(from, 4096, "local"));
       for (const chunk of run.chunks)
         for (const frame of iterateFrames(chunk)) {
           if (frame.header.type !== "data") continue;

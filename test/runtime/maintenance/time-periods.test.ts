@@ -27,11 +27,11 @@ class Clocks extends SmallCluster {
 
   async stampOf(offset: number): Promise<number> {
     const node = await this.leader();
-    return (await this.result(node.locate(offset as never))).timestamp;
+    return (await this.result(node.log().reader.locate(offset as never))).timestamp;
   }
 
   async offsetAt(node: LogNode, timestamp: number): Promise<number> {
-    return this.result(node.offsetAtTime(timestamp));
+    return this.result(node.log().reader.offsetAtTime(timestamp));
   }
 
   periods(): number {
@@ -90,10 +90,14 @@ describe("a log whose clocks were 30 days ahead", () => {
     await clocks.simulation.runFor(1000);
     await clocks.fill(24, 10);
     const compactedAll = (node: LogNode) =>
-      (node.status().segments[0]?.baseOffset ?? 0) > 20 && node.lifecycle.snapshots().index > 0;
+      (node.status().segments[0]?.baseOffset ?? 0) > 20 &&
+      node.log().maintenance.snapshots().index > 0;
     await clocks.until("all have compacted", () => clocks.nodes.every(compactedAll));
     for (const node of clocks.nodes) {
-      const files = node.lifecycle.retentionStatus().map(({ segment }) => segment);
+      const files = node
+        .log()
+        .maintenance.retentionStatus()
+        .map(({ segment }) => segment);
       expect(files.every((file) => file.firstTimestamp <= file.lastTimestamp)).toBe(true);
       expect(await clocks.offsetAt(node, since)).toBeGreaterThanOrEqual(12);
     }

@@ -29,7 +29,7 @@ async function compacted(seed: number): Promise<SmallCluster> {
 
 async function compactMore(cluster: SmallCluster): Promise<void> {
   const leader = await cluster.leader();
-  const index = await cluster.result(leader.lifecycle.triggerSnapshot());
+  const index = await cluster.result(leader.log().maintenance.triggerSnapshot());
   await cluster.until("all are compacted", () =>
     cluster.nodes.every((node) => (node.status().raft?.prev.index ?? 0) >= index),
   );
@@ -154,7 +154,7 @@ describe("a node whose compacted log is corrupt", () => {
     for (const host of cluster.simulation.hosts) {
       expect(host.halted).toBeUndefined();
       expect(told(cluster, host, "snapshot.mended")).toEqual([]);
-      const read = host.node?.read(Offset(0), 4096, "local");
+      const read = host.node?.log().reader.read(Offset(0), 4096, "local");
       if (read === undefined) throw new Error("it runs");
       await expect(cluster.result(read)).rejects.toMatchObject({ code: "CORRUPT" });
     }

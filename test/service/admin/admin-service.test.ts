@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import type { SegmentRetention } from "../../../src/runtime/node-api.ts";
+import type { SegmentRetention } from "../../../src/runtime/replica/maintenance/maintenance-api.ts";
 import { metricsText } from "../../../src/service/metrics-text.ts";
 import { startService } from "../../../src/service/server.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../src/statemachine/settings.ts";
@@ -103,7 +103,7 @@ describe("diagnostics", () => {
 describe("settings", () => {
   it("are returned as they are applied, without unlimited ones", async () => {
     await using one = await oneNode();
-    one.node.lifecycle.current = { ...DEFAULT_LOG_SETTINGS, retentionBytes: 8 << 20 };
+    one.node.maintenance.current = { ...DEFAULT_LOG_SETTINGS, retentionBytes: 8 << 20 };
     const { settings } = answerOf(await one.admin.call("GetSettings", {}));
     expect(settings).toEqual({
       segmentBytes: 64 << 20,
@@ -121,13 +121,13 @@ describe("settings", () => {
 
   it("are absent before the first leader has chosen them", async () => {
     await using one = await oneNode();
-    one.node.lifecycle.settings = () => undefined as never;
+    one.node.maintenance.settings = () => undefined as never;
     expect(answerOf(await one.admin.call("GetSettings", {}))).toEqual({ settings: null });
   });
 
   it("change only when they are given, also to 0", async () => {
     await using one = await oneNode();
-    one.node.lifecycle.current = { ...DEFAULT_LOG_SETTINGS, retentionMs: 1000 };
+    one.node.maintenance.current = { ...DEFAULT_LOG_SETTINGS, retentionMs: 1000 };
     const changes = { minCompactionLagMs: 0, minCleanableDirtyRatioMillionths: 250_000 };
     const answer = answerOf(await one.admin.call("ChangeSettings", { changes, unlimited: [] }));
     expect(answer.settings).toMatchObject({
@@ -135,18 +135,18 @@ describe("settings", () => {
       minCompactionLagMs: 0,
       retentionMs: 1000,
     });
-    expect(one.node.lifecycle.current.minCleanableDirtyRatio).toBe(0.25);
+    expect(one.node.maintenance.current.minCleanableDirtyRatio).toBe(0.25);
   });
 
   it("become unlimited when they are named", async () => {
     await using one = await oneNode();
-    one.node.lifecycle.current = { ...DEFAULT_LOG_SETTINGS, retentionMs: 1000, segmentMs: 5 };
+    one.node.maintenance.current = { ...DEFAULT_LOG_SETTINGS, retentionMs: 1000, segmentMs: 5 };
     const unlimited = ["retention_ms", "segment_ms"];
     const { settings } = answerOf(
       await one.admin.call("ChangeSettings", { changes: null, unlimited }),
     );
     expect(settings).not.toHaveProperty("retentionMs");
-    expect(one.node.lifecycle.current).toMatchObject({
+    expect(one.node.maintenance.current).toMatchObject({
       retentionMs: undefined,
       segmentMs: undefined,
       segmentBytes: 64 << 20,
@@ -161,14 +161,14 @@ describe("settings", () => {
       expect(refused).toMatchObject({ code: "INVALID_ARGUMENT" });
       expect((refused as LogError).hint).toContain("segment_ms, retention_ms, retention_bytes");
     }
-    expect(one.node.lifecycle.calls).toEqual([]);
+    expect(one.node.maintenance.calls).toEqual([]);
   });
 });
 
 describe("changes", () => {
   it("are made by the node, which returns the result", async () => {
     await using one = await oneNode();
-    one.node.lifecycle.snapshot = {
+    one.node.maintenance.snapshot = {
       index: LogIndex(41),
       checkpoints: [],
       corrupt: [],
@@ -176,11 +176,11 @@ describe("changes", () => {
     };
     expect(await one.admin.call("Trim", { beforeOffset: 7 })).toEqual({ logStartOffset: 7 });
     expect(await one.admin.call("TriggerSnapshot", {})).toEqual({ index: 41, offset: 0 });
-    one.node.lifecycle.snapshot = { ...one.node.lifecycle.snapshot, index: LogIndex(4) };
-    one.node.lifecycle.segments = [SEALED];
+    one.node.maintenance.snapshot = { ...one.node.maintenance.snapshot, index: LogIndex(4) };
+    one.node.maintenance.segments = [SEALED];
     expect(await one.admin.call("TriggerSnapshot", {})).toEqual({ index: 4, offset: 10 });
     expect(await one.admin.call("Roll", {})).toEqual({ firstIndex: 1 });
-    expect(one.node.lifecycle.calls).toEqual([
+    expect(one.node.maintenance.calls).toEqual([
       "trim 7",
       "triggerSnapshot",
       "triggerSnapshot",
@@ -190,7 +190,7 @@ describe("changes", () => {
 
   it("are refused by a follower, with the leader's address", async () => {
     await using one = await oneNode();
-    one.node.lifecycle.refuse = new LogError("NOT_LEADER", "the leader is n2", {
+    one.node.maintenance.refuse = new LogError("NOT_LEADER", "the leader is n2", {
       leader: "127.0.0.1:7102",
     });
     for (const name of ["ChangeSettings", "Trim", "TriggerSnapshot", "Roll"] as const) {
@@ -205,7 +205,7 @@ describe("changes", () => {
 
   it("do not return the message of an internal error", async () => {
     await using one = await oneNode();
-    one.node.lifecycle.refuse = new Error("secret");
+    one.node.maintenance.refuse = new Error("secret");
     const failed = await one.admin.call("Roll", {});
     expect(failed).toBeInstanceOf(LogError);
     expect((failed as LogError).message).not.toContain("secret");
@@ -216,7 +216,7 @@ describe("the status of the log", () => {
   it("has each segment, why it is there, and when it will be deleted", async () => {
     await using one = await oneNode();
     one.node.logStartOffset = 3;
-    one.node.lifecycle.segments = [SEALED, { ...SEALED, goesAtWallMs: undefined }];
+    one.node.maintenance.segments = [SEALED, { ...SEALED, goesAtWallMs: undefined }];
     const answer = answerOf(await one.admin.call("Segments", {}));
     expect(answer).toMatchObject({ nodeId: "n1", logStartOffset: 3, highWatermark: 0 });
     expect(answer.segments[0]).toEqual({
@@ -232,7 +232,7 @@ describe("the status of the log", () => {
 
   it("has checkpoints, corrupt files and transfers", async () => {
     await using one = await oneNode();
-    one.node.lifecycle.snapshot = {
+    one.node.maintenance.snapshot = {
       index: LogIndex(9),
       checkpoints: [
         { file: "a.checkpoint", index: LogIndex(4), bytes: 300, corruption: "byte 3" },

@@ -1,16 +1,14 @@
 import { describe, expect, it } from "vitest";
 import type { TraceEvent } from "../../../src/common/trace.ts";
-import {
-  addLogGauges,
-  addReplicaGauges,
-  addStatusGauges,
-} from "../../../src/runtime/replica/gauges.ts";
 import { type MetricFamily, NodeMetrics } from "../../../src/runtime/metrics/metrics.ts";
+import { addNodeGauges } from "../../../src/runtime/metrics/node-gauges.ts";
 import {
   measuredFileSystem,
   RuntimeMetrics,
   TraceMetrics,
 } from "../../../src/runtime/metrics/node-metrics.ts";
+import { addReplicaGauges, addStatusGauges } from "../../../src/runtime/replica/gauges.ts";
+import { addLogGauges } from "../../../src/runtime/replica/maintenance/log-statistics.ts";
 import { addSystemMetrics } from "../../../src/server/system-metrics.ts";
 import { OpenCalls, ServiceMetrics } from "../../../src/service/context.ts";
 import { metricsText } from "../../../src/service/metrics-text.ts";
@@ -74,9 +72,10 @@ describe("the metrics of a node", () => {
   trace.traced({ event: "disk.low" } as TraceEvent);
   proposals.failed(1, "BACKPRESSURE");
   addSystemMetrics(metrics, "1.0.0");
-  addReplicaGauges(
+  addReplicaGauges(metrics, () => undefined);
+  addNodeGauges(
     metrics,
-    () => undefined,
+    () => ({ uptimeMs: 0, waiting: undefined }),
     () => undefined,
   );
   const disk = measuredFileSystem({} as FileSystem, clock, metrics);
@@ -113,6 +112,11 @@ describe("the metrics of a node", () => {
   it("exist before the node takes part", () => {
     const waiting = { ...node.status(), raft: undefined, waiting: "recovering the log" };
     const more = new NodeMetrics();
+    addNodeGauges(
+      more,
+      () => waiting,
+      () => undefined,
+    );
     addStatusGauges(more, () => waiting);
     const early = metricsText(more.collect());
     expect(early).toContain("balsa_node_waiting 1\n");

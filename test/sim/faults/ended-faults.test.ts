@@ -58,7 +58,10 @@ describe("a fault that has not struck when all faults end", () => {
     disk.fault({ operation: "write", effect: "fail", code: "EIO" });
     nemesis.faults.push({ kind: "write-error", atMs: 0, mayHalt: [leader.nodeId] });
     const operations = disk.operationCount;
-    leader.lifecycle.changeSettings({ segmentMs: 60_000 }).catch(() => undefined);
+    leader
+      .log()
+      .maintenance.changeSettings({ segmentMs: 60_000 })
+      .catch(() => undefined);
     while (disk.operationCount === operations) await simulation.runFor(0.01);
     nemesis.stop();
     expect(simulation.running).toHaveLength(3);

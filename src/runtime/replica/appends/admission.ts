@@ -1,17 +1,18 @@
 import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { FIRST_NAMED_ID, type FrameBlock, type ProducerStamp } from "../../../common/frame.ts";
-import { checkControl } from "../../../statemachine/log-state.ts";
 import {
-  isCursorControl,
   type CursorKind,
-  nextAfter,
   CursorTable,
+  isCursorControl,
+  nextAfter,
 } from "../../../statemachine/cursors.ts";
+import { checkControl } from "../../../statemachine/log-state.ts";
 import { splitBatch } from "../../../wire/record-batch.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
-import type { AppendAck, Expectation, NewestRecord } from "../../node-api.ts";
+import type { NewestRecord } from "../reads/read-api.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
+import type { AppendAck, Expectation } from "./append-api.ts";
 
 /**
  * The answer to an append that does not enter the log, once all that it depends on is committed.

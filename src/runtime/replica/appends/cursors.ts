@@ -5,34 +5,34 @@ import { LogError } from "../../../common/errors.ts";
 import { FIRST_NAMED_ID } from "../../../common/frame.ts";
 import { MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
 import {
-  hasExpired,
-  MAX_NAME_BYTES,
-  MAX_NAMES,
   type Cursor,
   type CursorKind,
   type CursorTable,
+  hasExpired,
+  MAX_NAME_BYTES,
+  MAX_NAMES,
   type OpenedCursor,
 } from "../../../statemachine/cursors.ts";
+import type { ReadGate } from "../reads/reads.ts";
+import type { ReplicaContext } from "../replica-context.ts";
 import { commitBeyondEnd } from "./admission.ts";
-import { GroupCoordinator } from "./group-coordinator.ts";
 import type {
-  GroupMember,
-  GroupPlace,
   CursorOpened,
   CursorOpening,
   CursorsApi,
   CursorStatus,
-} from "../../node-api.ts";
+  GroupMember,
+  GroupPlace,
+} from "./append-api.ts";
+import { GroupCoordinator } from "./group-coordinator.ts";
 import type { ProposalQueue } from "./proposals.ts";
-import type { ReadGate } from "../reads/reads.ts";
-import type { ReplicaContext } from "../replica-context.ts";
 
 /** An epoch is a u32 in the header of a frame. */
 const MAX_EPOCH = 0xffff_ffff;
 
 /**
- * Changes cursors: named producers and groups. Every change is an entry of the log, so it holds for all later
- * leaders.
+ * Changes cursors: named producers and groups. Every change is an entry of the log, so it holds
+ * for all later leaders.
  */
 export class Cursors implements CursorsApi {
   readonly #context: ReplicaContext;

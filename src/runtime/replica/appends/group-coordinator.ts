@@ -1,8 +1,8 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
-import type { GroupMember, GroupPlace, CursorOpened, CursorsApi } from "../../node-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "./append-api.ts";
 
 /** A member, and when the leader last heard from it: milliseconds of the monotonic clock. */
 interface Seat {

@@ -15,28 +15,28 @@ import type { Effect } from "../../../raft/index.ts";
 import { changeTo } from "../../../raft/membership.ts";
 import type { Membership, RejectReason } from "../../../raft/types.ts";
 import { type Control, encodeControl } from "../../../statemachine/control.ts";
-import { encodeMembers } from "../../../statemachine/members.ts";
 import {
-  isCursorControl,
   type CursorControl,
   type CursorTable,
+  isCursorControl,
 } from "../../../statemachine/cursors.ts";
+import { encodeMembers } from "../../../statemachine/members.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
 import type { TracedEntry } from "../../../wire/raft-messages.ts";
 import type { AppendSpan } from "../../../wire/tracing.ts";
+import { keyNamedIn, nextKey } from "../encryption.ts";
+import type { KeyIndex } from "../reads/key-index.ts";
+import type { ReadGate } from "../reads/reads.ts";
+import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import {
   Admission,
-  type DeferredAnswer,
   type AppendChecks,
+  type DeferredAnswer,
   needsAdmission,
   ProducerFences,
 } from "./admission.ts";
-import { keyNamedIn, nextKey } from "../encryption.ts";
-import type { KeyIndex } from "../reads/key-index.ts";
-import type { AppendAck, AppendBatch, ProducerOpened, Settle } from "../../node-api.ts";
-import type { ReadGate } from "../reads/reads.ts";
-import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
+import type { AppendAck, AppendBatch, ProducerOpened, Settle } from "./append-api.ts";
 
 /** A group that reaches this size is full. Its frames stay in memory as long as each other. */
 const GROUP_BYTES = MAX_APPEND_ENTRIES_BYTES;

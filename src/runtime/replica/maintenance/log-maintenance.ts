@@ -5,6 +5,7 @@ import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
+import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
 import {
   settingsRefusal,
   snapshotRefusal,
@@ -12,18 +13,17 @@ import {
   withoutDeletion,
 } from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
-import type { LogStatistics } from "../gauges.ts";
-import type {
-  LifecycleApi,
-  SegmentRetention,
-  SegmentSelection,
-  SnapshotStatus,
-} from "../../node-api.ts";
-import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { RestoredState } from "./checkpoints.ts";
 import type { Cleaner } from "./cleaner.ts";
-import { type RemoteTier, remoteStorageProblem } from "./remote-tier.ts";
+import type { LogStatistics } from "./log-statistics.ts";
+import type {
+  MaintenanceApi,
+  SegmentRetention,
+  SegmentSelection,
+  SnapshotStatus,
+} from "./maintenance-api.ts";
+import { remoteStorageProblem, type RemoteTier } from "./remote-tier.ts";
 import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
 import { decideRetention, type FollowerPosition, hasRecords } from "./retention.ts";
 
@@ -42,7 +42,7 @@ interface Transferring {
  * Decides what happens to the segments of the log: on the leader by entries, which follow from the
  * retention rules or from an operator's command. What committed entries allow, the cleaner does.
  */
-export class LogMaintenance implements LifecycleApi {
+export class LogMaintenance implements MaintenanceApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #cleaner: Cleaner;
@@ -215,7 +215,7 @@ export class LogMaintenance implements LifecycleApi {
   }
 
   /** What the metrics of the log are computed from. */
-  view(): LogStatistics {
+  statistics(): LogStatistics {
     const { compacted } = this.#context;
     return { input: this.#retentionInput(), snapshots: this.snapshots(), compacted };
   }

@@ -2,7 +2,7 @@ import type { LogIndex } from "../../../common/brand.ts";
 import { compacts, deletes } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { ageText, bytesText } from "../../config/quantity.ts";
-import type { SegmentRetention, SegmentSelection, SegmentReason } from "../../node-api.ts";
+import type { SegmentReason, SegmentRetention, SegmentSelection } from "./maintenance-api.ts";
 import {
   bytesOf,
   decideRetention,

@@ -9,13 +9,14 @@ import {
 } from "../../../common/membership.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
-import type { PeerProgressStatus } from "../../../raft/progress.ts";
 import { changeTo } from "../../../raft/membership.ts";
+import type { PeerProgressStatus } from "../../../raft/progress.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
-import { correctedMembers, describeMembers, voterProblem } from "./member-details.ts";
-import type { LearnerProgress, MembersApi, SnapshotStatus } from "../../node-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
+import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import { correctedMembers, describeMembers, voterProblem } from "./member-details.ts";
+import type { LearnerProgress, MembersApi } from "./members-api.ts";
 import { type LeadershipTransfer, PreferredLeader } from "./transfer.ts";
 
 /** How often a leader looks at its learners, and at the voters that should lead instead. */

@@ -3,9 +3,9 @@ import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
 import type { PeerProgressStatus } from "../../../raft/progress.ts";
-import type { NewLeader } from "../../node-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import type { NewLeader } from "./members-api.ts";
 
 interface Running {
   readonly done: Deferred<NewLeader>;

@@ -13,16 +13,16 @@ import { compacts } from "../../../statemachine/settings.ts";
 import type { FrameRun } from "../../../storage/types.ts";
 import { selectRecords } from "../../../wire/frame-records.ts";
 import { splitBatch } from "../../../wire/record-batch.ts";
+import type { ReplicaContext } from "../replica-context.ts";
 import type {
   CallOptions,
   Consistency,
   KeyIndexApi,
   NewestRecord,
-  NodeApi,
+  ReadApi,
   ReadOptions,
-} from "../../node-api.ts";
+} from "./read-api.ts";
 import { HighWatermarkWaiters, type LogReader, reachBound } from "./reads.ts";
-import type { ReplicaContext } from "../replica-context.ts";
 
 /** The most keys that a node can read by key. They take at most 170 MB. */
 export const MAX_INDEXED_KEYS = 1 << 22;
@@ -206,35 +206,38 @@ function compactionOf({ manifest, upTo }: ReplicaContext["compacted"]): string {
  * @throws LogError
  */
 export async function readNewest(
-  node: Pick<NodeApi, "keyIndex" | "offsets" | "read">,
+  {
+    keyIndex,
+    reader,
+  }: { readonly keyIndex: KeyIndexApi; readonly reader: Pick<ReadApi, "offsets" | "read"> },
   key: Uint8Array,
   consistency: Consistency,
   options: ReadOptions,
 ): Promise<{ readonly frame: Frame | undefined; readonly highWatermark: Offset }> {
-  const { highWatermark } = await node.offsets(consistency, options);
+  const { highWatermark } = await reader.offsets(consistency, options);
   let end = highWatermark;
   for (let before: Offset | undefined; ; ) {
-    await node.keyIndex.reached(end, options);
-    const offset = node.keyIndex.newest(key)?.offset;
+    await keyIndex.reached(end, options);
+    const offset = keyIndex.newest(key)?.offset;
     // A record that is gone, and has no newer one, is a tombstone or trimmed.
     if (offset === undefined || offset === before) return { frame: undefined, highWatermark };
-    const frame = await recordAt(node, offset, options);
+    const frame = await recordAt(reader, offset, options);
     if (frame !== undefined) return { frame, highWatermark };
     before = offset;
     // If a snapshot has replaced the log, the index may not have read the newer record yet.
-    end = (await node.offsets("local")).highWatermark;
+    end = (await reader.offsets("local")).highWatermark;
   }
 }
 
 /** The record at `offset`; absent: compaction or a trim has deleted it. */
 async function recordAt(
-  node: Pick<NodeApi, "read">,
+  reader: Pick<ReadApi, "read">,
   offset: Offset,
   { signal }: CallOptions,
 ): Promise<Frame | undefined> {
   try {
     for (;;) {
-      const { run, nextOffset = offset + 1 } = await node.read(offset, 1, "local", { signal });
+      const { run, nextOffset = offset + 1 } = await reader.read(offset, 1, "local", { signal });
       const [found] = selectRecords(joined(run), (_record, at) => at === offset);
       // An entry without records may come first; the next read continues after it.
       if (found !== undefined || run.byteLength === 0 || nextOffset > offset) return found;

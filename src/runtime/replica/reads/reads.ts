@@ -9,8 +9,9 @@ import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
-import { MAX_SKEW_MS } from "../log-time.ts";
 import { RunDecrypter } from "../encryption.ts";
+import { MAX_SKEW_MS } from "../log-time.ts";
+import type { Core, ReplicaContext } from "../replica-context.ts";
 import type {
   CallOptions,
   Consistency,
@@ -20,8 +21,7 @@ import type {
   ReadAnswer,
   ReadOptions,
   StoredEntry,
-} from "../../node-api.ts";
-import type { Core, ReplicaContext } from "../replica-context.ts";
+} from "./read-api.ts";
 import { segmentAtTime } from "./segment-at-time.ts";
 
 /** Segments are deleted now and then, not again and again. */

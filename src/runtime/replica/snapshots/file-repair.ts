@@ -1,14 +1,14 @@
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { deferred } from "../../../common/promises.ts";
-import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
-import { newestInLog } from "../../../storage/recovery/recover-log.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
+import { newestInLog } from "../../../storage/recovery/recover-log.ts";
+import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
 import { type CheckpointStore, isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { LogStart } from "../../../storage/types.ts";
 import type { NodeContext } from "../../context.ts";
 import type { Cleaner } from "../maintenance/cleaner.ts";
-import type { SnapshotStatus } from "../../node-api.ts";
+import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { CompactedRepair, fetchWhole } from "./compacted-repair.ts";
 

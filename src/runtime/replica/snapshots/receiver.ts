@@ -15,9 +15,9 @@ import type {
   SnapshotSink,
   StagedSnapshot,
 } from "../../../transport/peer-transport.ts";
-import type { ReplicaContext } from "../replica-context.ts";
 import type { Cleaner } from "../maintenance/cleaner.ts";
-import type { SnapshotStatus } from "../../node-api.ts";
+import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
+import type { ReplicaContext } from "../replica-context.ts";
 import { CHECKPOINT_PART } from "./sender.ts";
 
 /** The transfer under way. */

@@ -1,6 +1,5 @@
 import { assert } from "../../../common/assert.ts";
-import type { LogIndex } from "../../../common/brand.ts";
-import { type NodeId, type Term } from "../../../common/brand.ts";
+import type { LogIndex, NodeId, Term } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { EntryId } from "../../../raft/index.ts";
 import { type ExportedFile, fileInMemory } from "../../../storage/compaction/types.ts";
@@ -12,9 +11,9 @@ import {
   type PlacedPart,
 } from "../../../storage/snapshots/snapshot-contents.ts";
 import type { SnapshotOffer, SnapshotSource } from "../../../transport/peer-transport.ts";
-import type { ReplicaContext } from "../replica-context.ts";
-import type { SnapshotStatus } from "../../node-api.ts";
 import type { TransferPins } from "../maintenance/cleaner.ts";
+import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
+import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "./file-repair.ts";
 
 /** How often the leader must ask for an entry before it gets a snapshot: others may have it. */

@@ -1,14 +1,14 @@
 import { LogIndex, type Offset } from "../../src/common/brand.ts";
 import type {
-  LifecycleApi,
+  MaintenanceApi,
   SegmentRetention,
   SegmentSelection,
   SnapshotStatus,
-} from "../../src/runtime/node-api.ts";
+} from "../../src/runtime/replica/maintenance/maintenance-api.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../src/statemachine/settings.ts";
 
 /** A log whose life is what a test says it is: every call is remembered and does nothing. */
-export class FakeLifecycle implements LifecycleApi {
+export class FakeMaintenance implements MaintenanceApi {
   readonly calls: string[] = [];
   current: LogSettings = DEFAULT_LOG_SETTINGS;
   segments: readonly SegmentRetention[] = [];

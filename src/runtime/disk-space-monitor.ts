@@ -1,0 +1,64 @@
+import type { Cancel } from "../common/ports.ts";
+import type { DirectorySpace } from "../storage/disk/reserve.ts";
+import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
+import type { NodeContext } from "./context.ts";
+
+/** How often free space is checked while there is plenty. */
+const CHECK_EVERY_MS = 1000;
+/**
+ * A follower that catches up may write everything above the limit within one second, so near the
+ * limit the space is checked often: 50 ms at 2 GB/s are less than the limit leaves.
+ */
+const CHECK_NEAR_EVERY_MS = 50;
+/** Near: less than so many times the limit is left. */
+const NEAR = 8;
+
+/** Checks the free disk space, and reports when it falls below the limit or has recovered. */
+export class DiskSpaceMonitor {
+  readonly #context: NodeContext;
+  readonly #space: Pick<DirectorySpace, "check">;
+  readonly #changed: (low: boolean) => void;
+  #low = false;
+  #freeBytes: number | undefined;
+  #stopped = false;
+  #cancel: Cancel | undefined;
+
+  constructor(
+    context: NodeContext,
+    space: Pick<DirectorySpace, "check">,
+    changed: (low: boolean) => void,
+  ) {
+    this.#context = context;
+    this.#space = space;
+    this.#changed = changed;
+  }
+
+  /** As of the last check; absent before the first. */
+  get freeBytes(): number | undefined {
+    return this.#freeBytes;
+  }
+
+  start(): void {
+    this.#check().catch(this.#context.fail);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#cancel?.();
+  }
+
+  async #check(): Promise<void> {
+    const { options, scheduler, tracer } = this.#context;
+    const { lowBytes } = options.space ?? DEFAULT_SPACE_MARKS;
+    const { low, freeBytes } = await this.#space.check();
+    if (this.#stopped) return;
+    this.#freeBytes = freeBytes;
+    if (low !== this.#low) {
+      this.#low = low;
+      tracer.trace(low ? "disk.low" : "disk.recovered", { freeBytes });
+      this.#changed(low);
+    }
+    const near = !low && freeBytes < NEAR * lowBytes;
+    this.#cancel = scheduler.after(near ? CHECK_NEAR_EVERY_MS : CHECK_EVERY_MS, () => this.start());
+  }
+}

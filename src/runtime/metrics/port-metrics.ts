@@ -1,0 +1,40 @@
+import type { PortCalls } from "../../wire/port-calls.ts";
+import type { Connections } from "../../wire/connections.ts";
+import type { NodeMetrics, Series } from "./metrics.ts";
+
+/** The limits of a port, as far as they are counted; a port for HTTP has no calls. */
+export interface CountedPort {
+  readonly connections: Connections;
+  readonly calls?: PortCalls;
+}
+
+/** Adds what is in use of each port's limits, and what was refused because of them. */
+export function addPortMetrics(
+  metrics: NodeMetrics,
+  ports: Readonly<Record<string, CountedPort>>,
+): void {
+  const each = (values: (port: CountedPort) => Readonly<Record<string, number>>, label: string) =>
+    Object.entries(ports).flatMap(([port, counted]) =>
+      Object.entries(values(counted)).map(
+        ([name, value]): Series => ({ labels: { port, ...(label && { [label]: name }) }, value }),
+      ),
+    );
+  metrics.gauge("balsa_connections", "Connections that are open, by port.", () =>
+    each(({ connections }) => ({ open: connections.count }), ""),
+  );
+  metrics.counted(
+    "balsa_connections_closed_total",
+    "Connections that this node refused or closed because of a limit, by port and reason.",
+    () => each(({ connections }) => ({ ...connections.closed }), "reason"),
+  );
+  metrics.gauge(
+    "balsa_request_bytes",
+    "Request bytes that are in memory and not taken yet, by port.",
+    () => each(({ calls }) => (calls ? { held: calls.requestBytes } : {}), ""),
+  );
+  metrics.counted(
+    "balsa_calls_refused_total",
+    "Calls that this node refused or ended because of a limit, by port and reason.",
+    () => each(({ calls }) => (calls ? { ...calls.refused } : {}), "reason"),
+  );
+}

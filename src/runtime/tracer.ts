@@ -1,0 +1,90 @@
+import { LogIndex, type NodeId, Term } from "../common/brand.ts";
+import type { Membership } from "../common/membership.ts";
+import type { Clock } from "../common/ports.ts";
+import type { TraceEvent, TraceEventName, TraceFacts } from "../common/trace.ts";
+import type { LogTerms } from "../raft/types.ts";
+
+/** How many events are kept: an election or two, and what led to them. */
+const RECORDED_EVENTS = 4096;
+
+/** Records what happens on one node as numbered trace events. */
+export class Tracer {
+  readonly #node: NodeId;
+  readonly #clock: Clock;
+  readonly #sink: (event: TraceEvent) => void;
+  /** Whether events for every group of entries are traced, not only state changes. */
+  readonly detailed: boolean;
+  /** A ring: event `seq` is at `seq % RECORDED_EVENTS`. */
+  readonly #recorder: TraceEvent[] = [];
+  #seq = 0;
+  /** The current term, part of every event. */
+  term = Term(0);
+
+  constructor(node: NodeId, clock: Clock, sink: (event: TraceEvent) => void, detailed: boolean) {
+    this.detailed = detailed;
+    this.#node = node;
+    this.#clock = clock;
+    this.#sink = sink;
+  }
+
+  /** For the hot path: does nothing unless details are traced. */
+  detail(event: TraceEventName, facts: TraceFacts): void {
+    if (this.detailed) this.trace(event, facts);
+  }
+
+  trace(event: TraceEventName, facts: TraceFacts = {}): void {
+    const time = this.#clock.nowMs();
+    const traced = { seq: ++this.#seq, node: this.#node, time, term: this.term, event, facts };
+    this.#recorder[traced.seq % RECORDED_EVENTS] = traced;
+    this.#sink(traced);
+  }
+
+  /** The latest events after `afterSeq`, oldest first. */
+  recorded(afterSeq = 0): readonly TraceEvent[] {
+    const events: TraceEvent[] = [];
+    for (let seq = Math.max(afterSeq, this.#seq - RECORDED_EVENTS) + 1; seq <= this.#seq; seq++) {
+      const event = this.#recorder[seq % RECORDED_EVENTS];
+      if (event !== undefined) events.push(event);
+    }
+    return events;
+  }
+}
+
+/**
+ * The terms of a whole log as one fact of a trace event: `0@0 1x12 4x3` is a log that begins after
+ * entry 0 of term 0 and holds twelve entries of term 1, then three of term 4.
+ */
+export function termRunsText({ prev, runs }: LogTerms): string {
+  return [`${prev.index}@${prev.term}`, ...runs.map(({ term, count }) => `${term}x${count}`)].join(
+    " ",
+  );
+}
+
+/** What `termRunsText` wrote. Throws when it is something else. */
+export function parseTermRuns(text: string): LogTerms {
+  const [prev = "", ...runs] = text.split(" ");
+  const [index, term] = prev.split("@").map(Number);
+  return {
+    prev: { index: LogIndex(index ?? Number.NaN), term: Term(term ?? Number.NaN) },
+    runs: runs.map((run) => {
+      const [ofTerm, count] = run.split("x").map(Number);
+      return { term: Term(ofTerm ?? Number.NaN), count: count ?? Number.NaN };
+    }),
+  };
+}
+
+/** So much of a disk id tells the disks of a node apart. */
+const DISK_ID_LENGTH = 8;
+
+/** The members as facts of a trace event. */
+export function memberFacts({ learners = [], nodes = [], outgoing, voters }: Membership) {
+  const disks = nodes.flatMap(({ diskId, nodeId }) =>
+    diskId === undefined ? [] : [`${nodeId}:${diskId.slice(0, DISK_ID_LENGTH)}`],
+  );
+  return {
+    voters: voters.join(", "),
+    outgoing: outgoing?.join(", "),
+    learners: learners.join(", ") || undefined,
+    disks: disks.join(", ") || undefined,
+  };
+}

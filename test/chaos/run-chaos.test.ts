@@ -158,8 +158,8 @@ describe("the verdict", () => {
         await all(cluster, "start");
         return [];
       });
-      const found = new Set(verdict.violations.map(({ check }) => check));
-      expect([...found]).toContain("K1 lost");
+      const found = new Set(verdict.violations.map(({ name }) => name));
+      expect([...found]).toContain("lost");
     } finally {
       cluster.killNow();
     }

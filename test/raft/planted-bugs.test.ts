@@ -200,7 +200,7 @@ describe("random schedules", () => {
     expect(await findingOf(edits, anyScheduleWithCorruption)).toMatch(finding);
   });
 
-  it("with the invariant checker find no-op-before-repair, a no-op before the repair", async () => {
+  it("with the invariant checker find a no-op before the repair", async () => {
     const found = await findingOf(mutant("no-op-before-repair").edits, anyScheduleWithCorruption, {
       checked: true,
     });

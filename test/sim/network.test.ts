@@ -36,7 +36,7 @@ describe("the rate of messages", () => {
   it("ends a simulation in which a node floods its peers, and names that node", async () => {
     const options = { ...DEFAULT_RUN, seed: 1, faults: "none" };
     const { simulatedMs, violations } = await runSimulation(options, { ports: withEcho });
-    expect(violations.map(({ check }) => check)).toEqual(["K18 bounds"]);
+    expect(violations.map(({ name }) => name)).toEqual(["bounds"]);
     expect(violations[0]?.message).toBe("n1 has 10001 messagesPerSecond; its limit is 10000");
     expect(simulatedMs).toBeLessThan(DEFAULT_RUN.faultsMs);
   });

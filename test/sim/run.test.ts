@@ -341,7 +341,7 @@ describe("a simulation of three nodes", () => {
         },
       );
       expect(violations).toEqual([]);
-      expect(skipped.map(({ check }) => check)).not.toContain("K22 stamps");
+      expect(skipped.map(({ name }) => name)).not.toContain("stamps");
       expect(record.clocks?.stamps.length).toBeGreaterThan(10);
       expect(
         (faults["clock-years-ahead"] ?? 0) + (faults["all-clocks-wrong"] ?? 0),

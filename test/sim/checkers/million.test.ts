@@ -34,6 +34,6 @@ describe("a long history", () => {
     expect(append).toBeDefined();
     if (append !== undefined) appends[at] = { ...append, offset: (append.offset ?? 0) - 1 };
     const { violations } = judge({ ...record, appends }, HISTORY_CHECKS);
-    expect(new Set(violations.map(({ check }) => check))).toContain("K1 lost");
+    expect(new Set(violations.map(({ name }) => name))).toContain("lost");
   });
 });

@@ -1,4 +1,4 @@
-# Node n2 of the local cluster. Every key: docs/config.md, or `balsa start --help`.
+# Node n2 of the local cluster. Every key: docs/reference/config.md, or `balsa start --help`.
 node:
   id: n2
   data-dir: data/n2

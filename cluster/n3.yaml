@@ -1,4 +1,4 @@
-# Node n3 of the local cluster. Every key: docs/config.md, or `balsa start --help`.
+# Node n3 of the local cluster. Every key: docs/reference/config.md, or `balsa start --help`.
 node:
   id: n3
   data-dir: data/n3

@@ -38,7 +38,8 @@ function constantOf(name: string, folder = ""): number {
   return values[0] as number;
 }
 
-const rows = readFileSync(`${ROOT}/docs/limits.md`, "utf8")
+const rows = readFileSync(`${ROOT}/docs/reference/errors-and-limits.md`, "utf8")
+  .replace(/^[^]*## Limits/, "")
   .split("\n")
   .filter((line) => line.startsWith("| ") && !line.startsWith("| **"))
   .slice(1)

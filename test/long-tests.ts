@@ -66,6 +66,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/maelstrom/lies.test.ts",
   "test/maelstrom/protocol.test.ts",
   "test/maelstrom/segments.test.ts",
+  "test/manual/commands.test.ts",
   "test/mutants/mutants.test.ts",
   "test/parsers.test.ts",
   "test/raft/hostile-messages.test.ts",

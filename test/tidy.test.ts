@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { LONG_TESTS } from "./long-tests.ts";
 import { blockingFileCalls } from "./support/tidy/blocking.ts";
 import { importCycles } from "./support/tidy/cycles.ts";
-import { brokenLinks, namedButAbsent, unnamedFolders } from "./support/tidy/docs.ts";
+import { absentPages, brokenLinks, namedButAbsent, unnamedFolders } from "./support/tidy/docs.ts";
 import { describeFault, type Fault } from "./support/tidy/fault.ts";
 import { layerFaults } from "./support/tidy/layers.ts";
 import { longFunctions, longLines, packedLiterals } from "./support/tidy/sizes.ts";
@@ -214,6 +214,13 @@ describe("docs", () => {
   it("link to what is there", () => expectNone(brokenLinks(markdown, exists)));
 
   it("name only paths that are there", () => expectNone(namedButAbsent(markdown, exists)));
+
+  it("are there where the code names them", () => {
+    const naming = [...src, ...scripts, ...folders, ...readTree(ROOT, "deploy")];
+    expectNone(absentPages(naming, exists));
+    const stale = file("src/a.ts", "// See docs/guide/gone.md.");
+    expectOne(absentPages([stale], exists), "src/a.ts:1 docs/guide/gone.md is not there");
+  });
 
   it("name every folder of src on the architecture page", () => {
     expect(architecture).toBeDefined();

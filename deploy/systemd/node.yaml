@@ -1,5 +1,5 @@
 # /etc/balsa/node.yaml on the machine of n1. On the others, node.id and two files of tls differ.
-# Every key: docs/config.md, or `balsa start --help`.
+# Every key: docs/reference/config.md, or `balsa start --help`.
 node:
   id: n1
   data-dir: /var/lib/balsa

@@ -10,7 +10,7 @@ Measures a running cluster of three nodes beside the ceiling: a bare pipeline wi
 transport and the same syncs that decides nothing.
 
   --only NAME,NAME  only these benchmarks; failover and growth run only when they are named
-  --peers           etcd, NATS and Kafka beside Balsa, where they are installed: docs/bench.md;
+  --peers           etcd, NATS and Kafka beside Balsa, where they are installed;
                     of the benchmarks only what --only names
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
                     and lookup

@@ -108,7 +108,7 @@ export async function keepHistory(
   }
 }
 
-/** The lines of `history.ndjson`, without newlines: docs/checkers.md. */
+/** The lines of `history.ndjson`, without newlines: docs/internals/testing.md. */
 export function* writeHistory(record: RunRecord): Iterable<string> {
   const { nodes, recovery, mayBeEmpty, timing, delays, retention, clocks, bounds } = record;
   const { keyReads, names, refusals, repeatedNonces, programs, backlog, misdirected } = record;

@@ -104,7 +104,7 @@ const schema = z.strictObject(
 const FORMAT = {
   schema,
   keys: [...Object.keys(schema.shape), ...Object.keys(faultSchema.shape)],
-  hint: `faults: ${NAMES.join(", ")} (docs/chaos.md)`,
+  hint: `faults: ${NAMES.join(", ")} (docs/internals/testing.md)`,
 };
 
 /** @throws LogError that names the invalid place */

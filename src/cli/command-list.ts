@@ -30,7 +30,7 @@ export const BALSA: CommandGroup = {
     "Data goes to stdout, everything else to stderr. Exit codes: 0 ok, 1 error, 2 cannot\n" +
     "connect, 3 invalid value or config, 4 server error, 5 unhealthy, 6 I/O or directory in\n" +
     "use, 7 no leader or quorum, 8 corruption, 9 outcome unknown, 10 invariant violated, 124\n" +
-    "timeout, 128 bad flags, 130 and 143 signals. More: docs/cli.md",
+    "timeout, 128 bad flags, 130 and 143 signals. More: docs/reference/cli.md",
   commands: {
     cluster: {
       summary: "A cluster on this machine: start it, break it, stop it",
@@ -288,7 +288,7 @@ export const BALSA: CommandGroup = {
       summary: "Certificates and tokens: who may connect to a cluster",
       details:
         "Nodes prove to each other who they are by certificates of the cluster's own authority.\n" +
-        "Clients use a certificate or a token. docs/security.md explains it.",
+        "Clients use a certificate or a token. docs/guide/security.md explains it.",
       commands: {
         create: {
           summary: "Make an authority, and certificates for nodes and clients",
@@ -381,7 +381,7 @@ export const BALSA: CommandGroup = {
     chaos: {
       summary: "Break real processes, links and disks under load, and check every promise",
       details:
-        "Scenarios are short YAML files in cluster/chaos; docs/chaos.md explains every fault.",
+        "Scenarios are YAML files in cluster/chaos; docs/internals/testing.md has the faults.",
       commands: {
         run: {
           summary: "Break a cluster of real processes under load, and check what clients saw",
@@ -421,7 +421,7 @@ export const BALSA: CommandGroup = {
       summary: "Break simulated clusters and check every promise",
       details:
         "The nodes are the real ones; clock, network and disks are simulated from a seed.\n" +
-        "See docs/simulator.md.",
+        "See docs/internals/testing.md.",
       commands: {
         run: {
           summary: "Run one simulation, and check every promise",
@@ -455,7 +455,7 @@ export const BALSA: CommandGroup = {
     },
     debug: {
       summary: "What maintainers need to find an error",
-      details: "See docs/operating.md.",
+      details: "See docs/guide/troubleshooting.md.",
       commands: {
         bundle: {
           summary: "Collect state, settings, metrics and logs in one file, without records",

@@ -121,7 +121,7 @@ function isSystemError(thrown: unknown): thrown is NodeJS.ErrnoException {
   return thrown instanceof Error && "syscall" in thrown && "code" in thrown;
 }
 
-/** Exit codes. Scripts depend on the numbers (docs/cli.md). */
+/** Exit codes. Scripts depend on the numbers (docs/reference/cli.md). */
 export const EXIT = {
   ok: 0,
   error: 1,

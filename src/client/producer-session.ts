@@ -28,7 +28,8 @@ const ELECTION_PAUSE_MS = 50;
  * 4. lets new appends through.
  *
  * A named producer opens its name first. Its appends may be sent again even if their fate cannot be
- * read, because the log recognises repetitions. Why this writes every record once: docs/client.md.
+ * read, because the log recognises repetitions. Why this writes every record once:
+ * docs/internals/wire.md.
  */
 export class ProducerSession {
   readonly #context: ClientContext;

@@ -20,7 +20,7 @@ export function isThisMachine(host: string): boolean {
 /** What to do when a node's own address does not lead to it. */
 export const ADVERTISE_HINT =
   "a client must reach each node at the address that it advertises: forward one port for each " +
-  'node, and set its advertise.client (docs/operating.md, "Forwarded ports")';
+  'node, and set its advertise.client (docs/guide/deploy.md, "Forwarded ports")';
 
 /** The words for a node that cannot be reached at the address that the cluster names. */
 export function notReachable(

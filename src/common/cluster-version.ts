@@ -4,7 +4,8 @@
  * version, and so every member supports it.
  *
  * - 1: the first entries and files.
- * - 2: `control: version`, `control: time`; disks that lost state are not counted (docs/repair.md).
+ * - 2: `control: version`, `control: time`; disks that lost state are not counted
+ *   (docs/internals/repair.md).
  * - 3: entries that change the members.
  * - 4: `control: key`, encrypted records.
  * - 4: `control: upload`, `uploaded` and `erased`: segments in a remote store.

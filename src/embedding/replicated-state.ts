@@ -85,7 +85,7 @@ const SAVE_AGAIN_MS = 2000;
  * The leader's node now and then appends a snapshot of the state to the log, as records, and then
  * trims the log below the offset up to which the snapshot reaches. A state that is older than the
  * start of the log continues from the first complete snapshot in it. Why that is always right:
- * docs/embedding.md.
+ * docs/guide/embedding.md.
  */
 export class ReplicatedState<Result> implements StateNode<Result> {
   readonly #options: ReplicatedStateOptions<Result>;

@@ -7,7 +7,8 @@ import type { Configuration, EntryId, HardState, RejectReason, Role } from "./ty
 export type Effect =
   /**
    * Write and sync term and vote as one record; answer `hardStatePersisted`. No other effect waits
-   * for it: the core itself holds back every message that could reveal it (`docs/effects.md`).
+   * for it: the core itself holds back every message that could reveal it
+   * (`docs/internals/raft.md`).
    */
   | { readonly type: "persistHardState"; readonly hardState: HardState }
   /** Delete the entries from `from` on, durably, before anything later in the list is written. */

@@ -16,7 +16,7 @@ import {
 } from "./state.ts";
 import type { HardState, Role } from "./types.ts";
 
-/** The legal transitions; `docs/raft.md` names the cause of each. */
+/** The legal transitions; `docs/internals/raft.md` names the cause of each. */
 const LEGAL: Readonly<Record<Role, readonly Role[]>> = {
   follower: ["follower", "preCandidate", "candidate"],
   preCandidate: ["follower", "preCandidate", "candidate"],

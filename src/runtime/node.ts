@@ -291,7 +291,7 @@ export class LogNode implements NodeApi {
     throw new LogError("UNAVAILABLE", `${this.nodeId} has another disk id now`);
   }
 
-  /** Gives the disk another id before anything else leaves this node (docs/repair.md). */
+  /** Gives the disk another id before anything else leaves this node (docs/internals/repair.md). */
   async #diskForgot(reason: string): Promise<void> {
     if (this.#silent || this.#closed || this.#halted) return;
     const { random, transport, tracer, metrics } = this.#context;

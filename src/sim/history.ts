@@ -252,7 +252,7 @@ export interface BoundsSample {
 
 /**
  * Everything that the checkers judge, from a simulated or a real run. If something is absent,
- * `judge` returns the checks that were not possible (docs/checkers.md).
+ * `judge` returns the checks that were not possible (docs/internals/testing.md).
  */
 export interface RunRecord {
   /** The voters that founded the cluster. The trace shows those after them. */

@@ -6,7 +6,7 @@ import {
 } from "../common/limits.ts";
 
 export const CLEANUP_POLICIES = ["delete", "compact", "compact,delete"] as const;
-/** How sealed segments are cleaned: by retention, compaction, or both (docs/log-life.md). */
+/** How sealed segments are cleaned: by retention, compaction, or both (docs/guide/retention.md). */
 type CleanupPolicy = (typeof CLEANUP_POLICIES)[number];
 
 /** The replicated settings of the log: the content of `control: settings`. */

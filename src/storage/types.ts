@@ -146,7 +146,7 @@ export interface RecordLocation {
   readonly length: number;
 }
 
-/** An entry whose bytes are corrupt and whose identity is known (docs/repair.md). */
+/** An entry whose bytes are corrupt and whose identity is known (docs/internals/repair.md). */
 export interface FaultyEntry extends EntryId {
   readonly chain: number;
   readonly file: string;

@@ -83,7 +83,10 @@ function nodesOnly(warn: GrpcPeerTransportOptions["warn"]): PortGuard {
 /** How long connections may take to close in good order, before they are cut. */
 const CLOSE_TIMEOUT_MS = 500;
 
-/** The other nodes over gRPC: one stream for each follower, calls for the rest (`docs/wire.md`). */
+/**
+ * The other nodes over gRPC: one stream for each follower, calls for the rest
+ * (`docs/internals/wire.md`).
+ */
 export class GrpcPeerTransport implements PeerTransport {
   readonly #options: GrpcPeerTransportOptions;
   readonly #peers = new Map<NodeId, GrpcPeer>();

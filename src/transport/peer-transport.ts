@@ -92,7 +92,7 @@ export interface FetchRequest {
   readonly chain: number;
 }
 
-/** Whether a peer has an entry (docs/repair.md). */
+/** Whether a peer has an entry (docs/internals/repair.md). */
 export type FetchAnswer =
   | { readonly kind: "have"; readonly frame: Uint8Array }
   /** `term`: the peer's currentTerm on disk; it accepts no entries of older leaders any more. */
@@ -177,7 +177,7 @@ export interface PeerTransport {
   close(): Promise<void>;
 }
 
-/** A file that a node requests because its own copy is corrupt (docs/repair.md). */
+/** A file that a node requests because its own copy is corrupt (docs/internals/repair.md). */
 export type FileWanted =
   /** The list of the peer's compacted files, which it keeps for the next requests. */
   | { readonly kind: "manifest" }
@@ -198,7 +198,10 @@ export interface FilePiece {
   readonly bytes: Uint8Array;
 }
 
-/** The snapshot that a leader offers a follower that is too far behind (docs/log-life.md). */
+/**
+ * The snapshot that a leader offers a follower that is too far behind
+ * (docs/internals/log-maintenance.md).
+ */
 export interface SnapshotOffer {
   readonly term: Term;
   /** The sender; or the receiver, if it needs an entry that its followers have deleted. */

@@ -195,7 +195,7 @@ export interface WireSegmentOutlook {
   readonly bytes: number;
   readonly firstTimestamp: number;
   readonly lastTimestamp: number;
-  /** One of the reasons in docs/log-life.md. */
+  /** One of the reasons in docs/guide/retention.md. */
   readonly reason: string;
   /** The reason as a sentence, with numbers. */
   readonly explanation: string;

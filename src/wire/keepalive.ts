@@ -50,7 +50,7 @@ interface Ping {
 /**
  * Ends an HTTP/2 connection whose peer is dead or paused, and keeps one that is only slow. It
  * replaces the keepalive of grpc-js, which gives a ping a fixed time although the ping, or its
- * answer, waits behind all data that was sent before (docs/wire.md).
+ * answer, waits behind all data that was sent before (docs/internals/wire.md).
  *
  * @param tcp the TCP connection, also where TLS lies on top of it
  */

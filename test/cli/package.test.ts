@@ -67,10 +67,9 @@ describe("the installed package", () => {
     expect(existsSync(join(installed, "data"))).toBe(false);
   });
 
-  it("has the pages for users, and neither source maps nor the pages for maintainers", () => {
+  it("has the manual, and no source maps", () => {
     const files = readdirSync(installed, { recursive: true, encoding: "utf8" });
     expect(files.filter((name) => name.endsWith(".map"))).toEqual([]);
-    expect(files).toContain(join("docs", "cli.md"));
-    expect(files).not.toContain(join("docs", "READING.md"));
+    expect(files).toContain(join("docs", "guide", "start.md"));
   });
 });

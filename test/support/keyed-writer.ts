@@ -10,9 +10,9 @@ const MAX_BUFFERED_BYTES = 1 << 20;
  *
  * The log is compacted while it writes. A node that is killed may take an acknowledgement with it,
  * and compaction may take the evidence of that append before it is looked for: the append then
- * fails with `OFFSET_TRIMMED` and the outcome `unknown`, as docs/client.md says. Writing the key's
- * newest value again is right whether or not it had been written, so that is what is done, once
- * everything else is answered.
+ * fails with `OFFSET_TRIMMED` and the outcome `unknown`, as docs/guide/client.md says. Writing the
+ * key's newest value again is right whether or not it had been written, so that is what is done,
+ * once everything else is answered.
  */
 export class KeyedWriter {
   /** What a reader must end with. */

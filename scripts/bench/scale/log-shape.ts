@@ -1,4 +1,4 @@
-/** What a grown log is made of; see docs/bench.md. */
+/** What a grown log is made of. */
 export type LogShape = "batches" | "mixed";
 
 /** One entry of a grown log, and the pause of the clock before it. */

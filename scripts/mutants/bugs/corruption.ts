@@ -66,7 +66,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     name: "no-op-before-repair",
     id: "d05",
     title: "a leader appends its no-op before its log is repaired",
-    source: "PAR, FAST 2018; design.md 5",
+    source: "PAR, FAST 2018",
     breaks: "Entries of the new term follow one that may have to be truncated.",
     edits: [
       {

@@ -7,7 +7,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "delete-before-log-start",
     id: "p01",
     title: "segments are deleted before the hard state says that the log begins after them",
-    source: "the order of docs/log-life.md",
+    source: "the order of docs/internals/crash-safety.md",
     breaks: "A crash between the two leaves a manifest that names deleted files.",
     edits: [
       {
@@ -53,7 +53,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "log-deleted-before-snapshot",
     id: "p03",
     title: "a log is deleted for a snapshot before the hard state says so",
-    source: "the order of docs/log-life.md",
+    source: "the order of docs/internals/crash-safety.md",
     breaks: "A crash while it is installed leaves neither the old log nor the new one.",
     edits: [
       {
@@ -68,7 +68,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "snapshot-unsynced",
     id: "p04",
     title: "a snapshot counts as installed before it is on the disk",
-    source: "the order of docs/log-life.md",
+    source: "the order of docs/internals/crash-safety.md",
     breaks: "A follower acknowledges entries that a crash can delete.",
     edits: [
       {
@@ -89,7 +89,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "trim-before-commit",
     id: "p05",
     title: "a leader moves the log start before the decision is committed",
-    source: "the three positions of docs/log-life.md",
+    source: "the three positions of docs/internals/log-maintenance.md",
     breaks:
       "Records that a deposed leader had trimmed come back, and checkpoints differ between nodes.",
     edits: [
@@ -118,7 +118,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "snapshot-hashes-unchecked",
     id: "p06",
     title: "received files are not compared with the offered hashes",
-    source: "the transfer of docs/wire.md",
+    source: "the transfer of docs/internals/wire.md",
     breaks: "Bytes that changed in transit, or while they were staged, become part of the log.",
     edits: [
       {
@@ -148,7 +148,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "compacted-files-deleted-early",
     id: "p08",
     title: "compacted files are deleted before the hard state names those that replace them",
-    source: "the order of docs/log-life.md",
+    source: "the order of docs/internals/crash-safety.md",
     breaks: "A crash between the two leaves a hard state that names deleted files.",
     edits: [
       {
@@ -184,7 +184,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "checkpoint-forgets-log-start",
     id: "p10",
     title: "a node that starts from a checkpoint forgets the log start",
-    source: "the image of docs/log-life.md",
+    source: "the image of docs/internals/log-maintenance.md",
     breaks: "Trimmed records come back after a restart.",
     edits: [
       {
@@ -213,7 +213,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "compaction-manifest-unsynced",
     id: "p12",
     title: "the hard state names a manifest of compacted files that is in the page cache only",
-    source: "the order of docs/log-life.md",
+    source: "the order of docs/internals/crash-safety.md",
     breaks: "After a power loss the compacted log cannot be opened.",
     edits: [
       {
@@ -234,7 +234,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "delete-before-upload",
     id: "p13",
     title: "nodes delete their copies before the remote store has confirmed the object",
-    source: "the order of docs/remote-storage.md",
+    source: "the order of docs/internals/log-maintenance.md",
     breaks: "A part of the log is nowhere when the leader fails during an upload.",
     edits: [
       {
@@ -254,7 +254,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "object-deleted-before-commit",
     id: "p14",
     title: "an object is deleted when its trim is proposed, not when that is committed",
-    source: "the order of docs/remote-storage.md",
+    source: "the order of docs/internals/log-maintenance.md",
     breaks: "The leader is replaced, its trim is lost, and with it records that the log still has.",
     edits: [
       {
@@ -321,7 +321,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "nonce-reused-by-new-leader",
     id: "e01",
     title: "a nonce is used twice after a change of leader",
-    source: "the rule of docs/security.md",
+    source: "the rule of docs/internals/formats.md",
     breaks: "Who has both records learns how they differ, and can forge others.",
     edits: [
       {
@@ -341,7 +341,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     name: "nonce-reused-by-compaction",
     id: "e02",
     title: "a nonce is used twice by compaction",
-    source: "the rule of docs/security.md",
+    source: "the rule of docs/internals/formats.md",
     breaks: "Who has both records learns how they differ, and can forge others.",
     edits: [
       {

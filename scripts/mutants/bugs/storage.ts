@@ -6,7 +6,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     name: "index-before-frames",
     id: "s01",
     title: "index entries are written while their frames are still being synced",
-    source: "design.md 5, the order of a group commit",
+    source: "docs/internals/crash-safety.md: the order of a group commit",
     breaks:
       "A power loss leaves an index entry without a frame: a torn write looks like corruption.",
     edits: [
@@ -115,7 +115,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     name: "truncate-frames-first",
     id: "s07",
     title: "a truncation deletes the frames before their index entries",
-    source: "design.md 5, truncateSuffix",
+    source: "docs/internals/crash-safety.md: truncateSuffix",
     breaks: "A crash leaves index entries without frames: an intact log looks corrupt.",
     edits: [
       {
@@ -161,7 +161,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     name: "roll-before-index",
     id: "s09",
     title: "a roll does not wait for the index entries of the segment before",
-    source: "design.md 5, a roll",
+    source: "docs/internals/crash-safety.md: a roll",
     breaks: "The next segment exists before the one it follows is complete.",
     edits: [
       {
@@ -223,7 +223,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     name: "seal-before-commit",
     id: "s13",
     title: "a segment is sealed before the next one's first entry is committed",
-    source: "design.md 5, segments",
+    source: "docs/internals/crash-safety.md: segments",
     breaks: "A truncated suffix begins in a sealed file.",
     edits: [
       {
@@ -237,7 +237,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     name: "commit-index-ahead-of-disk",
     id: "s14",
     title: "an index entry names a commit index that this disk has not reached",
-    source: "design.md 5, rows",
+    source: "docs/internals/crash-safety.md: index entries",
     breaks:
       "A power loss leaves an index entry without an entry: a torn write looks like corruption.",
     edits: [

@@ -19,7 +19,8 @@ const MAX_UNREAD_BYTES = 64 << 20;
 export const maelstrom = defineCommand({
   details:
     "Messages are JSON objects, one a line: {src, dest, body}. `init` names the node and its\n" +
-    "cluster; then it serves echo, lin-kv, kafka and the segment exercise (docs/maelstrom.md).\n" +
+    "cluster; then it serves echo, lin-kv, kafka and the segment exercise\n" +
+    "(docs/reference/maelstrom.md).\n" +
     "Logs go to stderr. The node stops at the end of stdin.",
   flags: {
     "data-dir": {

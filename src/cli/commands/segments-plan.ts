@@ -12,7 +12,7 @@ import { printObject } from "../output.ts";
 import { say } from "../terminal.ts";
 
 export const plan = defineCommand({
-  details: "Asks no node: computes from the flags and from the measurements in docs/bench.md.",
+  details: "Asks no node: computes from the flags and from a measured speed of recovery.",
   flags: {
     "write-rate": {
       required: true,
@@ -121,7 +121,7 @@ function amount(bytes: number): string {
   return `${Number(size.toPrecision(3))} ${units[unit]}`;
 }
 
-/** How much of an unsealed segment a restart checks a second, measured (docs/bench.md). */
+/** How much of an unsealed segment a restart checks a second, as measured on two cores. */
 export const SCAN_BYTES_PER_SECOND = 250e6;
 /** A crash may leave the active segment and one that is closed and not sealed yet. */
 const UNSEALED_SEGMENTS = 2;

@@ -218,7 +218,8 @@ export const verify = defineCommand({
   },
 });
 
-const NEXT = "docs/operating.md says what to do about a corrupt checkpoint or compacted file";
+const NEXT =
+  "docs/guide/troubleshooting.md says what to do about a corrupt checkpoint or compacted file";
 
 function verdictOn(path: string, files: readonly SnapshotFile[]) {
   const damaged = files.flatMap(({ path: file, damage }) =>

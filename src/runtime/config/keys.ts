@@ -132,6 +132,7 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     fallbackNote: "encryption.key.file has the keys",
     describe: "Command that prints the content of such a file; run once, at the start",
   },
+  // Heartbeats can be rare: a closed stream shows a dead leader sooner.
   "raft.heartbeat-interval": {
     flag: "heartbeat-interval",
     kind: "duration",

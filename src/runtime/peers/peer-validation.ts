@@ -48,7 +48,7 @@ interface WaitingAnswer {
  * cluster knows. Until a node has compared its disk with a mark, and has synced that it did, its
  * answers do not count and no new mark of it is stored; otherwise the next start would be accused
  * without a reason. Marks are accepted only from connections that this node opened itself to the
- * address of the member. (docs/repair.md, "A disk that forgot")
+ * address of the member. (docs/internals/repair.md, "A disk that forgot")
  */
 export class PeerValidation {
   readonly #context: NodeContext;

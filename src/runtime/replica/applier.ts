@@ -15,7 +15,7 @@ type Applied = (index: LogIndex, term: Term | undefined) => void;
  * Applies committed entries to the state machine. Most data entries only move the high watermark,
  * so they are never read back; the others, which change more, wait here from the moment they enter
  * the log. Nothing is applied from the first corrupt entry on until it is repaired
- * (docs/repair.md).
+ * (docs/internals/repair.md).
  */
 export class Applier {
   readonly #context: ReplicaContext;

@@ -106,7 +106,7 @@ interface ReplicaParts {
 
 type EffectOf<Type extends Effect["type"]> = Extract<Effect, { type: Type }>;
 
-/** Carries out what the core asks for: one method for each effect (docs/effects.md). */
+/** Carries out what the core asks for: one method for each effect (docs/internals/raft.md). */
 export class Effects {
   readonly #context: ReplicaContext;
   readonly #parts: ReplicaParts;

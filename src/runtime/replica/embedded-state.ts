@@ -3,8 +3,8 @@ import { compacts, type LogSettings } from "../../statemachine/settings.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 
 /**
- * What a node knows of the state that its program builds from the log (docs/embedding.md). The
- * program's side keeps it current. The node deletes no record that the state needs.
+ * What a node knows of the state that its program builds from the log (docs/guide/embedding.md).
+ * The program's side keeps it current. The node deletes no record that the state needs.
  */
 export interface EmbeddedState {
   /** The newest complete snapshot in the log covers the records before this offset. */

@@ -21,7 +21,7 @@ const REMOTE_STORE = "the remote storage";
 
 /**
  * Replaces corrupt entries by those of other nodes, and reports to the core the entries that a peer
- * does not have. Only the core of a leader may give up an entry (docs/repair.md).
+ * does not have. Only the core of a leader may give up an entry (docs/internals/repair.md).
  */
 export class EntryRepair {
   readonly #context: ReplicaContext;

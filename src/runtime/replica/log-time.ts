@@ -27,7 +27,7 @@ interface Reading {
  * The time that a leader stamps with. It is this node's wall clock while a majority of the voters
  * is within a minute of it. Otherwise the log's time continues by the monotonic clock, whatever any
  * wall clock says. When a majority agrees on another time for long enough, the log follows it in a
- * new time period (docs/log-life.md).
+ * new time period (docs/internals/log-maintenance.md).
  */
 export class LogTime {
   readonly #context: NodeContext;

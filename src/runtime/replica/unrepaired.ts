@@ -35,7 +35,8 @@ interface Parts {
 
 /**
  * Corruption for which this node has asked all others in vain, and what follows from it
- * (docs/repair.md#when-no-node-has-the-entry). Nothing here is final: the node keeps asking.
+ * (docs/internals/repair.md#when-no-node-has-the-entry). Nothing here is final: the node keeps
+ * asking.
  */
 export class Unrepaired {
   readonly #parts: Parts;

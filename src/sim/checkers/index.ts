@@ -69,7 +69,10 @@ export function outcomeOf(run: {
   return run.unchecked.length > 0 ? "unknown" : "kept";
 }
 
-/** Compare the clients' results with the final log. Together they are exact (docs/checkers.md). */
+/**
+ * Compare the clients' results with the final log. Together they are exact
+ * (docs/internals/testing.md).
+ */
 export const HISTORY_CHECKS: readonly Check[] = [
   lost,
   phantom,

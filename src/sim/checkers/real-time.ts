@@ -8,7 +8,7 @@ import { finalLog, withoutFinalLog } from "./final-log.ts";
  * answer. A batch that ends before offset `e` has the key (e, 0), a linearizable read that returned
  * high watermark `h` has (h, 1). The run is explained if and only if no operation was answered
  * before another with a smaller key began. One pass over the sorted keys checks it
- * (docs/checkers.md).
+ * (docs/internals/testing.md).
  */
 export const realTime = defineCheck({
   name: "real-time",

@@ -206,10 +206,10 @@ function corruptIncomingSnapshot(injection: FaultInjection): void {
 }
 
 /**
- * Whether the cluster can and therefore must repair the file if it is corrupt (docs/repair.md):
- * some node has every entry intact, no node loses both the frame and the index entry of an entry,
- * and of each pair of record files one is intact. The storage-fault matrix judges worse corruption,
- * where a node may also halt.
+ * Whether the cluster can and therefore must repair the file if it is corrupt
+ * (docs/internals/repair.md): some node has every entry intact, no node loses both the frame and
+ * the index entry of an entry, and of each pair of record files one is intact. The storage-fault
+ * matrix judges worse corruption, where a node may also halt.
  *
  * In half of the simulations only the files of one node are corrupted. In the others each segment
  * has its own node, so that all nodes have different corrupt entries.

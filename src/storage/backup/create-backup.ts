@@ -153,7 +153,8 @@ class Copy {
 
   /**
    * Copies what stands for the entries before the log: the compacted log if it reaches as far as
-   * the log's start, and a checkpoint. This is what InstallSnapshot sends (docs/log-life.md).
+   * the log's start, and a checkpoint. This is what InstallSnapshot sends
+   * (docs/internals/log-maintenance.md).
    */
   async #copySnapshot(logStart: LogIndex): Promise<Base | undefined> {
     const { sources } = this.#options;

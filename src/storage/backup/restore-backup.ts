@@ -52,7 +52,7 @@ interface Contents {
 /**
  * Makes the data directories of a new cluster that begins with the log of a backup. All entries
  * keep index, offset, term and time. The cluster has a new id and new disk ids, so that no node of
- * the old one can join it; the first chain value of the log stays (docs/operating.md).
+ * the old one can join it; the first chain value of the log stays (docs/internals/formats.md).
  *
  * A directory gets its identity last: a node refuses to start in one that is not complete.
  * @throws FatalError("corruption") naming a corrupt file of the backup, FatalError("config") when a

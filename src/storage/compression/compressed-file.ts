@@ -139,7 +139,7 @@ function ofLaterVersion({ path: file }: File, byte: number): Error {
 
 /**
  * The head of a compressed file: the size of the plain one, and the places of its blocks. It comes
- * before the blocks, and again after them (docs/compression.md).
+ * before the blocks, and again after them (docs/internals/formats.md).
  *
  * ```
  *  0 magic "BALSAZIP"   |  8 version u32 | 12 blockBytes u32

@@ -91,7 +91,7 @@ export function readFields(
     }));
 }
 
-/** The 88 bytes before a payload, byte by byte: `docs/wal-format.md`. */
+/** The 88 bytes before a payload, byte by byte: `docs/internals/formats.md`. */
 export const FRAME_FIELDS: readonly Field[] = [
   number("version", 0, 1),
   { name: "type", at: 1, length: 1, read: typeText },

@@ -19,7 +19,8 @@ import { followFault, parseBlock } from "./log-tail.ts";
  * The journal makes a small group of entries durable with one sync: the group is written twice,
  * side by side, and moves into its segment a little later, together with those that follow. A torn
  * write was never acknowledged, and corruption of one copy leaves the other. So no second write has
- * to prove that the first was durable, as the index entries of a segment do (docs/wal-format.md).
+ * to prove that the first was durable, as the index entries of a segment do
+ * (docs/internals/crash-safety.md).
  *
  * Group n is in slot n % 128, in two equal copies of 4 KiB:
  *

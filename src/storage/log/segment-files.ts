@@ -77,7 +77,7 @@ export interface ResetRecord {
 
 /**
  * The files of the segments in `log/`. Creates, cuts and removes them in the order that keeps the
- * log recoverable after a crash at any point (docs/wal-format.md).
+ * log recoverable after a crash at any point (docs/internals/crash-safety.md).
  */
 export class SegmentFiles {
   readonly fileSystem: FileSystem;

@@ -167,8 +167,9 @@ export class WriteAheadLog {
 
   /**
    * Removes the segments that end at or before `to`, up to the last one that ends with an intact
-   * checkpoint: at once for readers, durably when it resolves (docs/log-life.md). `snapshot` is
-   * recorded in the same write; it, or the one recorded before, must cover what is removed.
+   * checkpoint: at once for readers, durably when it resolves (docs/internals/crash-safety.md).
+   * `snapshot` is recorded in the same write; it, or the one recorded before, must cover what is
+   * removed.
    * @returns the removed segments, oldest first.
    */
   async truncatePrefix(

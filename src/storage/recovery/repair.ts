@@ -123,7 +123,7 @@ function reportCompacted(
   const place = { byte, index };
   if (kind === "torn")
     repair.report("start", file, `${what}; the next start takes care of it`, place);
-  // The node starts, serves nothing of it, and fetches it: docs/repair.md.
+  // The node starts, serves nothing of it, and fetches it: docs/internals/repair.md.
   else if (kind !== "foreign") repair.report("peers", file, `${what}; next: ${next}`, place);
   // A file that Balsa does not write needs no repair.
   else if (byte !== undefined) repair.report("stuck", file, `${what}; next: ${next}`, place);

@@ -108,5 +108,8 @@ export const EXACTLY_ONCE: Lesson = {
   scenario: { seed: 8, nodes: 3, actions: [], variant: "retry" },
   startMs: 3000,
   onRealNodes: false,
-  sources: [{ file: "src/client/producer-session.ts", section: "8" }, { file: "docs/client.md" }],
+  sources: [
+    { file: "src/client/producer-session.ts", section: "8" },
+    { file: "docs/internals/wire.md" },
+  ],
 };

@@ -149,7 +149,7 @@ export const SEGMENTS: Lesson = {
   scenario: { seed: 7, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
   onRealNodes: true,
-  sources: [{ file: "src/storage/log/segment.ts" }, { file: "docs/wal-format.md" }],
+  sources: [{ file: "src/storage/log/segment.ts" }, { file: "docs/internals/formats.md" }],
 };
 
 function lastSealedOf(moment: Moment, node: string): number {
@@ -201,7 +201,10 @@ export const RETENTION: Lesson = {
   scenario: { seed: 2, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
   onRealNodes: true,
-  sources: [{ file: "src/runtime/replica/maintenance/retention.ts" }, { file: "docs/log-life.md" }],
+  sources: [
+    { file: "src/runtime/replica/maintenance/retention.ts" },
+    { file: "docs/internals/log-maintenance.md" },
+  ],
 };
 
 export const SNAPSHOT: Lesson = {
@@ -261,7 +264,10 @@ export const SNAPSHOT: Lesson = {
   scenario: { seed: 2, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
   onRealNodes: true,
-  sources: [{ file: "src/raft/snapshots.ts", section: "7" }, { file: "docs/log-life.md" }],
+  sources: [
+    { file: "src/raft/snapshots.ts", section: "7" },
+    { file: "docs/internals/log-maintenance.md" },
+  ],
 };
 
 /** Every node has compacted its log after `begin`. */
@@ -321,7 +327,10 @@ export const COMPACTION: Lesson = {
   scenario: { seed: 1, nodes: 3, actions: [], variant: "compact" },
   startMs: 2800,
   onRealNodes: true,
-  sources: [{ file: "src/storage/compaction/merge.ts" }, { file: "docs/compaction.md" }],
+  sources: [
+    { file: "src/storage/compaction/merge.ts" },
+    { file: "docs/internals/log-maintenance.md" },
+  ],
 };
 
 export const ONE_BIT: Lesson = {
@@ -370,5 +379,5 @@ export const ONE_BIT: Lesson = {
   scenario: { seed: 3, nodes: 3, actions: [] },
   startMs: 9000,
   onRealNodes: false,
-  sources: [{ file: "src/runtime/replica/entry-repair.ts" }, { file: "docs/repair.md" }],
+  sources: [{ file: "src/runtime/replica/entry-repair.ts" }, { file: "docs/internals/repair.md" }],
 };

@@ -67,7 +67,10 @@ function withConfigurations(
   return { ...message, configuration: configurationsIn(covered, 0).at(-1) };
 }
 
-/** One boot of a core on a test disk. It carries out the effects as `docs/effects.md` requires. */
+/**
+ * One boot of a core on a test disk. It carries out the effects as `docs/internals/raft.md`
+ * requires.
+ */
 export class TestNode {
   readonly nodeId: NodeId;
   readonly disk: TestDisk;

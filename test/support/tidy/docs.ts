@@ -70,6 +70,22 @@ export function namedButAbsent(
   );
 }
 
+/** Pages that comments and messages name and that are not there. */
+export function absentPages(
+  sources: readonly SourceFile[],
+  exists: (path: string) => boolean,
+): readonly Fault[] {
+  return sources.flatMap(({ path, text }) =>
+    text
+      .split("\n")
+      .flatMap((line, at) =>
+        (line.match(/\bdocs\/[\w/-]+\.md/g) ?? [])
+          .filter((page) => !exists(page))
+          .map((page) => ({ path, line: at + 1, sentence: `${page} is not there` })),
+      ),
+  );
+}
+
 /** Folders directly in `src` that the page does not name. */
 export function unnamedFolders(page: SourceFile, sources: readonly SourceFile[]): readonly Fault[] {
   const named = new Set(namedPaths(page).map(({ name }) => name.replace(/\/$/, "")));

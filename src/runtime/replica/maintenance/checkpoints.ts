@@ -328,7 +328,7 @@ function lost(start: LogIndex, corrupt: readonly CheckpointStatus[]): FatalError
     "corruption",
     `the log begins after entry ${start} and no checkpoint from there on is intact: ` +
       `${files === "" ? "none is there" : files}; copy one of the same name from another node, ` +
-      "or wipe this node and let the leader send it a snapshot (docs/runtime.md)",
+      "or wipe this node and let the leader send it a snapshot (docs/guide/troubleshooting.md)",
   );
 }
 

@@ -18,7 +18,7 @@ const RETRY_MS_MAX = 30_000;
 
 /**
  * Repairs the files at the beginning of the log from other nodes' files: the checkpoint at its
- * start, and the compacted log. Neither is part of Raft's log (docs/repair.md).
+ * start, and the compacted log. Neither is part of Raft's log (docs/internals/repair.md).
  */
 export class FileRepair {
   readonly #context: ReplicaContext;

@@ -221,7 +221,10 @@ export class SnapshotReceiver {
     this.#context.core.post({ type: "received", from, message });
   }
 
-  /** In the order of docs/log-life.md: a crash in between leaves the old log or the new one. */
+  /**
+   * In the order of docs/internals/crash-safety.md: a crash in between leaves the old log or the
+   * new one.
+   */
   async #replaceLog({ checkpoint, compacted }: Verified): Promise<void> {
     const { start } = checkpoint;
     await this.#context.directory.checkpoints.save(checkpoint);

@@ -28,7 +28,7 @@ interface Transfer {
 
 /**
  * Sends snapshots of this node's log: to followers that are too far behind, when the core says so,
- * and to a leader with corrupt entries that this log no longer has (docs/repair.md).
+ * and to a leader with corrupt entries that this log no longer has (docs/internals/repair.md).
  */
 export class SnapshotSender {
   readonly #context: ReplicaContext;

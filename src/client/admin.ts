@@ -21,7 +21,7 @@ import type {
 } from "../wire/log-messages.ts";
 import { allSegments, statusWithSegments } from "../wire/segment-pages.ts";
 import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
-import { checkFrom, type From, startOffset } from "./tail.ts";
+import { checkFrom, type From, startOffset } from "./read-options.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
 export type SegmentOutlook = WireSegmentOutlook;

@@ -6,7 +6,7 @@ import { LeaderLivenessCheck } from "./append-stream.ts";
 import { Backoff, type ClientContext } from "./calls.ts";
 import { MemberStream } from "./member-stream.ts";
 import { Scope, sleep, within } from "./scope.ts";
-import { type From, startOffset } from "./tail.ts";
+import { type From, startOffset } from "./read-options.ts";
 
 /** A stream that lasted for so long was accepted: the next failure is a new one. */
 const SETTLED_MS = 1000;

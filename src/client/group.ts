@@ -15,14 +15,14 @@ import {
   plainValues,
 } from "./record.ts";
 import { Scope, sleep, within } from "./scope.ts";
+import { TailIterator } from "./tail.ts";
 import {
   checkFrom,
   checkReadOptions,
   type From,
-  TailIterator,
   type ReadOptions,
   startOffset,
-} from "./tail.ts";
+} from "./read-options.ts";
 
 export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
   /** Where a new group begins. Default `start`. One that has a position continues there. */

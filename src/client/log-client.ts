@@ -20,7 +20,8 @@ import { Endpoints, type LeaderInfo } from "./endpoints.ts";
 import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import { Scope, sleep } from "./scope.ts";
-import { TailIterator, type Tail, type TailOptions } from "./tail.ts";
+import { type Tail, TailIterator } from "./tail.ts";
+import type { TailOptions } from "./read-options.ts";
 import { KeyValueView, type View, type ViewOptions } from "./view.ts";
 
 /** How a client behaves, whatever carries its calls. */

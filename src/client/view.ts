@@ -6,7 +6,8 @@ import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./cal
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
 import { Scope } from "./scope.ts";
-import { type InnerTailOptions, TailIterator, type ReadOptions } from "./tail.ts";
+import { type InnerTailOptions, TailIterator } from "./tail.ts";
+import type { ReadOptions } from "./read-options.ts";
 
 export interface ViewOptions<V = Uint8Array> {
   /** Default: values are bytes. */

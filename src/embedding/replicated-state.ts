@@ -1,17 +1,18 @@
 import { setMaxListeners } from "node:events";
+import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
+import { TimeSlice } from "../client/time-slice.ts";
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Clock, type Random, randomHex, type Scheduler } from "../common/ports.ts";
-import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
-import { TimeSlice } from "../client/time-slice.ts";
 import { pause } from "../runtime/context.ts";
-import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import type { AppendAck } from "../runtime/replica/appends/append-api.ts";
-import { HighWatermarkWaiters } from "../runtime/replica/reads/reads.ts";
+import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
+import { HighWatermarkWaiters } from "../runtime/replica/reads/high-watermark-waiters.ts";
+import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import { encodeRecordBatch } from "../wire/record-batch.ts";
+import { snapshotHeader, SnapshotReader, type StateSnapshot } from "./state-snapshots.ts";
 
 /**
  * A state that follows from the records of the log. Each node has one of its own, and all are
@@ -355,8 +356,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const pieces = Math.max(1, Math.ceil(content.length / pieceBytes));
     for (let piece = 0; ; piece++) {
       const value = content.subarray(piece * pieceBytes, (piece + 1) * pieceBytes);
-      const place = Buffer.from(`${covered} ${id} ${piece}/${pieces}`);
-      const headers = [{ name: SNAPSHOT_HEADER, value: place }];
+      const headers = [snapshotHeader(covered, id, piece, pieces)];
       const payload = encodeRecordBatch([{ key: undefined, value, headers }]);
       const ack = await new Promise<AppendAck | LogError>((settle) =>
         node.log().proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
@@ -454,49 +454,4 @@ function notApplied(offset: number, why: string, cause?: LogError): LogError {
     `the record is written at offset ${offset}, but ${why}`,
     { outcome: "unknown", hint: "do not append it again", cause },
   );
-}
-
-/** Marks the records that are parts of a snapshot: `<covered offset> <id> <piece>/<pieces>`. */
-const SNAPSHOT_HEADER = "balsa.state";
-const SNAPSHOT_PLACE = /^(\d{1,15}) ([0-9a-f]{16}) (\d{1,9})\/(\d{1,9})$/;
-
-interface StateSnapshot {
-  /** The snapshot is the state after all records before this offset. */
-  readonly covered: number;
-  readonly bytes: number;
-  readonly content: readonly Uint8Array[];
-  readonly isComplete: boolean;
-}
-
-/**
- * Finds complete snapshots in the log: all pieces in order, and no first piece of another snapshot
- * between them. So all nodes find the same, wherever they begin to read.
- */
-class SnapshotReader {
-  #id: string | undefined;
-  #pieces = 0;
-  #bytes = 0;
-  #content: Uint8Array[] = [];
-
-  /** The snapshot that the record is a piece of; absent: it is a record to apply. */
-  read(record: LogRecord, keepsContent: boolean): StateSnapshot | undefined {
-    const place = SNAPSHOT_PLACE.exec(record.headers.get(SNAPSHOT_HEADER) ?? "");
-    if (place === null) return undefined;
-    const [covered = 0, , piece = 0, pieces = 0] = place.slice(1).map(Number);
-    const value = record.value ?? new Uint8Array();
-    if (piece === 0) {
-      this.#id = place[2];
-      this.#pieces = 0;
-      this.#bytes = 0;
-      this.#content = [];
-    }
-    const isNext = place[2] === this.#id && piece === this.#pieces;
-    if (isNext) {
-      this.#pieces++;
-      this.#bytes += value.length;
-      if (keepsContent) this.#content.push(value);
-    }
-    const isComplete = isNext && this.#pieces === pieces && covered <= record.offset;
-    return { covered, bytes: this.#bytes, content: this.#content, isComplete };
-  }
 }

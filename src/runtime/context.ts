@@ -13,7 +13,7 @@ import type { RemoteStore } from "../storage/remote/remote-store.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
-import type { RuntimeMetrics } from "./metrics/node-metrics.ts";
+import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
 import type { EmbeddedState } from "./replica/embedded-state.ts";
 import { Tracer } from "./tracer.ts";
 

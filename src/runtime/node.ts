@@ -13,7 +13,7 @@ import { type NodeContext, type NodeOptions, type NodePorts, pause } from "./con
 import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { type MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import { addNodeGauges } from "./metrics/node-gauges.ts";
-import { RuntimeMetrics } from "./metrics/node-metrics.ts";
+import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
 import type { NodeApi, NodeStatus } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { PeerValidation } from "./peers/peer-validation.ts";
@@ -212,7 +212,7 @@ export class LogNode implements NodeApi {
     if (cluster === undefined || this.#closed) return;
     members.joined(cluster);
     if (!formedBefore)
-      tracer.trace(this.#validation.ownDiskIsVoter ? "cluster.formed" : "cluster.joined", {
+      tracer.trace(this.#validation.marks.ownDiskIsVoter ? "cluster.formed" : "cluster.joined", {
         clusterId: cluster.clusterId,
       });
     this.#validation.handshakes.start();
@@ -343,13 +343,15 @@ export class LogNode implements NodeApi {
     const { members } = this.#context;
     const { stoppedBy } = this.#replica?.leader ?? {};
     if (stoppedBy !== undefined) return `${stoppedBy.message}; ${stoppedBy.hint}`;
-    if (members.voters.includes(this.nodeId) && !this.#validation.ownDiskIsVoter) {
+    if (members.voters.includes(this.nodeId) && !this.#validation.marks.ownDiskIsVoter) {
       const reason = forgot ?? "its disk is not the one that the cluster knows";
       return `does not vote: ${reason}; \`balsa members replace ${this.nodeId}\` changes that`;
     }
     if (this.#notAdded !== undefined) return this.#notAdded;
     const [refused] = this.#refusedBy;
-    return refused && `${refused[0]} refuses this node: ${refused[1]}`;
+    if (refused === undefined) return undefined;
+    const [peer, why] = refused;
+    return `${peer} refuses this node: ${why}`;
   }
 
   #wait(reason: string): void {

@@ -7,7 +7,7 @@ import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
 import { addEmbeddedGauges, type EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import { addPortMetrics, type CountedPort } from "../runtime/metrics/port-metrics.ts";
 import { NodeMetrics } from "../runtime/metrics/metrics.ts";
-import { measuredFileSystem } from "../runtime/metrics/node-metrics.ts";
+import { measuredFileSystem } from "../runtime/metrics/measured-file-system.ts";
 import { LogNode } from "../runtime/node.ts";
 import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";

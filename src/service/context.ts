@@ -1,12 +1,11 @@
-import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import { afterCongestion, type Clock, type Scheduler } from "../common/ports.ts";
+import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import type { CallNetwork, ServerCall } from "../wire/call-port.ts";
-import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
+import type { ServerCall } from "../wire/call-port.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
+import { MemberStatusClient } from "./member-status.ts";
 
 /** What all handlers share. */
 export interface ServiceContext {
@@ -15,7 +14,7 @@ export interface ServiceContext {
   /** The settings with which the node was started. */
   readonly configuration: readonly ResolvedSetting[];
   /** Asks the other members for their status. */
-  readonly members: MemberStatus;
+  readonly members: MemberStatusClient;
   readonly calls: OpenCalls;
   readonly metrics: ServiceMetrics;
   readonly clock: Clock;
@@ -78,8 +77,6 @@ export const MAX_READ_BYTES = 4 << 20;
 export const MAX_TAIL_PENDING_BYTES = 2 << 20;
 /** Calls under way on one connection. */
 export const MAX_CONCURRENT_STREAMS = 1024;
-/** A member that does not answer within this is shown as down. */
-const MEMBER_STATUS_TIMEOUT_MS = 1000;
 /** How long a linearizable tail stays on a node that knows no leader. */
 export const LEADERLESS_PATIENCE_MS = 3000;
 /** How long open calls may take to end when the service closes. */
@@ -176,78 +173,4 @@ export class OpenCalls {
 
 function callerGone(): LogError {
   return new LogError("ABORTED", "the caller went away");
-}
-
-/** Asks the other members for their status. */
-export class MemberStatus {
-  readonly #network: CallNetwork;
-  readonly #scheduler: Scheduler;
-
-  constructor(network: CallNetwork, scheduler: Scheduler) {
-    this.#network = network;
-    this.#scheduler = scheduler;
-  }
-
-  /** The status of all members but `node`. One that does not answer is `down`, with the reason. */
-  others(node: NodeApi, request: StatusRequest): Promise<WireNodeStatus[]> {
-    const { clientAddresses, clusterId } = node.status();
-    const others = [...clientAddresses].filter(([nodeId]) => nodeId !== node.nodeId);
-    return Promise.all(
-      others.map(([nodeId, address]) => this.ask(nodeId, address, clusterId, request)),
-    );
-  }
-
-  /** The status of another member of the cluster; by default without its segments. */
-  async ask(
-    nodeId: NodeId,
-    address: string | undefined,
-    clusterId: string | undefined,
-    request: Omit<StatusRequest, "cluster"> = { brief: true },
-  ): Promise<WireNodeStatus> {
-    if (address === undefined) return downStatus(nodeId, "", "has not answered any member yet");
-    const channel = this.#network.channel(address, clusterId);
-    const limit = new AbortController();
-    const sinceCongested = () => this.#network.sinceCongested?.(address) ?? Infinity;
-    const cancel = afterCongestion(this.#scheduler, MEMBER_STATUS_TIMEOUT_MS, sinceCongested, () =>
-      limit.abort(new LogError("TIMEOUT", `no answer within ${MEMBER_STATUS_TIMEOUT_MS} ms`)),
-    );
-    try {
-      const { nodes } = await channel.unary("Status", { ...request, cluster: false }, limit.signal);
-      return nodes[0] ?? downStatus(nodeId, address, "answered without a status");
-    } catch (thrown) {
-      return downStatus(nodeId, address, LogError.from(thrown).message);
-    } finally {
-      cancel();
-    }
-  }
-}
-
-/** The status of a member that did not answer. */
-function downStatus(nodeId: NodeId, clientAddress: string, error: string): WireNodeStatus {
-  return {
-    nodeId,
-    clusterId: "",
-    role: "down",
-    term: 0,
-    leaderId: "",
-    lastIndex: 0,
-    durableIndex: 0,
-    commitIndex: 0,
-    appliedIndex: 0,
-    peers: [],
-    logStartOffset: 0,
-    highWatermark: 0,
-    nextOffset: 0,
-    segments: [],
-    uptimeMs: 0,
-    waiting: "",
-    clientAddress,
-    httpAddress: "",
-    version: "",
-    clusterVersion: 0,
-    supportedVersion: 0,
-    error,
-    snapshotIndex: 0,
-    transfers: [],
-  };
 }

@@ -15,11 +15,11 @@ import * as admin from "./admin.ts";
 import { append, appendStream, PendingAppends } from "./append.ts";
 import {
   LEADERLESS_PATIENCE_MS,
-  MemberStatus,
   OpenCalls,
   type ServiceContext,
   ServiceMetrics,
 } from "./context.ts";
+import { MemberStatusClient } from "./member-status.ts";
 import { getKey } from "./keys.ts";
 import { changeMember, members, preferLeaders } from "./members.ts";
 import { forgetName, joinGroup, names, openName, seekGroup } from "./cursors.ts";
@@ -60,7 +60,7 @@ export class NodeService {
     this.context = {
       ...options,
       calls,
-      members: new MemberStatus(network, options.scheduler),
+      members: new MemberStatusClient(network, options.scheduler),
       metrics: new ServiceMetrics(metrics, calls),
     };
     this.handlers = handlersOf(this.context, this.pending);

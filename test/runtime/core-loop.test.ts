@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Deadline } from "../../src/runtime/replica/core-loop.ts";
+import { Deadline } from "../../src/runtime/replica/deadline.ts";
 import { VirtualTime } from "../../src/sim/virtual-time.ts";
 
 function deadline() {

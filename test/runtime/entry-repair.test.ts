@@ -4,7 +4,8 @@ import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type Frame } from "../../src/common/frame.ts";
 import type { Scheduler } from "../../src/common/ports.ts";
 import type { RaftEvent } from "../../src/raft/index.ts";
-import { EntryRepair, Scrubber } from "../../src/runtime/replica/entry-repair.ts";
+import { EntryRepair } from "../../src/runtime/replica/entry-repair.ts";
+import { Scrubber } from "../../src/runtime/replica/scrubber.ts";
 import type { Leadership } from "../../src/runtime/replica/leadership.ts";
 import { encodeMembers } from "../../src/statemachine/members.ts";
 import type { FaultyEntry, SegmentStatus } from "../../src/storage/types.ts";
@@ -83,7 +84,7 @@ class Bench {
       },
       scheduler: IMMEDIATE,
       directory: { hardState: { current: { currentTerm: Term(7) } } },
-      validation: { whenMarked: (_peer: string, _term: Term, run: () => void) => run() },
+      validation: { marks: { whenMarked: (_peer: string, _term: Term, run: () => void) => run() } },
       trace: ({ event }) => void this.traced.push(event),
     });
     const applier = {

@@ -4,12 +4,8 @@ import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame } from "../../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../../src/common/ports.ts";
 import { systemScheduler } from "../../src/common/system-ports.ts";
-import {
-  KeyHash,
-  KeyIndex,
-  NewestRecords,
-  readNewest,
-} from "../../src/runtime/replica/reads/key-index.ts";
+import { KeyIndex, readNewest } from "../../src/runtime/replica/reads/key-index.ts";
+import { KeyHash, NewestRecords } from "../../src/runtime/replica/reads/newest-records.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../src/statemachine/settings.ts";
 import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
 import { testReplicaContext } from "../support/node-context.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
-import { measuredFileSystem } from "../../src/runtime/metrics/node-metrics.ts";
+import { measuredFileSystem } from "../../src/runtime/metrics/measured-file-system.ts";
 import { SimDisk } from "../../src/sim/disk/sim-disk.ts";
 import type { FileSystem } from "../../src/storage/disk/file-system.ts";
 import { valuesOf } from "../support/metric-values.ts";

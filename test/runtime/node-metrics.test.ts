@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../src/common/brand.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import { addNodeGauges } from "../../src/runtime/metrics/node-gauges.ts";
-import { ProposalMetrics } from "../../src/runtime/metrics/node-metrics.ts";
+import { ProposalMetrics } from "../../src/runtime/metrics/proposal-metrics.ts";
 import { addReplicaGauges, type ReplicaStatistics } from "../../src/runtime/replica/gauges.ts";
 import { valuesOf } from "../support/metric-values.ts";
 

@@ -8,11 +8,8 @@ import {
   type FrameStamp,
 } from "../../src/common/frame.ts";
 import type { RaftEvent } from "../../src/raft/index.ts";
-import {
-  DivergenceError,
-  PeerConfirmations,
-  receiveFrames,
-} from "../../src/runtime/replica/peer-messages.ts";
+import { DivergenceError, receiveFrames } from "../../src/runtime/replica/received-frames.ts";
+import { PeerConfirmations } from "../../src/runtime/replica/peer-confirmations.ts";
 import { encodeControl } from "../../src/statemachine/control.ts";
 import type { LogTail } from "../../src/storage/index.ts";
 import type { FetchAnswer, FetchRequest, Handshake } from "../../src/transport/peer-transport.ts";
@@ -151,7 +148,7 @@ describe("frames from a peer", () => {
   });
 });
 
-const MEETING: Handshake = {
+const HANDSHAKE: Handshake = {
   identity: { nodeId: "n1", diskId: "d", clusterId: "c", incarnation: 1 },
   voters: [],
   formed: true,
@@ -193,7 +190,7 @@ function asking(answer: { term?: number; entry?: FetchAnswer }) {
     transport: {
       meet: () => {
         handshakes++;
-        return Promise.resolve({ ...MEETING, term: answer.term as Term | undefined });
+        return Promise.resolve({ ...HANDSHAKE, term: answer.term as Term | undefined });
       },
       fetch: (_peer, request) => {
         asked.push(request);
@@ -201,7 +198,7 @@ function asking(answer: { term?: number; entry?: FetchAnswer }) {
       },
     },
     scheduler,
-    validation: { handshake: () => MEETING },
+    validation: { handshake: () => HANDSHAKE },
     fail: (thrown) => void failures.push(String(thrown)),
   });
   const confirmations = new PeerConfirmations(context);

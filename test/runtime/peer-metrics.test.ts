@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, type NodeId, Term } from "../../src/common/brand.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
-import { PeerMetrics } from "../../src/runtime/metrics/node-metrics.ts";
+import { PeerMetrics } from "../../src/runtime/metrics/peer-metrics.ts";
 import type { PeerMessage } from "../../src/transport/peer-transport.ts";
 import { valuesOf } from "../support/metric-values.ts";
 

@@ -4,9 +4,9 @@ import type { DiskProgress } from "../../src/common/disk-mark.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import type { ClusterMembers } from "../../src/runtime/cluster-members.ts";
 import { PeerValidation } from "../../src/runtime/peers/peer-validation.ts";
-import type { KnownDisks } from "../../src/storage/types.ts";
+import { upgradeProblem } from "../../src/runtime/peers/peer-versions.ts";
 import type { DataDirectory } from "../../src/storage/data-directory.ts";
-import type { HardStateRecord, DiskIdentity } from "../../src/storage/types.ts";
+import type { DiskIdentity, HardStateRecord, KnownDisks } from "../../src/storage/types.ts";
 import { testContext } from "../support/node-context.ts";
 
 const VOTERS = ["n1", "n2", "n3"];
@@ -84,8 +84,8 @@ class Node {
   counts(other: Node): boolean {
     const { nodeId } = other.validation.ours();
     let delivered = false;
-    this.validation.whenMarked(nodeId, Term(0), () => (delivered = true));
-    return delivered && this.validation.isAdmitted(nodeId);
+    this.validation.marks.whenMarked(nodeId, Term(0), () => (delivered = true));
+    return delivered && this.validation.marks.isAdmitted(nodeId);
   }
 
   /** Its log names `voters`, with their disks. */
@@ -192,18 +192,18 @@ describe("two voters that start", () => {
     n2.reachTerm(7);
     const delivered: (number | undefined)[] = [];
     const marked = () => n1.disk.disks.marks.get("n2")?.term;
-    n1.validation.whenMarked("n2", Term(7), () => delivered.push(marked()));
-    n1.validation.whenMarked("n2", Term(7), () => delivered.push(marked()));
+    n1.validation.marks.whenMarked("n2", Term(7), () => delivered.push(marked()));
+    n1.validation.marks.whenMarked("n2", Term(7), () => delivered.push(marked()));
     expect(delivered).toEqual([]);
     await expect.poll(() => delivered).toEqual([7, 7]);
-    n1.validation.whenMarked("n2", Term(7), () => delivered.push(0));
+    n1.validation.marks.whenMarked("n2", Term(7), () => delivered.push(0));
     expect(delivered).toEqual([7, 7, 0]);
   });
 
   it("do not accuse a node that restarts, however often and wherever it is stopped", async () => {
     for (let start = 0; start < 4; start++) {
       n2.reachTerm(start + 2);
-      n1.validation.whenMarked("n2", Term(start + 2), () => undefined);
+      n1.validation.marks.whenMarked("n2", Term(start + 2), () => undefined);
       n2 = new Node("n2", n2.disk);
       // Every second life ends before the other has heard that it compared its disk.
       await n2.meets(n1);
@@ -241,7 +241,7 @@ describe("two voters that start", () => {
   });
 
   it("do not count a disk that is proven to have forgotten entries, and inform it", async () => {
-    await n1.validation.provenForgetful("n2", 8);
+    await n1.validation.marks.provenForgetful("n2", 8);
     expect(n1.counts(n2)).toBe(false);
     await n2.meets(n1);
     expect(n2.accused).toMatch(/acknowledgement of entry 8/);
@@ -312,7 +312,7 @@ describe("a voter that was added later", () => {
     for (const node of [n1, n4]) node.follows(...now);
     await compareAll(n1, n4);
     expect([...n1.disk.disks.marks.keys()]).toEqual(["n4"]);
-    await n1.validation.membersCommitted({ voters: ["n1", "n2"] });
+    await n1.validation.marks.membersCommitted({ voters: ["n1", "n2"] });
     expect([...n1.disk.disks.marks.keys()]).toEqual([]);
     expect([...n1.disk.disks.before.keys()]).toEqual(["n2", "n3"]);
   });
@@ -322,11 +322,11 @@ describe("a voter that was added later", () => {
     const [n1, n4] = [new Node("n1"), new Node("n4")];
     for (const node of [n1, n4]) node.follows(...now);
     await compareAll(n1, n4);
-    await n1.validation.membersCommitted({ voters: ["n1", "n2"] });
+    await n1.validation.marks.membersCommitted({ voters: ["n1", "n2"] });
     n1.follows(...now);
     let delivered = false;
-    n1.validation.whenMarked("n4", Term(1), () => (delivered = true));
-    expect([delivered, n1.validation.isSettled("n4")]).toEqual([false, false]);
+    n1.validation.marks.whenMarked("n4", Term(1), () => (delivered = true));
+    expect([delivered, n1.validation.marks.isSettled("n4")]).toEqual([false, false]);
     n4.reachTerm(1);
     await compareAll(n1, n4);
     expect(delivered).toBe(true);
@@ -366,8 +366,8 @@ describe("in a cluster that has not reached version 2", () => {
   it("names the member that has not shown that it knows the next version", async () => {
     const n1 = new Node("n1", first);
     await n1.meets(new Node("n2", first));
-    expect(n1.validation.upgradeProblem(2)).toMatch(/n3 has not shown/);
+    expect(upgradeProblem(n1.validation.peerIdentities)).toMatch(/n3 has not shown/);
     await n1.meets(new Node("n3", first));
-    expect(n1.validation.upgradeProblem(2)).toBeUndefined();
+    expect(upgradeProblem(n1.validation.peerIdentities)).toBeUndefined();
   });
 });

@@ -4,8 +4,8 @@ import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
-import { ProducerFences } from "../../src/runtime/replica/appends/admission.ts";
-import { AppendQueue } from "../../src/runtime/replica/appends/proposals.ts";
+import { ProducerFences } from "../../src/runtime/replica/appends/producer-fences.ts";
+import { AppendQueue } from "../../src/runtime/replica/appends/append-queue.ts";
 import type { ProposedEntry } from "../../src/runtime/replica/replica-context.ts";
 
 const TERM = Term(3);

@@ -5,13 +5,13 @@ import { encodeFrame } from "../../src/common/frame.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { deferred } from "../../src/common/promises.ts";
 import type { RaftEvent } from "../../src/raft/index.ts";
+import { LogReader } from "../../src/runtime/replica/reads/log-reader.ts";
 import {
   HighWatermarkWaiters,
-  LogReader,
   reachBound,
-  ReadGate,
-  RecordSource,
-} from "../../src/runtime/replica/reads/reads.ts";
+} from "../../src/runtime/replica/reads/high-watermark-waiters.ts";
+import { ReadGate } from "../../src/runtime/replica/reads/read-gate.ts";
+import { RecordSource } from "../../src/runtime/replica/reads/record-source.ts";
 import type { CompactedLog } from "../../src/storage/compaction/index.ts";
 import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";
 import type { WriteAheadLog } from "../../src/storage/log/write-ahead-log.ts";

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { FatalError, LogError } from "../../src/common/errors.ts";
 import type { Membership } from "../../src/common/membership.ts";
 import { seededRandom } from "../../src/common/ports.ts";
-import { Rescue } from "../../src/runtime/rescue.ts";
+import { Rescue } from "../../src/runtime/rescue/rescue.ts";
 import type { LogNode } from "../../src/runtime/node.ts";
 import { ALL_LOST, everyBoundary, SimDisk } from "../../src/sim/disk/index.ts";
 import type { SimHost } from "../../src/sim/host.ts";

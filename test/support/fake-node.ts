@@ -5,7 +5,7 @@ import type { TraceEvent } from "../../src/common/trace.ts";
 import type { LogTerms, Membership } from "../../src/raft/types.ts";
 import type { MetricFamily } from "../../src/runtime/metrics/metrics.ts";
 import type { NodeApi, NodeStatus } from "../../src/runtime/node-api.ts";
-import { ProducerFences } from "../../src/runtime/replica/appends/admission.ts";
+import { ProducerFences } from "../../src/runtime/replica/appends/producer-fences.ts";
 import type {
   AppendAck,
   AppendBatch,
@@ -26,7 +26,7 @@ import type {
   ReadOptions,
   StoredEntry,
 } from "../../src/runtime/replica/reads/read-api.ts";
-import { HighWatermarkWaiters } from "../../src/runtime/replica/reads/reads.ts";
+import { HighWatermarkWaiters } from "../../src/runtime/replica/reads/high-watermark-waiters.ts";
 import type { RecordLocation } from "../../src/storage/types.ts";
 import type { FilePiece } from "../../src/transport/peer-transport.ts";
 import { frameRecords } from "../../src/wire/frame-records.ts";

@@ -44,7 +44,7 @@ const HONEST = 60;
 const UNANSWERED_MS = 5000;
 const PAYLOAD = encodeRecordBatch([{ key: undefined, value: Buffer.from("v"), headers: [] }]);
 
-const MEETING = { ...samplesOf(RAFT_PROTO, "Meet").request, standing: "MEMBER" };
+const HANDSHAKE = { ...samplesOf(RAFT_PROTO, "Meet").request, standing: "MEMBER" };
 const CHANGE = samplesOf(ADMIN_PROTO, "ChangeSettings").request;
 const VOTE = { term: 1, candidateId: "", lastLogIndex: 1, lastLogTerm: 1, preVote: false };
 const READ = { fromOffset: 0, maxBytes: 100, rawFrames: true, consistency: "CONSISTENCY_LOCAL" };
@@ -79,7 +79,7 @@ export class HostileClient {
 
   /** Learns what every caller of `Meet` gets. */
   async meet(nodeId: string): Promise<void> {
-    const question = { ...MEETING, nodeId };
+    const question = { ...HANDSHAKE, nodeId };
     const supportedVersion = CLUSTER_VERSION;
     const stranger = {
       nodeId,
@@ -232,7 +232,7 @@ export class HostileClient {
       ["ReadIndex", { term: this.#term, requestId: this.#below(99) }],
       ["FetchEntries", this.#chance(2) ? entry : { ...entry, index: this.#below(99) }],
       ["FetchFile", { file: "COMPACTED", sha256: "ab", index: 4, position: 5 }],
-      ["Meet", { ...MEETING, nodeId: candidateId }],
+      ["Meet", { ...HANDSHAKE, nodeId: candidateId }],
     ];
     const [name, message] = pick(this.#random, calls);
     return [methods[name] as Wire, message];

@@ -6,7 +6,7 @@ import type { NodeContext, NodeOptions } from "../../src/runtime/context.ts";
 import { Tracer } from "../../src/runtime/tracer.ts";
 import { Leadership } from "../../src/runtime/replica/leadership.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
-import { RuntimeMetrics } from "../../src/runtime/metrics/node-metrics.ts";
+import { RuntimeMetrics } from "../../src/runtime/metrics/runtime-metrics.ts";
 import type { ReplicaContext } from "../../src/runtime/replica/replica-context.ts";
 import { Unrepaired } from "../../src/runtime/replica/unrepaired.ts";
 import { LogState } from "../../src/statemachine/log-state.ts";

@@ -85,7 +85,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "A record that was read vanishes, or another one takes its offset.",
     edits: [
       {
-        file: "runtime/replica/reads/reads.ts",
+        file: "runtime/replica/reads/record-source.ts",
         find: "this.#log.read(next, maxBytes, upTo)",
         replace: "this.#log.read(next, maxBytes, this.#log.tail.last.index)",
       },
@@ -99,7 +99,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "A client does not find what it was acknowledged.",
     edits: [
       {
-        file: "runtime/replica/reads/reads.ts",
+        file: "runtime/replica/reads/high-watermark-waiters.ts",
         find: "  if (minHighWatermark === 0) return;\n",
         replace: "  if (minHighWatermark >= 0) return;\n",
       },

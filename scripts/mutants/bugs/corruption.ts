@@ -103,7 +103,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
       "A node that came back on an older copy of its disk votes, and acknowledges what it lost.",
     edits: [
       {
-        file: "runtime/peers/peer-validation.ts",
+        file: "runtime/peers/disk-marks.ts",
         find: "    if (!this.#enforced || !this.isAdmitted(nodeId)) return true;\n",
         replace:
           '    if (!this.#enforced || !this.isAdmitted(nodeId) || nodeId !== "") return true;\n',
@@ -121,7 +121,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/peers/peer-validation.ts",
-        find: "      compared: this.#comparedWith.has(peer),\n",
+        find: "      compared: this.marks.hasComparedWith(peer),\n",
         replace: '      compared: peer !== "",\n',
       },
     ],

@@ -39,12 +39,12 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "A crash between the two leaves a term without the vote that was sent in it.",
     edits: [
       {
-        file: "runtime/replica/core-loop.ts",
+        file: "runtime/replica/effects.ts",
         find: "      .update(hardState)\n",
         replace: "      .update({ currentTerm: hardState.currentTerm })\n",
       },
       {
-        file: "runtime/replica/core-loop.ts",
+        file: "runtime/replica/effects.ts",
         find: '  #truncateSuffix({ from }: EffectOf<"truncateSuffix">): void {\n',
         replace: `  #persistVote({ hardState }: EffectOf<"persistHardState">): void {
     const { directory, fail } = this.#context;
@@ -55,7 +55,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
 `,
       },
       {
-        file: "runtime/replica/core-loop.ts",
+        file: "runtime/replica/effects.ts",
         find: "        return this.#persistHardState(effect);\n",
         replace: `        this.#persistHardState(effect);
         return this.#persistVote(effect);
@@ -466,7 +466,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "An append from before a reconnect is written after its repetition: a duplicate.",
     edits: [
       {
-        file: "runtime/replica/appends/admission.ts",
+        file: "runtime/replica/appends/producer-fences.ts",
         find: "    return fenced(producer.id, producer.epoch);\n",
         replace: "    return undefined;\n",
       },

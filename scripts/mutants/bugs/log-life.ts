@@ -310,7 +310,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "Two clients change the same value, and one change is lost.",
     edits: [
       {
-        file: "runtime/replica/appends/admission.ts",
+        file: "runtime/replica/appends/stamped-keys.ts",
         find: "const stamped = this.#newer.get(name) ?? this.#older.get(name);",
         replace: "const stamped = this.#newer.get(name) && this.#index.newest(key);",
       },

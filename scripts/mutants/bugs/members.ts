@@ -174,7 +174,7 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     breaks: "A voter that was away while others were replaced never gets the log again.",
     edits: [
       {
-        file: "runtime/peers/peer-validation.ts",
+        file: "runtime/peers/disk-marks.ts",
         find: "    if (!isKnown && theirs.isMember !== true) return;\n",
         replace: "    if (!isKnown) return;\n",
       },

@@ -1,6 +1,8 @@
 import { timeText } from "../../common/event-text.ts";
 import { systemRandom } from "../../common/system-ports.ts";
-import { Rescue, type RescuedLog, type RescuePlan, type Survivor } from "../../runtime/rescue.ts";
+import { Rescue, type RescuePlan } from "../../runtime/rescue/rescue.ts";
+import type { Survivor } from "../../runtime/rescue/survivors.ts";
+import type { RescuedLog } from "../../runtime/rescue/renew-log.ts";
 import type { FaultyEntry } from "../../storage/types.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";

@@ -2,16 +2,16 @@ import type { NodeId } from "../../common/brand.ts";
 import type { Cancel } from "../../common/ports.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
+import type { DiskMarks } from "./disk-marks.ts";
 
 /** What is said at a handshake, and what follows from the answer (`PeerValidation`). */
 interface Validation {
   handshake(peer: NodeId): Handshake;
   handshakeAnswered(theirs: Handshake): Promise<void>;
-  isSettled(peer: NodeId): boolean;
 }
 
 /** How often every voter is asked without a reason. */
-const MEET_EVERY_MS = 10_000;
+const HANDSHAKE_EVERY_MS = 10_000;
 /** How often while the answers of one of the two do not count: soon at first, then less often. */
 const RETRY_MS_MIN = 50;
 const RETRY_MS_MAX = 1000;
@@ -34,12 +34,14 @@ interface PeerSchedule {
 export class Handshakes {
   readonly #context: NodeContext;
   readonly #validation: Validation;
+  readonly #marks: Pick<DiskMarks, "isSettled">;
   readonly #peers = new Map<NodeId, PeerSchedule>();
   #running = false;
 
-  constructor(context: NodeContext, validation: Validation) {
+  constructor(context: NodeContext, validation: Validation, marks: Pick<DiskMarks, "isSettled">) {
     this.#context = context;
     this.#validation = validation;
+    this.#marks = marks;
     context.members.onChange(() => this.#follow());
   }
 
@@ -117,7 +119,7 @@ export class Handshakes {
         if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);
         const isThere =
           answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;
-        if (!isThere && !this.#validation.isSettled(peer)) members.missed(peer);
+        if (!isThere && !this.#marks.isSettled(peer)) members.missed(peer);
         schedule.isAsking = false;
         // The peer waits to hear that this node has compared its disk.
         const hasNews = this.#validation.handshake(peer).compared !== sent.compared;
@@ -127,9 +129,9 @@ export class Handshakes {
   }
 
   #delayMs(peer: NodeId, schedule: PeerSchedule, hasNews: boolean): number {
-    if (!this.#running) return MEET_EVERY_MS;
+    if (!this.#running) return HANDSHAKE_EVERY_MS;
     if (hasNews) return HINT_MS;
-    if (this.#validation.isSettled(peer)) return MEET_EVERY_MS;
+    if (this.#marks.isSettled(peer)) return HANDSHAKE_EVERY_MS;
     const delayMs = schedule.retryMs;
     schedule.retryMs = Math.min(2 * delayMs, RETRY_MS_MAX);
     return delayMs;

@@ -1,7 +1,6 @@
 import type { LogIndex, NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { decodeFrame, type Frame } from "../../common/frame.ts";
-import type { Cancel } from "../../common/ports.ts";
 import { deferred } from "../../common/promises.ts";
 import { configurationIn } from "../../statemachine/members.ts";
 import type { FaultyEntry } from "../../storage/types.ts";
@@ -184,7 +183,7 @@ export class EntryRepair {
     if (this.#stopped || !log.faulty.some((one) => one.index === index)) return true;
     if (answer.kind === "dontHave") {
       const missing = { peer, term: answer.term, entry: { index, term } };
-      this.#context.validation.whenMarked(peer, answer.term, () =>
+      this.#context.validation.marks.whenMarked(peer, answer.term, () =>
         core.post({ type: "entryMissing", ...missing }),
       );
     }
@@ -242,58 +241,4 @@ function unlessLogError(thrown: unknown): undefined {
 /** Equal chains mean equal histories: these are the bytes of that entry. */
 export function isSameEntry({ header }: Frame, { index, term, chain }: FetchRequest): boolean {
   return header.index === index && header.term === term && header.chain === chain;
-}
-
-/** Bytes that are read at once: few enough that nobody notices. */
-const READ_BYTES = 1 << 20;
-
-/**
- * Finds corruption before anybody needs the bytes: reads and verifies all sealed segments again and
- * again, then the compacted ones, no faster than `bytesPerSecond`. The log and the compacted log
- * report what is corrupt.
- */
-export class Scrubber {
-  readonly #context: ReplicaContext;
-  readonly #bytesPerSecond: number;
-  #cancel: Cancel | undefined;
-  #roundBytes = 0;
-  /** All of the log was read in this round. */
-  #inCompacted = false;
-
-  constructor(context: ReplicaContext, bytesPerSecond: number) {
-    this.#context = context;
-    this.#bytesPerSecond = bytesPerSecond;
-  }
-
-  start(): void {
-    this.#readAfter(1000);
-  }
-
-  stop(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
-  }
-
-  #readAfter(delayMs: number): void {
-    const { scheduler, fail } = this.#context;
-    this.#cancel = scheduler.after(delayMs, () => {
-      this.#read().catch(fail);
-    });
-  }
-
-  async #read(): Promise<void> {
-    const { log, compacted, tracer } = this.#context;
-    const part = this.#inCompacted ? compacted : log;
-    const bytesPerSecond = this.#bytesPerSecond;
-    const { bytes, roundEnded: partEnded } = await part.scrub(Math.min(READ_BYTES, bytesPerSecond));
-    if (this.#cancel === undefined) return;
-    this.#roundBytes += bytes;
-    const roundEnded = partEnded && (this.#inCompacted || compacted.segments().length === 0);
-    if (partEnded) this.#inCompacted = !roundEnded;
-    if (roundEnded && this.#roundBytes > 0) {
-      tracer.detail("scrub.passed", { bytes: this.#roundBytes, faulty: log.faulty.length });
-      this.#roundBytes = 0;
-    }
-    this.#readAfter(Math.max(1000 * (bytes / bytesPerSecond), roundEnded ? 1000 : 0));
-  }
 }

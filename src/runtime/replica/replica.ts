@@ -3,20 +3,9 @@ import type { FatalError, LogError } from "../../common/errors.ts";
 import { membersOf } from "../../common/membership.ts";
 import { Raft } from "../../raft/index.ts";
 import type { Configuration, EntryId, LogTerms } from "../../raft/types.ts";
-import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
+import { decodeStateImage, type KeyInForce } from "../../statemachine/log-state.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
-import { CompactedLog } from "../../storage/compaction/index.ts";
 import type { DataDirectory } from "../../storage/data-directory.ts";
-import {
-  join,
-  LOG_DIRECTORY,
-  REMOTE_CACHE_DIRECTORY,
-  SNAPSHOT_DIRECTORY,
-} from "../../storage/disk/layout.ts";
-import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
-import { BlockCache, DEFAULT_REMOTE_CACHE_BYTES } from "../../storage/remote/block-cache.ts";
-import { missing, RemoteLog } from "../../storage/remote/remote-log.ts";
-import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
@@ -25,25 +14,29 @@ import { memberFacts, termRunsText, type Tracer } from "../tracer.ts";
 import { Cursors } from "./appends/cursors.ts";
 import { ProposalQueue } from "./appends/proposals.ts";
 import { Applier } from "./applier.ts";
-import { CoreLoop, Effects } from "./core-loop.ts";
+import { CoreLoop } from "./core-loop.ts";
+import { Effects } from "./effects.ts";
 import { keysWith, needKeys } from "./encryption.ts";
-import { EntryRepair, Scrubber } from "./entry-repair.ts";
+import { EntryRepair } from "./entry-repair.ts";
 import type { ReplicaStatistics } from "./gauges.ts";
 import { Leadership } from "./leadership.ts";
 import type { LogApi, LogStatus } from "./log-api.ts";
 import { LogTime } from "./log-time.ts";
-import { originOf, type RestoredState, restoreState } from "./maintenance/checkpoints.ts";
-import { Cleaner, TransferPins } from "./maintenance/cleaner.ts";
+import type { RestoredState } from "./maintenance/checkpoints.ts";
+import { Cleaner } from "./maintenance/cleaner.ts";
 import { LogMaintenance } from "./maintenance/log-maintenance.ts";
 import { RemoteTier } from "./maintenance/remote-tier.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./maintenance/retention.ts";
+import { TransferPins } from "./maintenance/transfer-pins.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import { LeadershipTransfer } from "./members/transfer.ts";
+import { recoverLog, remoteLogOf } from "./open-log.ts";
 import { PeerMessages } from "./peer-messages.ts";
 import { KeyIndex } from "./reads/key-index.ts";
-import { LogReader } from "./reads/reads.ts";
+import { LogReader } from "./reads/log-reader.ts";
 import type { ReplicaContext } from "./replica-context.ts";
-import { fetchStartCheckpoint, FileRepair } from "./snapshots/file-repair.ts";
+import { Scrubber } from "./scrubber.ts";
+import { FileRepair } from "./snapshots/file-repair.ts";
 import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
 import { SnapshotSender } from "./snapshots/sender.ts";
@@ -139,7 +132,13 @@ export class Replica implements LogApi {
     const { members, options, tracer, random } = node;
     const founding = members.membership;
     const events = new LogEvents(node);
-    const { log, compacted, restored, notes } = await recoverLog(node, directory, events);
+    const repairFile = () => events.replica?.fileRepair.repairIfCorrupt();
+    const { log, compacted, restored, notes } = await recoverLog(
+      node,
+      directory,
+      events,
+      repairFile,
+    );
     traceCorrupt(tracer, log.faulty);
     const { changes, state } = restored;
     const remote = remoteLogOf(node, directory, state);
@@ -149,7 +148,7 @@ export class Replica implements LogApi {
     const ignored = members.ignoredVoters;
     if (ignored !== undefined) tracer.trace("voters.ignored", ignored);
     // A disk that lost its votes has an id since then that nobody counts before the log names it.
-    const mayVote = validation.ownDiskIsVoter;
+    const mayVote = validation.marks.ownDiskIsVoter;
     const config = { ...options, mayVote, membership: founding };
     const core = new CoreLoop(node, new Raft(config, random));
     const context: ReplicaContext = {
@@ -205,7 +204,7 @@ export class Replica implements LogApi {
     this.keyIndex.applied();
     this.maintenance.start(this.#restored);
     for (const peer of members.peers) {
-      const admitted = this.#context.validation.isAdmitted(peer);
+      const admitted = this.#context.validation.marks.isAdmitted(peer);
       core.post({ type: "peerAdmitted", peer, admitted });
     }
     this.#entryRepair.start();
@@ -261,7 +260,7 @@ export class Replica implements LogApi {
       // The core does not wait for every corrupt entry.
       raft: { ...core.status(), firstFaulty: log.faulty[0]?.index },
       corruption: this.#context.unrepaired.status(),
-      voter: this.#context.validation.ownDiskIsVoter,
+      voter: this.#context.validation.marks.ownDiskIsVoter,
       logStartOffset: this.reader.logStartOffset,
       highWatermark: state.highWatermark,
       nextOffset: log.tail.nextOffset,
@@ -395,7 +394,9 @@ export class Replica implements LogApi {
     this.#wasMember ||= this.#isMember();
     this.members.applied();
     this.members.advance();
-    this.#context.validation.membersCommitted(configuration.membership).catch(this.#context.fail);
+    this.#context.validation.marks
+      .membersCommitted(configuration.membership)
+      .catch(this.#context.fail);
   }
 
   /** By the entries that are applied; before any names members, those who founded the cluster. */
@@ -463,69 +464,7 @@ class LogEvents implements LogListener {
   }
 }
 
-/** Reads through a cache on this node's disk. */
-function remoteLogOf(
-  { fileSystem, options, remoteStore, scheduler }: NodeContext,
-  { space }: DataDirectory,
-  state: LogState,
-): RemoteLog {
-  const segments = () => state.remote?.segments ?? [];
-  if (remoteStore === undefined) return new RemoteLog(segments);
-  const store = withDeadlines(remoteStore, scheduler);
-  const cache = new BlockCache({
-    fileSystem,
-    directory: join(options.dataDirectory, REMOTE_CACHE_DIRECTORY),
-    maxBytes: options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES,
-    hasRoomFor: (bytes) => space.hasRoomFor(bytes),
-    async fetch(object, position, length) {
-      const found = await store.get(object, position, length);
-      if (found === undefined) throw missing(store, object);
-      return found;
-    },
-  });
-  return new RemoteLog(segments, store, cache);
-}
-
 function traceCorrupt(tracer: Tracer, entries: readonly FaultyEntry[]): void {
   for (const { index, term: ofTerm, file, position } of entries)
     tracer.trace("entry.damaged", { index, ofTerm, file, position });
-}
-
-/**
- * Recovers the log, then the compacted log, then the state from the newest intact checkpoint.
- * @throws FatalError("corruption") naming the place
- */
-async function recoverLog(
-  context: NodeContext,
-  directory: DataDirectory,
-  events: LogEvents,
-): Promise<{
-  readonly log: WriteAheadLog;
-  readonly compacted: CompactedLog;
-  readonly restored: RestoredState;
-  readonly notes: readonly string[];
-}> {
-  const { options, fileSystem, members } = context;
-  const log = await directory.openLog(events);
-  const notes: string[] = [];
-  const { checkpoints, disks, identity } = directory;
-  // Those that were added later are in the log, which is not read yet; their disks are known.
-  const hasPeers = members.peers.length > 0 || disks.current.marks.size > 0;
-  const offsetAfter = (index: LogIndex) =>
-    index <= log.start.last.index ? log.start.nextOffset : log.offsetAfter(index);
-  const corruptionFound = () => events.replica?.fileRepair.repairIfCorrupt();
-  const compacted = await CompactedLog.open({
-    fileSystem,
-    directory: join(options.dataDirectory, SNAPSHOT_DIRECTORY),
-    logDirectory: join(options.dataDirectory, LOG_DIRECTORY),
-    hardState: directory.hardState,
-    bytesPerSecond: options.cleanerBytesPerSecond ?? 0,
-    workers: context.compactionWorkers,
-    notes,
-    // Only another node can repair the compacted log.
-    peerRepair: hasPeers ? { offsetAfter, corruptionFound } : undefined,
-  });
-  await fetchStartCheckpoint(context, log, checkpoints);
-  const restored = await restoreState(log, checkpoints, originOf(identity.current));
-  return { log, compacted, restored, notes: [...directory.notes, ...notes] };
 }

@@ -50,7 +50,7 @@ export const READER: Lesson = {
   scenario: { seed: 8, nodes: 3, actions: [] },
   startMs: 4000,
   onRealNodes: false,
-  sources: [{ file: "src/runtime/replica/reads/reads.ts", section: "8" }],
+  sources: [{ file: "src/runtime/replica/reads/log-reader.ts", section: "8" }],
 };
 
 /** Earlier than the first step sees that an outcome is unknown. */

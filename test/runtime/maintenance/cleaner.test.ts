@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import { Cleaner, TransferPins } from "../../../src/runtime/replica/maintenance/cleaner.ts";
+import { Cleaner } from "../../../src/runtime/replica/maintenance/cleaner.ts";
+import { TransferPins } from "../../../src/runtime/replica/maintenance/transfer-pins.ts";
 import type { ReplicaContext } from "../../../src/runtime/replica/replica-context.ts";
 import { testReplicaContext } from "../../support/node-context.ts";
 import { turns } from "../../support/until.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
 import type { SegmentRetention } from "../../../src/runtime/replica/maintenance/maintenance-api.ts";
-import { Rescue } from "../../../src/runtime/rescue.ts";
+import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../src/sim/host.ts";
 import { createBackup } from "../../../src/storage/backup/create-backup.ts";

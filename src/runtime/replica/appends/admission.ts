@@ -10,9 +10,9 @@ import {
 import { checkControl } from "../../../statemachine/log-state.ts";
 import { splitBatch } from "../../../wire/record-batch.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
-import type { NewestRecord } from "../reads/read-api.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import type { AppendAck, Expectation } from "./append-api.ts";
+import { StampedKeys } from "./stamped-keys.ts";
 
 /**
  * The answer to an append that does not enter the log, once all that it depends on is committed.
@@ -183,68 +183,6 @@ const NO_KEY = new LogError("INVALID_ARGUMENT", "a condition on a key, and a rec
   hint: "the first record of the batch must have the key",
 });
 
-/** Keys of records that the index has not read yet; with more, conditions on keys are refused. */
-const MAX_STAMPED_KEY_BYTES = 16 << 20;
-/** Memory of a key besides its text. */
-const KEY_OVERHEAD_BYTES = 100;
-
-/**
- * The newest record of each key after everything that this leader has stamped: the index knows what
- * is committed, and here is what it has not read yet.
- */
-class StampedKeys {
-  readonly #index: KeyIndex;
-  /** The index must have read everything below it. */
-  #from: Offset;
-  /** By key. What is in `#older` is below `#olderEnd`. */
-  #older = new Map<string, NewestRecord>();
-  #olderEnd: Offset;
-  #newer = new Map<string, NewestRecord>();
-  #newerBytes = 0;
-
-  constructor(index: KeyIndex, { nextOffset }: { readonly nextOffset: Offset }) {
-    this.#index = index;
-    this.#from = nextOffset;
-    this.#olderEnd = nextOffset;
-  }
-
-  stamped(payload: Uint8Array, baseOffset: Offset): void {
-    let offset = baseOffset;
-    for (const { key, tombstone: isTombstone } of splitBatch(payload)) {
-      if (key !== undefined) {
-        this.#newer.set(nameOf(key), { offset, isTombstone });
-        this.#newerBytes += key.length + KEY_OVERHEAD_BYTES;
-      }
-      offset = (offset + 1) as Offset;
-    }
-    if (this.#index.problem(this.#olderEnd) !== undefined) return;
-    this.#from = this.#olderEnd;
-    this.#older = this.#newer;
-    this.#olderEnd = offset;
-    this.#newer = new Map();
-    this.#newerBytes = 0;
-  }
-
-  /** There is no index, or it does not keep up: the next condition begins again. */
-  get useless(): boolean {
-    const problem = this.#index.problem(this.#from);
-    const isBehind = problem?.code === "UNAVAILABLE";
-    return (problem !== undefined && !isBehind) || this.#newerBytes > MAX_STAMPED_KEY_BYTES;
-  }
-
-  /** @returns an error while the index has not read enough, or where there is none */
-  newest(key: Uint8Array): NewestRecord | LogError | undefined {
-    const name = nameOf(key);
-    const stamped = this.#newer.get(name) ?? this.#older.get(name);
-    if (stamped !== undefined) return this.#index.unlessTrimmed(stamped);
-    return this.#index.problem(this.#from) ?? this.#index.newest(key);
-  }
-}
-
-function nameOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
-}
-
 const FORGOTTEN = { offset: 0, term: 0, index: 0, duplicate: true } as AppendAck;
 
 /** Why an append of `epoch`, which is not the present one, is refused. */
@@ -294,54 +232,4 @@ function overlapping(sequence: number, next: number): LogError {
     `the batch begins with sequence ${sequence}, and a part of it is in the log: ${next} is next`,
     { outcome: "unknown", hint: "repeat appends with the same records in a batch" },
   );
-}
-
-/** So many producers are remembered by a leader; the one idle longest is forgotten first. */
-const MAX_PRODUCERS = 100_000;
-
-/**
- * The newest epoch of each producer that opened a stream at this leader. An append of any other
- * epoch is refused, so after an opening nothing sent earlier can still be stamped: the log up to
- * the barrier says what became of appends that the producer did not see acknowledged (see
- * docs/decisions/0004). Empty at the start of every leadership.
- */
-export class ProducerFences {
-  readonly #epochs = new Map<number, number>();
-
-  /** @throws LogError PRODUCER_FENCED when a newer epoch has been opened. */
-  open(id: number, epoch: number): void {
-    const known = this.#epochs.get(id);
-    if (known !== undefined && known > epoch) throw fenced(id, epoch);
-    this.#epochs.delete(id);
-    this.#epochs.set(id, epoch);
-    if (this.#epochs.size <= MAX_PRODUCERS) return;
-    for (const oldest of this.#epochs.keys()) {
-      this.#epochs.delete(oldest);
-      break;
-    }
-  }
-
-  /** Refuses the appends of a producer until it opens a stream again. */
-  close(id: number): void {
-    this.#epochs.delete(id);
-  }
-
-  /** The error for an append of an epoch that is not open here; undefined when it may pass. */
-  check(producer: ProducerStamp | undefined): LogError | undefined {
-    if (producer === undefined || this.#epochs.get(producer.id) === producer.epoch)
-      return undefined;
-    return fenced(producer.id, producer.epoch);
-  }
-
-  clear(): void {
-    this.#epochs.clear();
-  }
-}
-
-function fenced(id: number, epoch: number): LogError {
-  return new LogError("PRODUCER_FENCED", `epoch ${epoch} of producer ${id} is not open here`, {
-    // A named producer may repeat an append whose first copy is in the log.
-    outcome: id >= FIRST_NAMED_ID ? "unknown" : "failed",
-    hint: "another connection of the same producer took over, or the leader forgot it: open again",
-  });
 }

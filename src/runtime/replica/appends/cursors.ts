@@ -13,7 +13,7 @@ import {
   MAX_NAMES,
   type OpenedCursor,
 } from "../../../statemachine/cursors.ts";
-import type { ReadGate } from "../reads/reads.ts";
+import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { commitBeyondEnd } from "./admission.ts";
 import type {

@@ -1,6 +1,5 @@
 import { assert } from "../../../common/assert.ts";
-import { countHolding } from "../../../common/binary-search.ts";
-import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
+import type { LogIndex, Term } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import {
@@ -10,7 +9,7 @@ import {
   type PayloadSealer,
 } from "../../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
-import { deferred } from "../../../common/promises.ts";
+import { deferred, type Deferred } from "../../../common/promises.ts";
 import type { Effect } from "../../../raft/index.ts";
 import { changeTo } from "../../../raft/membership.ts";
 import type { Membership, RejectReason } from "../../../raft/types.ts";
@@ -23,20 +22,15 @@ import {
 import { encodeMembers } from "../../../statemachine/members.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
-import type { TracedEntry } from "../../../wire/raft-messages.ts";
-import type { AppendSpan } from "../../../wire/tracing.ts";
 import { keyNamedIn, nextKey } from "../encryption.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
-import type { ReadGate } from "../reads/reads.ts";
+import type { ReadGate } from "../reads/read-gate.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
-import {
-  Admission,
-  type AppendChecks,
-  type DeferredAnswer,
-  needsAdmission,
-  ProducerFences,
-} from "./admission.ts";
+import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } from "./admission.ts";
 import type { AppendAck, AppendBatch, ProducerOpened, Settle } from "./append-api.ts";
+import { AppendQueue } from "./append-queue.ts";
+import { ProducerFences } from "./producer-fences.ts";
+import { TracedEntries } from "./traced-entries.ts";
 
 /** A group that reaches this size is full. Its frames stay in memory as long as each other. */
 const GROUP_BYTES = MAX_APPEND_ENTRIES_BYTES;
@@ -138,10 +132,7 @@ export class ProposalQueue {
   appendMaintenance(entries: readonly MaintenanceEntry[]): Promise<AppendAck> {
     if (!this.#open) return Promise.reject(this.#context.leader.refusal());
     const done = deferred<AppendAck>();
-    const settle: Settle = (result) => {
-      if (result instanceof LogError) done.reject(result);
-      else done.resolve(result);
-    };
+    const settle = settleOf(done);
     const last = entries.length - 1;
     this.#propose(entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined)));
     return done.promise;
@@ -158,10 +149,7 @@ export class ProposalQueue {
       if (!this.#open) return changed.reject(this.#context.leader.refusal());
       if (this.#paused) return changed.reject(this.#context.leader.refusal("transferring"));
       try {
-        const entry = ownEntry(decide(this.#admission.cursors), (result) => {
-          if (result instanceof LogError) changed.reject(result);
-          else changed.resolve(result);
-        });
+        const entry = ownEntry(decide(this.#admission.cursors), settleOf(changed));
         this.#propose([entry]);
       } catch (thrown) {
         changed.reject(LogError.from(thrown));
@@ -179,10 +167,7 @@ export class ProposalQueue {
     const changed = deferred<AppendAck>();
     const { membership: present } = this.#context.core.status().configuration;
     const membership = changeTo(present, wanted);
-    const entry = membersEntry(membership, (result) => {
-      if (result instanceof LogError) changed.reject(result);
-      else changed.resolve(result);
-    });
+    const entry = membersEntry(membership, settleOf(changed));
     this.#propose([{ ...entry, membership }]);
     return changed.promise;
   }
@@ -457,6 +442,13 @@ function ownEntry(entry: Control | "noop", settle: Settle | undefined): Proposed
   return newEntry(entry === "noop" ? "noop" : "control", batch, settle, makesRoom);
 }
 
+function settleOf(outcome: Deferred<AppendAck>): Settle {
+  return (result) => {
+    if (result instanceof LogError) outcome.reject(result);
+    else outcome.resolve(result);
+  };
+}
+
 function withUnknownOutcome({ code, message }: LogError): LogError {
   return new LogError(code, message, { outcome: "unknown" });
 }
@@ -474,116 +466,4 @@ function newEntry(
 ): ProposedEntry {
   const bytes = FRAME_HEADER_BYTES + payload.length;
   return { type, payload, recordCount, producer, bytes, makesRoom, settle, expect, span };
-}
-
-interface StampedAppend {
-  readonly index: LogIndex;
-  readonly offset: Offset;
-  readonly settle: Settle;
-}
-
-/**
- * Appends between arrival and acknowledgement. First they are gathered, and may still fail. Then
- * they are stamped and wait for their commit; if the node stops leading, their outcome is unknown.
- */
-export class AppendQueue {
-  readonly #maxGatheredBytes: number;
-  #gathered: ProposedEntry[] = [];
-  #gatheredBytes = 0;
-  /** What waits for its commit, in the order of the log. */
-  readonly #stamped: StampedAppend[] = [];
-
-  constructor(maxGatheredBytes: number) {
-    this.#maxGatheredBytes = maxGatheredBytes;
-  }
-
-  get gathered(): number {
-    return this.#gathered.length;
-  }
-
-  /** Stamped and not yet settled. */
-  get waiting(): number {
-    return this.#stamped.length;
-  }
-
-  /** @returns false when the queue is full and the append was not accepted */
-  gather(append: ProposedEntry): boolean {
-    const { bytes } = append;
-    if (this.#gatheredBytes + bytes > this.#maxGatheredBytes && this.#gathered.length > 0)
-      return false;
-    this.#gathered.push(append);
-    this.#gatheredBytes += bytes;
-    return true;
-  }
-
-  /**
-   * Everything gathered so far, as one group.
-   * @param atOnce the group ends where it reaches one of them, and the others stay
-   */
-  takeGathered(atOnce?: { readonly entries: number; readonly bytes: number }): ProposedEntry[] {
-    const group = this.#gathered;
-    let bytes = 0;
-    const end =
-      atOnce &&
-      group.findIndex((one, at) => {
-        bytes += one.bytes;
-        return at + 1 === atOnce.entries || bytes >= atOnce.bytes;
-      });
-    const isWhole = end === undefined || end < 0;
-    this.#gathered = isWhole ? [] : group.splice(end + 1);
-    this.#gatheredBytes = isWhole ? 0 : this.#gatheredBytes - bytes;
-    return group;
-  }
-
-  stamped(settle: Settle | undefined, index: LogIndex, offset: Offset): void {
-    if (settle !== undefined) this.#stamped.push({ index, offset, settle });
-  }
-
-  /** Acknowledges everything stamped up to entry `upTo`, which committed in `term`. */
-  acknowledge(upTo: LogIndex, term: Term): void {
-    const isCommitted = (at: number) => (this.#stamped[at]?.index ?? 0) <= upTo;
-    const committed = this.#stamped.splice(0, countHolding(this.#stamped.length, isCommitted));
-    for (const { index, offset, settle } of committed) settle({ offset, term, index });
-  }
-
-  /** The node stops leading: stamped appends end with `unknown`, gathered ones with `failed`. */
-  abandon(unknown: LogError, failed: LogError): void {
-    for (const { settle } of this.#stamped.splice(0)) settle(unknown);
-    for (const { settle } of this.takeGathered()) settle?.(failed);
-  }
-}
-
-/** The spans of entries that this leader has stamped and that are not committed; mostly none. */
-export class TracedEntries {
-  readonly #spans = new Map<LogIndex, AppendSpan>();
-
-  add(index: LogIndex, span: AppendSpan): void {
-    this.#spans.set(index, span);
-  }
-
-  /** What followers get with the entries after `prev`, up to `last`. */
-  between(prev: LogIndex, last: LogIndex): readonly TracedEntry[] | undefined {
-    if (this.#spans.size === 0) return undefined;
-    const traced: TracedEntry[] = [];
-    for (const [index, { traceparent }] of this.#spans)
-      if (index > prev && index <= last) traced.push({ index, traceparent });
-    return traced;
-  }
-
-  /** This node's disk has all up to `last`. */
-  synced(last: LogIndex): void {
-    for (const [index, span] of this.#spans) if (index <= last) span.synced();
-  }
-
-  committed(last: LogIndex): void {
-    for (const [index, span] of this.#spans) {
-      if (index > last) return;
-      span.committed();
-      this.#spans.delete(index);
-    }
-  }
-
-  clear(): void {
-    this.#spans.clear();
-  }
 }

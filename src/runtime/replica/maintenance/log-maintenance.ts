@@ -5,6 +5,7 @@ import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
+import { upgradeProblem } from "../../peers/peer-versions.ts";
 import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
 import {
   settingsRefusal,
@@ -189,7 +190,7 @@ export class LogMaintenance implements MaintenanceApi {
     const { state, validation } = this.#context;
     this.#needLeader();
     if (state.clusterVersion >= CLUSTER_VERSION) return state.clusterVersion;
-    const problem = validation.upgradeProblem(CLUSTER_VERSION);
+    const problem = upgradeProblem(validation.peerIdentities);
     if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
     await this.#proposals.appendMaintenance([{ control: "version", version: CLUSTER_VERSION }]);
     return state.clusterVersion;

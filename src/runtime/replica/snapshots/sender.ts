@@ -11,8 +11,8 @@ import {
   type PlacedPart,
 } from "../../../storage/snapshots/snapshot-contents.ts";
 import type { SnapshotOffer, SnapshotSource } from "../../../transport/peer-transport.ts";
-import type { TransferPins } from "../maintenance/cleaner.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
+import type { TransferPins } from "../maintenance/transfer-pins.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "./file-repair.ts";
 

@@ -1,0 +1,130 @@
+import { LogError } from "../common/errors.ts";
+import { MAX_BATCH_BYTES } from "../common/limits.ts";
+import type { OffsetsResponse } from "../wire/log-messages.ts";
+import { callCluster, type CallOptions, type ClientContext } from "./calls.ts";
+import type { Codec, LogRecord } from "./record.ts";
+
+/**
+ * Where a tail begins. `last`: so many records before the end; `timestamp`: milliseconds or a Date.
+ */
+export type From =
+  | "start"
+  | "end"
+  | { readonly offset: number }
+  | { readonly timestamp: number | Date }
+  | { readonly last: number };
+
+/** Which records a tail or a group reads, and what it does about those that it cannot read. */
+export interface ReadOptions<V = Uint8Array> {
+  /** Default: values are bytes. */
+  readonly codec?: Codec<V> | undefined;
+  /** Only records whose key begins with it. The others are not decoded. */
+  readonly keyPrefix?: string | undefined;
+  /**
+   * Gets each record whose value the codec refuses; the loop then continues after it, unless this
+   * throws. Absent: the loop ends with the error.
+   */
+  readonly onUndecodable?: ((record: LogRecord, error: LogError) => unknown) | undefined;
+  /**
+   * What happens when the next record is trimmed: an error (default), or a skip to the log start.
+   */
+  readonly onTrimmed?: "error" | "skip-to-start" | undefined;
+  /** Gets the number of offsets whenever `skip-to-start` skips some. */
+  readonly onSkipped?: ((offsets: number) => void) | undefined;
+}
+
+export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {
+  /** Default `start`. */
+  readonly from?: From | undefined;
+  /**
+   * The tail ends before this offset. `end`: the high watermark at the start, which a majority
+   * confirms. Absent: it follows the log until it is stopped.
+   */
+  readonly to?: number | "end" | undefined;
+  /**
+   * `linearizable` (default): the tail sees everything that was acknowledged before it began,
+   * whichever node serves it. `local`: it sees what its node has.
+   */
+  readonly consistency?: "linearizable" | "local" | undefined;
+  /**
+   * With `local`: the tail also sees everything that this client appended or read before it began.
+   * Default false.
+   */
+  readonly session?: boolean | undefined;
+  /** Bytes per message; up to sixteen are read ahead. Default 512 KiB. */
+  readonly maxBytes?: number | undefined;
+  /** Stops the tail: the loop gets no more records, and ends without an error. */
+  readonly signal?: AbortSignal | undefined;
+  /** The loop ends with `TIMEOUT` after this long. Absent: never. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** @throws LogError INVALID_ARGUMENT naming the option */
+export function checkTailOptions(options: Omit<TailOptions, "codec">): void {
+  const { from, to = "end", maxBytes = 1 } = options;
+  if (typeof to === "number") count("to", to);
+  else if (to !== "end") throw new LogError("INVALID_ARGUMENT", `to is ${String(to)}`);
+  if (!(maxBytes >= 1 && maxBytes <= MAX_BATCH_BYTES))
+    throw new LogError("INVALID_ARGUMENT", `maxBytes is ${maxBytes}`, {
+      hint: `give 1 to ${MAX_BATCH_BYTES}`,
+    });
+  checkFrom(from);
+  checkReadOptions(options);
+}
+
+/** @throws LogError INVALID_ARGUMENT naming the option */
+export function checkReadOptions(options: Omit<ReadOptions, "codec">): void {
+  const types = { keyPrefix: "string", onSkipped: "function", onUndecodable: "function" };
+  for (const [name, type] of Object.entries(types)) {
+    const given = typeof options[name as keyof typeof types];
+    if (given !== "undefined" && given !== type)
+      throw new LogError("INVALID_ARGUMENT", `${name} has the type ${given}`, {
+        hint: `give a ${type}`,
+      });
+  }
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkFrom(from: From = "start"): void {
+  if (from === "start" || from === "end") return;
+  if (typeof from !== "object")
+    throw new LogError("INVALID_ARGUMENT", `from is ${String(from)}`, {
+      hint: "give start, end, { offset }, { timestamp } or { last }",
+    });
+  if ("offset" in from) count("from.offset", from.offset);
+  else if ("last" in from) count("from.last", from.last);
+  else count("from.timestamp", Number(from.timestamp));
+}
+
+function count(name: string, value: number): void {
+  if (Number.isSafeInteger(value) && value >= 0) return;
+  throw new LogError("INVALID_ARGUMENT", `${name} is ${value}`, { hint: "give 0, 1, 2 …" });
+}
+
+/** Asks for the ends of the log, and for the offset at a time. */
+type AskOffsets = (atTimestamp: number | undefined) => Promise<OffsetsResponse>;
+
+/** The offset that `from` means, as a majority confirms it. */
+export function startOffset(
+  context: ClientContext,
+  from: From,
+  options?: CallOptions,
+): Promise<number> {
+  return offsetOf(from, (atTimestamp) => {
+    const request = { consistency: "CONSISTENCY_LINEARIZABLE", atTimestamp } as const;
+    return callCluster(context, "read", "Offsets", request, options);
+  });
+}
+
+export async function offsetOf(from: From, ask: AskOffsets): Promise<number> {
+  if (typeof from === "object" && "offset" in from) return from.offset;
+  const atTimestamp =
+    typeof from === "object" && "timestamp" in from ? Number(from.timestamp) : undefined;
+  const answer = await ask(atTimestamp);
+  const { logStartOffset, highWatermark, offsetAtTimestamp = highWatermark } = answer;
+  if (from === "start") return logStartOffset;
+  if (from === "end") return highWatermark;
+  return "last" in from
+    ? Math.max(logStartOffset, highWatermark - from.last)
+    : Math.max(logStartOffset, offsetAtTimestamp);
+}

@@ -1,0 +1,56 @@
+import type { LogRecord } from "../client/record.ts";
+
+/** Marks the records that are parts of a snapshot: `<covered offset> <id> <piece>/<pieces>`. */
+const SNAPSHOT_HEADER = "balsa.state";
+const SNAPSHOT_PLACE = /^(\d{1,15}) ([0-9a-f]{16}) (\d{1,9})\/(\d{1,9})$/;
+
+export interface StateSnapshot {
+  /** The snapshot is the state after all records before this offset. */
+  readonly covered: number;
+  readonly bytes: number;
+  readonly content: readonly Uint8Array[];
+  readonly isComplete: boolean;
+}
+
+/**
+ * Finds complete snapshots in the log: all pieces in order, and no first piece of another snapshot
+ * between them. So all nodes find the same, wherever they begin to read.
+ */
+export class SnapshotReader {
+  #id: string | undefined;
+  #pieces = 0;
+  #bytes = 0;
+  #content: Uint8Array[] = [];
+
+  /** The snapshot that the record is a piece of; absent: it is a record to apply. */
+  read(record: LogRecord, keepsContent: boolean): StateSnapshot | undefined {
+    const place = SNAPSHOT_PLACE.exec(record.headers.get(SNAPSHOT_HEADER) ?? "");
+    if (place === null) return undefined;
+    const [covered = 0, , piece = 0, pieces = 0] = place.slice(1).map(Number);
+    const value = record.value ?? new Uint8Array();
+    if (piece === 0) {
+      this.#id = place[2];
+      this.#pieces = 0;
+      this.#bytes = 0;
+      this.#content = [];
+    }
+    const isNext = place[2] === this.#id && piece === this.#pieces;
+    if (isNext) {
+      this.#pieces++;
+      this.#bytes += value.length;
+      if (keepsContent) this.#content.push(value);
+    }
+    const isComplete = isNext && this.#pieces === pieces && covered <= record.offset;
+    return { covered, bytes: this.#bytes, content: this.#content, isComplete };
+  }
+}
+
+/** The header that makes a record piece number `piece` of the snapshot `id`. */
+export function snapshotHeader(
+  covered: number,
+  id: string,
+  piece: number,
+  pieces: number,
+): { readonly name: string; readonly value: Uint8Array } {
+  return { name: SNAPSHOT_HEADER, value: Buffer.from(`${covered} ${id} ${piece}/${pieces}`) };
+}

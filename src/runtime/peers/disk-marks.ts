@@ -1,0 +1,298 @@
+import type { NodeId, Term } from "../../common/brand.ts";
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
+import { type DiskMark, type DiskProgress, isBehind } from "../../common/disk-mark.ts";
+import { type Membership, membersOf } from "../../common/membership.ts";
+import type { DataDirectory } from "../../storage/data-directory.ts";
+import type { KnownDisks } from "../../storage/types.ts";
+import type { Handshake, PeerIdentity } from "../../transport/peer-transport.ts";
+import type { NodeContext } from "../context.ts";
+
+/** Answers of one peer that may wait to be counted. More are lost, as on any network. */
+const MAX_WAITING_ANSWERS = 1024;
+
+export interface MarkEvents {
+  /** What `peer` says counts from now on, or does not count any more. */
+  readonly admissionChanged: (peer: NodeId, admitted: boolean) => void;
+  /** This node's own disk forgot something; `reason` is the proof. */
+  readonly diskForgot: (reason: string) => void;
+}
+
+interface MarkListener extends MarkEvents {
+  /** A handshake with `peer` is due. */
+  readonly askSoon: (peer: NodeId) => void;
+}
+
+interface WaitingAnswer {
+  readonly term: Term;
+  readonly deliver: () => void;
+}
+
+/**
+ * Decides whose answers count.
+ *
+ * A disk that forgot what it had acknowledged must not count: it could vote a second time in a
+ * term, or vote for a log that lacks committed entries. Each voter therefore keeps a mark of every
+ * other voter's disk, its term and its number of starts, and stores it before it counts an answer
+ * that was given under them. A node that starts asks all others for their marks. If one is above
+ * what its disk held before the start, the disk forgot something, and gets a new id, which no
+ * cluster knows. Until a node has compared its disk with a mark, and has synced that it did, its
+ * answers do not count and no new mark of it is stored; otherwise the next start would be accused
+ * without a reason. Marks are accepted only from connections that this node opened itself to the
+ * address of the member. (docs/internals/repair.md, "A disk that forgot")
+ */
+export class DiskMarks {
+  readonly #context: NodeContext;
+  readonly #identity: DataDirectory["identity"];
+  /** The marks that this node keeps of the others' disks. */
+  readonly #disks: DataDirectory["disks"];
+  readonly #held: DiskProgress;
+  readonly #answering: ReadonlyMap<NodeId, PeerIdentity>;
+  readonly #events: MarkListener;
+  readonly #admitted = new Map<NodeId, boolean>();
+  /** The peers with whose marks this node has compared its disk, and has synced that it did. */
+  readonly #comparedWith = new Set<NodeId>();
+  /** Boot ids of the peers that have compared their disks with this node's marks. */
+  readonly #compared = new Map<NodeId, string | undefined>();
+  /** Answers that may not be counted yet, in order. */
+  readonly #waiting = new Map<NodeId, WaitingAnswer[]>();
+
+  /** @param answering the process that answered last at each member's address */
+  constructor(
+    context: NodeContext,
+    directory: Pick<DataDirectory, "identity" | "disks" | "held">,
+    answering: ReadonlyMap<NodeId, PeerIdentity>,
+    events: MarkListener,
+  ) {
+    this.#context = context;
+    this.#identity = directory.identity;
+    this.#disks = directory.disks;
+    this.#held = directory.held;
+    this.#answering = answering;
+    this.#events = events;
+  }
+
+  /** Whether this node's own disk is the one that the cluster knows under its name. */
+  get ownDiskIsVoter(): boolean {
+    return this.#isVotersDisk(this.#identity.current);
+  }
+
+  /** The mark that this node keeps of the peer's disk. */
+  of(peer: NodeId): DiskMark | undefined {
+    return this.#disks.current.marks.get(peer);
+  }
+
+  /** Whether this node has compared its disk with the peer's mark, and has synced that it did. */
+  hasComparedWith(peer: NodeId): boolean {
+    return this.#comparedWith.has(peer);
+  }
+
+  /**
+   * Compares this node's disk with the mark that the peer keeps of it, and stores a mark of the
+   * peer's disk if the peer has done the same.
+   * @param theirs what the peer answered at its address
+   */
+  async compare(theirs: Handshake): Promise<void> {
+    const { identity: peer, mark } = theirs;
+    const ours = this.#identity.current;
+    const held = this.#heldBefore(peer.nodeId);
+    if (mark?.diskId === ours.diskId && this.ownDiskIsVoter) {
+      const behind = held !== undefined && isBehind(held, mark);
+      if (behind || mark.forgot !== undefined) {
+        // Before the whole cluster follows this rule, the numbers are kept for when it does.
+        if (!this.#enforced) return;
+        const reason = mark.forgot ?? accusation(peer.nodeId, mark, held ?? mark);
+        return this.#events.diskForgot(reason);
+      }
+    }
+    // This log may be too old to name the peer's disk. It keeps no mark of that disk then. But the
+    // peer may lead, and counts no answer, and sends no entry, before the disks are compared.
+    const isKnown = this.#isVotersDisk(peer);
+    if (!isKnown && theirs.isMember !== true) return;
+    await this.#disks.update((known) => afterComparison(known, theirs, isKnown));
+    this.#comparedWith.add(peer.nodeId);
+    if (!isKnown) return;
+    if (theirs.compared === true) this.#compared.set(peer.nodeId, peer.bootId);
+    this.reviewAdmission(peer.nodeId);
+    this.#deliverWaiting(peer.nodeId);
+  }
+
+  /** Another process answers at the peer's address: answers of the earlier one do not count. */
+  processChanged(nodeId: NodeId): void {
+    this.#waiting.delete(nodeId);
+    this.reviewAdmission(nodeId);
+  }
+
+  /** Reports it if the peer has become admitted, or has ceased to be. */
+  reviewAdmission(nodeId: NodeId): void {
+    const admitted = this.isAdmitted(nodeId);
+    if ((this.#admitted.get(nodeId) ?? true) === admitted) return;
+    this.#admitted.set(nodeId, admitted);
+    this.#events.admissionChanged(nodeId, admitted);
+  }
+
+  /** Whether the peer is on the disk that the cluster knows, as far as this node can tell. */
+  isAdmitted(nodeId: NodeId): boolean {
+    const peer = this.#answering.get(nodeId);
+    if (peer === undefined) return true;
+    if (!this.#isVotersDisk(peer)) return false;
+    const mark = this.#disks.current.marks.get(nodeId);
+    return !this.#enforced || mark?.diskId !== peer.diskId || mark.forgot === undefined;
+  }
+
+  /** Whether nothing remains to be compared between this node and the peer. */
+  isSettled(nodeId: NodeId): boolean {
+    const peer = this.#answering.get(nodeId);
+    if (peer === undefined) return false;
+    if (!this.#isVotersDisk(peer)) return true;
+    // An older program has no boot id, and compares nothing.
+    const hasCompared = peer.bootId === undefined || this.#compared.get(nodeId) === peer.bootId;
+    return hasCompared && this.#comparedWith.has(nodeId);
+  }
+
+  /**
+   * Delivers what the peer answered in `term` once it may be counted: both have compared their
+   * disks, and the mark of the peer's disk has reached the term. Answers stay in order.
+   */
+  whenMarked(nodeId: NodeId, term: Term, deliver: () => void): void {
+    const waiting = this.#waiting.get(nodeId);
+    if (waiting !== undefined) {
+      if (waiting.length < MAX_WAITING_ANSWERS) waiting.push({ term, deliver });
+    } else if (this.#isMarked(nodeId, term)) deliver();
+    else {
+      this.#waiting.set(nodeId, [{ term, deliver }]);
+      this.#deliverWaiting(nodeId);
+    }
+  }
+
+  /** The peer lacks the entry at `index`, and this node has its acknowledgement of it. */
+  async provenForgetful(nodeId: NodeId, index: number): Promise<void> {
+    const ours = this.#context.nodeId;
+    const reason = `${ours} has its acknowledgement of entry ${index}, which it lacks`;
+    const disk = this.#answering.get(nodeId)?.diskId;
+    await this.#disks.update((disks) => {
+      const mark = disks.marks.get(nodeId);
+      if (mark === undefined || mark.diskId !== disk || mark.forgot !== undefined) return disks;
+      return withMark(disks, nodeId, { ...mark, forgot: reason });
+    });
+    this.reviewAdmission(nodeId);
+    this.#events.askSoon(nodeId);
+  }
+
+  /** Deletes the marks of nodes whose removal is committed. */
+  async membersCommitted(membership: Membership): Promise<void> {
+    const founders = this.#identity.current.cluster?.voters ?? [];
+    const kept = membersOf(membership);
+    for (const { nodeId } of founders) kept.add(nodeId);
+    await this.#disks.update((disks) => onlyOf(kept, disks));
+    // One that was added again meanwhile has no mark now, and must show its disk once more.
+    for (const nodeId of this.#compared.keys()) {
+      if (kept.has(nodeId)) continue;
+      this.#compared.delete(nodeId);
+      this.#events.askSoon(nodeId);
+    }
+  }
+
+  /** What this disk held before it was last compared with the peer's mark; absent once it is. */
+  #heldBefore(nodeId: NodeId): DiskProgress | undefined {
+    if (this.#comparedWith.has(nodeId)) return undefined;
+    return this.#disks.current.before.get(nodeId) ?? this.#held;
+  }
+
+  get #enforced(): boolean {
+    return this.#disks.current.clusterVersion >= SINCE_VERSION.forgetfulDisks;
+  }
+
+  #isVotersDisk({ nodeId, diskId }: Pick<PeerIdentity, "diskId" | "nodeId">): boolean {
+    const { cluster } = this.#identity.current;
+    const known =
+      this.#context.members.node(nodeId) ?? cluster?.voters.find((one) => one.nodeId === nodeId);
+    return known?.diskId === diskId;
+  }
+
+  /** The core ignores the answers of a peer that is not admitted: they need no mark. */
+  #isMarked(nodeId: NodeId, term: Term): boolean {
+    if (!this.#enforced || !this.isAdmitted(nodeId)) return true;
+    return this.isSettled(nodeId) && (this.#disks.current.marks.get(nodeId)?.term ?? 0) >= term;
+  }
+
+  #deliverWaiting(nodeId: NodeId): void {
+    const answers = this.#waiting.get(nodeId);
+    while (answers !== undefined) {
+      const [next] = answers;
+      if (next === undefined) return void this.#waiting.delete(nodeId);
+      if (!this.#isMarked(nodeId, next.term)) {
+        // If the disks are not compared yet, `compare` continues from here.
+        const hasMark = this.#disks.current.marks.has(nodeId);
+        if (hasMark && this.isSettled(nodeId)) this.#storeTerm(nodeId, next.term);
+        return;
+      }
+      answers.shift();
+      next.deliver();
+    }
+  }
+
+  #storeTerm(nodeId: NodeId, term: Term): void {
+    this.#disks
+      .update((disks) => reachedTerm(disks, nodeId, term))
+      .then(() => this.#deliverWaiting(nodeId), this.#context.fail);
+  }
+}
+
+/**
+ * This node has compared its disk with the peer's mark. If the peer has done the same, and is on
+ * the disk that the cluster knows, its mark becomes that of its present process.
+ */
+function afterComparison(disks: KnownDisks, theirs: Handshake, isKnown: boolean): KnownDisks {
+  const { nodeId } = theirs.identity;
+  const marked = isKnown && theirs.compared === true ? withProgressOf(theirs, disks) : disks;
+  if (!disks.before.has(nodeId)) return marked;
+  const before = new Map(disks.before);
+  before.delete(nodeId);
+  return { ...marked, before };
+}
+
+function withProgressOf({ identity, term }: Handshake, disks: KnownDisks): KnownDisks {
+  if (term === undefined) return disks;
+  const { nodeId, diskId, incarnation } = identity;
+  const old = disks.marks.get(nodeId);
+  const mark = old?.diskId === diskId ? old : undefined;
+  if (mark !== undefined && covers(mark, { term, incarnation })) return disks;
+  return withMark(disks, nodeId, { ...mark, diskId, term, incarnation });
+}
+
+/** Marks only grow. */
+function covers(mark: DiskMark, { term, incarnation }: DiskProgress): boolean {
+  return mark.incarnation > incarnation || (mark.incarnation === incarnation && mark.term >= term);
+}
+
+function reachedTerm(disks: KnownDisks, nodeId: NodeId, term: Term): KnownDisks {
+  const mark = disks.marks.get(nodeId);
+  return mark === undefined || mark.term >= term
+    ? disks
+    : withMark(disks, nodeId, { ...mark, term });
+}
+
+function withMark(disks: KnownDisks, nodeId: NodeId, mark: DiskMark): KnownDisks {
+  return { ...disks, marks: new Map(disks.marks).set(nodeId, mark) };
+}
+
+function onlyOf(nodes: ReadonlySet<NodeId>, disks: KnownDisks): KnownDisks {
+  const { before, marks } = disks;
+  if ([...marks.keys(), ...before.keys()].every((nodeId) => nodes.has(nodeId))) return disks;
+  return {
+    ...disks,
+    marks: new Map([...marks].filter(([nodeId]) => nodes.has(nodeId))),
+    before: new Map([...before].filter(([nodeId]) => nodes.has(nodeId))),
+  };
+}
+
+function accusation(
+  witness: NodeId,
+  { term, incarnation }: DiskProgress,
+  held: DiskProgress,
+): string {
+  return (
+    `${witness} knows this disk from term ${term}, start ${incarnation}, and it came back with ` +
+    `term ${held.term}, start ${held.incarnation}: an older copy was put in its place`
+  );
+}

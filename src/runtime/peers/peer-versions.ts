@@ -1,0 +1,30 @@
+import type { NodeId } from "../../common/brand.ts";
+import { CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from "../../common/cluster-version.ts";
+import type { PeerIdentity } from "../../transport/peer-transport.ts";
+
+/** Why `peer` is too old for a cluster that has reached `clusterVersion`; absent if it is not. */
+export function versionRefusal(peer: PeerIdentity, clusterVersion: number): string | undefined {
+  const version = versionOf(peer);
+  if (version >= clusterVersion) return undefined;
+  return (
+    `${peer.nodeId} runs a program that knows cluster version ${version}, and the ` +
+    `cluster has reached ${clusterVersion}: start a newer Balsa there`
+  );
+}
+
+/** Why the cluster cannot be raised to the newest version now; absent when every peer knows it. */
+export function upgradeProblem(
+  peerIdentities: ReadonlyMap<NodeId, PeerIdentity | undefined>,
+): string | undefined {
+  for (const [peer, identity] of peerIdentities)
+    if (versionOf(identity) < CLUSTER_VERSION)
+      return (
+        `${peer} has not shown that it knows cluster version ${CLUSTER_VERSION}: ` +
+        "start a newer Balsa there"
+      );
+  return undefined;
+}
+
+function versionOf(identity: PeerIdentity | undefined): number {
+  return identity?.supportedVersion ?? FIRST_CLUSTER_VERSION;
+}

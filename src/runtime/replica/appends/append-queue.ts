@@ -1,0 +1,84 @@
+import { countHolding } from "../../../common/binary-search.ts";
+import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import type { ProposedEntry } from "../replica-context.ts";
+import type { Settle } from "./append-api.ts";
+
+interface StampedAppend {
+  readonly index: LogIndex;
+  readonly offset: Offset;
+  readonly settle: Settle;
+}
+
+/**
+ * Appends between arrival and acknowledgement. First they are gathered, and may still fail. Then
+ * they are stamped and wait for their commit; if the node stops leading, their outcome is unknown.
+ */
+export class AppendQueue {
+  readonly #maxGatheredBytes: number;
+  #gathered: ProposedEntry[] = [];
+  #gatheredBytes = 0;
+  /** What waits for its commit, in the order of the log. */
+  readonly #stamped: StampedAppend[] = [];
+
+  constructor(maxGatheredBytes: number) {
+    this.#maxGatheredBytes = maxGatheredBytes;
+  }
+
+  get gathered(): number {
+    return this.#gathered.length;
+  }
+
+  /** Stamped and not yet settled. */
+  get waiting(): number {
+    return this.#stamped.length;
+  }
+
+  /** @returns false when the queue is full and the append was not accepted */
+  gather(append: ProposedEntry): boolean {
+    const { bytes } = append;
+    if (this.#gatheredBytes + bytes > this.#maxGatheredBytes && this.#gathered.length > 0)
+      return false;
+    this.#gathered.push(append);
+    this.#gatheredBytes += bytes;
+    return true;
+  }
+
+  /**
+   * Everything gathered so far, as one group.
+   * @param atOnce the group ends where it reaches one of them, and the others stay
+   */
+  takeGathered(atOnce?: { readonly entries: number; readonly bytes: number }): ProposedEntry[] {
+    const group = this.#gathered;
+    if (atOnce !== undefined) {
+      let bytes = 0;
+      for (const [at, append] of group.entries()) {
+        bytes += append.bytes;
+        if (at + 1 !== atOnce.entries && bytes < atOnce.bytes) continue;
+        this.#gathered = group.splice(at + 1);
+        this.#gatheredBytes -= bytes;
+        return group;
+      }
+    }
+    this.#gathered = [];
+    this.#gatheredBytes = 0;
+    return group;
+  }
+
+  stamped(settle: Settle | undefined, index: LogIndex, offset: Offset): void {
+    if (settle !== undefined) this.#stamped.push({ index, offset, settle });
+  }
+
+  /** Acknowledges everything stamped up to entry `upTo`, which committed in `term`. */
+  acknowledge(upTo: LogIndex, term: Term): void {
+    const isCommitted = (at: number) => (this.#stamped[at]?.index ?? 0) <= upTo;
+    const committed = this.#stamped.splice(0, countHolding(this.#stamped.length, isCommitted));
+    for (const { index, offset, settle } of committed) settle({ offset, term, index });
+  }
+
+  /** The node stops leading: stamped appends end with `unknown`, gathered ones with `failed`. */
+  abandon(unknown: LogError, failed: LogError): void {
+    for (const { settle } of this.#stamped.splice(0)) settle(unknown);
+    for (const { settle } of this.takeGathered()) settle?.(failed);
+  }
+}

@@ -1,0 +1,67 @@
+import type { Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { splitBatch } from "../../../wire/record-batch.ts";
+import type { KeyIndex } from "../reads/key-index.ts";
+import type { NewestRecord } from "../reads/read-api.ts";
+
+/** Keys of records that the index has not read yet; with more, conditions on keys are refused. */
+const MAX_STAMPED_KEY_BYTES = 16 << 20;
+/** Memory of a key besides its text. */
+const KEY_OVERHEAD_BYTES = 100;
+
+/**
+ * The newest record of each key after everything that this leader has stamped: the index knows what
+ * is committed, and here is what it has not read yet.
+ */
+export class StampedKeys {
+  readonly #index: KeyIndex;
+  /** The index must have read everything below it. */
+  #from: Offset;
+  /** By key. What is in `#older` is below `#olderEnd`. */
+  #older = new Map<string, NewestRecord>();
+  #olderEnd: Offset;
+  #newer = new Map<string, NewestRecord>();
+  #newerBytes = 0;
+
+  constructor(index: KeyIndex, { nextOffset }: { readonly nextOffset: Offset }) {
+    this.#index = index;
+    this.#from = nextOffset;
+    this.#olderEnd = nextOffset;
+  }
+
+  stamped(payload: Uint8Array, baseOffset: Offset): void {
+    let offset = baseOffset;
+    for (const { key, tombstone: isTombstone } of splitBatch(payload)) {
+      if (key !== undefined) {
+        this.#newer.set(nameOf(key), { offset, isTombstone });
+        this.#newerBytes += key.length + KEY_OVERHEAD_BYTES;
+      }
+      offset = (offset + 1) as Offset;
+    }
+    if (this.#index.problem(this.#olderEnd) !== undefined) return;
+    this.#from = this.#olderEnd;
+    this.#older = this.#newer;
+    this.#olderEnd = offset;
+    this.#newer = new Map();
+    this.#newerBytes = 0;
+  }
+
+  /** There is no index, or it does not keep up: the next condition begins again. */
+  get useless(): boolean {
+    const problem = this.#index.problem(this.#from);
+    const isBehind = problem?.code === "UNAVAILABLE";
+    return (problem !== undefined && !isBehind) || this.#newerBytes > MAX_STAMPED_KEY_BYTES;
+  }
+
+  /** @returns an error while the index has not read enough, or where there is none */
+  newest(key: Uint8Array): NewestRecord | LogError | undefined {
+    const name = nameOf(key);
+    const stamped = this.#newer.get(name) ?? this.#older.get(name);
+    if (stamped !== undefined) return this.#index.unlessTrimmed(stamped);
+    return this.#index.problem(this.#from) ?? this.#index.newest(key);
+  }
+}
+
+function nameOf(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
+}

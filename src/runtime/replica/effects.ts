@@ -1,0 +1,225 @@
+import { assert, unreachable } from "../../common/assert.ts";
+import { LogIndex, type NodeId } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import type { FrameBlock } from "../../common/frame.ts";
+import { membersOf } from "../../common/membership.ts";
+import type { Effect } from "../../raft/index.ts";
+import type { FrameRun } from "../../storage/types.ts";
+import type { PeerMessage } from "../../transport/peer-transport.ts";
+import { memberFacts } from "../tracer.ts";
+import type { ProposalQueue } from "./appends/proposals.ts";
+import type { Applier } from "./applier.ts";
+import { Deadline } from "./deadline.ts";
+import type { LeadershipTransfer } from "./members/transfer.ts";
+import type { PeerMessages } from "./peer-messages.ts";
+import type { LogReader } from "./reads/log-reader.ts";
+import type { EventPayload, ReplicaContext } from "./replica-context.ts";
+import type { SnapshotReceiver } from "./snapshots/receiver.ts";
+import type { SnapshotSender } from "./snapshots/sender.ts";
+
+/** The parts of a replica that have a share in the effects. */
+interface ReplicaParts {
+  readonly proposals: ProposalQueue;
+  readonly reader: LogReader;
+  readonly messages: PeerMessages;
+  readonly snapshotSender: SnapshotSender;
+  readonly snapshotReceiver: SnapshotReceiver;
+  readonly transfer: LeadershipTransfer;
+}
+
+type EffectOf<Type extends Effect["type"]> = Extract<Effect, { type: Type }>;
+
+/** Carries out what the core asks for: one method for each effect (docs/internals/raft.md). */
+export class Effects {
+  readonly #context: ReplicaContext;
+  readonly #parts: ReplicaParts;
+  readonly #applier: Applier;
+  readonly #deadline: Deadline;
+
+  constructor(context: ReplicaContext, parts: ReplicaParts, applier: Applier) {
+    this.#context = context;
+    this.#parts = parts;
+    this.#applier = applier;
+    this.#deadline = new Deadline(context, () => context.core.post({ type: "timedOut" }));
+  }
+
+  stop(): void {
+    this.#deadline.stop();
+  }
+
+  run(effect: Effect, payload: EventPayload): void {
+    const { log, leader, validation, tracer, metrics, fail } = this.#context;
+    switch (effect.type) {
+      case "persistHardState":
+        return this.#persistHardState(effect);
+      case "truncateSuffix":
+        return this.#truncateSuffix(effect);
+      case "appendEntries":
+        return this.#appendEntries(effect, payload);
+      case "send":
+        return this.#send(effect);
+      case "refuseMessage":
+        return payload.refused?.(effect.reason);
+      case "confirmTerm":
+        return this.#parts.messages.confirmations.confirmTerm(effect.peer, effect.term);
+      case "sendEntries":
+        return this.#sendEntries(effect);
+      case "sendSnapshot":
+        return this.#parts.snapshotSender.send(effect);
+      case "installSnapshot":
+        return this.#parts.snapshotReceiver.install(effect);
+      case "discardSnapshot":
+        return this.#parts.snapshotReceiver.discard();
+      case "commit":
+        tracer.detail("entry.committed", { index: effect.index, ofTerm: effect.term });
+        metrics.proposals.committed(effect.index);
+        log.committed(effect.index);
+        this.#parts.proposals.traced.committed(effect.index);
+        return this.#applier.commit(effect.index, effect.term);
+      case "membersChanged":
+        return this.#membersChanged(effect);
+      case "peerForgot":
+        validation.marks.provenForgetful(effect.peer, effect.matchIndex).catch(fail);
+        return;
+      case "rejectProposals":
+        return this.#parts.proposals.rejected(payload.group ?? [], effect.from, effect.reason);
+      case "readReady":
+        return this.#parts.reader.gate.ready(effect.requestId, effect.index);
+      case "readRejected":
+        return this.#parts.reader.gate.rejected(effect.requestId, leader.refusal(effect.reason));
+      case "transferFailed":
+        return this.#parts.transfer.failed(effect.reason);
+      case "stateChanged":
+        return this.#stateChanged(effect);
+      case "setDeadline":
+        return this.#deadline.set(effect.atMs);
+      case "trace":
+        return tracer.trace(effect.event, effect.facts);
+      default:
+        return unreachable(effect);
+    }
+  }
+
+  /** Heartbeats carry the log's time, their answers and votes the time of this node's clock. */
+  #send({ to, message }: EffectOf<"send">): void {
+    const { clock, log, time } = this.#context;
+    const clockMs =
+      message.type === "AppendEntries" ? time.nowMs(log.tail.timestamp) : clock.wallMs();
+    this.#sendMessage(to, { message, frames: [], prevChain: 0, clockMs });
+  }
+
+  #sendMessage(to: NodeId, message: PeerMessage): void {
+    this.#context.metrics.peers.sent(to, message);
+    this.#context.transport.send(to, message);
+  }
+
+  #persistHardState({ hardState }: EffectOf<"persistHardState">): void {
+    const { core, directory, fail } = this.#context;
+    directory.hardState
+      .update(hardState)
+      .then(() => core.post({ type: "hardStatePersisted", hardState }), fail);
+  }
+
+  #truncateSuffix({ from }: EffectOf<"truncateSuffix">): void {
+    const { core, log, tracer, unrepaired } = this.#context;
+    tracer.trace("log.truncated", { from, lastIndex: log.tail.last.index });
+    log.truncateSuffix(from);
+    this.#applier.truncated(from);
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
+  }
+
+  #membersChanged({ index, membership }: EffectOf<"membersChanged">): void {
+    const { core, members, nodeId, tracer, transport, validation } = this.#context;
+    const { peers: before, membership: old } = members;
+    members.changed({ index, membership });
+    for (const peer of before) if (!members.peers.includes(peer)) transport.closeStreams(peer);
+    for (const peer of members.peers)
+      core.post({ type: "peerAdmitted", peer, admitted: validation.marks.isAdmitted(peer) });
+    // Nobody has another disk in the place of one that was removed.
+    if (membersOf(membership).has(nodeId))
+      core.post({ type: "peerAdmitted", peer: nodeId, admitted: validation.marks.ownDiskIsVoter });
+    // Often only an address has changed.
+    const facts = memberFacts(membership);
+    if (JSON.stringify(facts) !== JSON.stringify(memberFacts(old)))
+      tracer.trace("members.changed", { index, ...facts });
+  }
+
+  #appendEntries(
+    effect: EffectOf<"appendEntries">,
+    { frames: received, group = [] }: EventPayload,
+  ): void {
+    const frames =
+      effect.source === "leader"
+        ? newFrames(effect.first, received)
+        : this.#parts.proposals.stamp(effect, group);
+    if (this.#context.tracer.detailed) this.#traceAppended(frames);
+    this.#applier.appending(frames);
+    this.#context.log.append(frames);
+  }
+
+  /** One event for each run of equal terms: enough to know the term of every entry of the log. */
+  #traceAppended(frames: FrameBlock): void {
+    let first = frames.index(0);
+    for (let at = 0; at < frames.count; at++) {
+      const ofTerm = frames.term(at);
+      const after = at + 1;
+      if (after < frames.count && frames.term(after) === ofTerm) continue;
+      const [last, chain, timestamp] = [frames.index(at), frames.chain(at), frames.timestamp(at)];
+      const facts = { first, last, ofTerm, chain, timestamp };
+      this.#context.tracer.trace("entry.appended", facts);
+      if (after < frames.count) first = frames.index(after);
+    }
+  }
+
+  #sendEntries(effect: EffectOf<"sendEntries">): void {
+    const { core, log, fail } = this.#context;
+    const first = LogIndex(effect.prev.index + 1);
+    // A transport copies the frames before its `send` returns.
+    const run =
+      log.peek(first, effect.maxBytes) ?? log.read(first, effect.maxBytes, log.tail.last.index);
+    if (!(run instanceof Promise)) return this.#sendRun(effect, run);
+    run.then(
+      (frames) => this.#sendRun(effect, frames),
+      (thrown: unknown) => {
+        const { to, term, prev } = effect;
+        // A corrupt entry is being repaired, and a later heartbeat tries again. A read whose
+        // entries were truncated belongs to an earlier term.
+        if (thrown instanceof LogError || core.status().currentTerm !== term)
+          return core.post({ type: "sent", to, term, last: prev.index, bytes: 0 });
+        fail(thrown);
+      },
+    );
+  }
+
+  #sendRun(effect: EffectOf<"sendEntries">, run: FrameRun): void {
+    const { nodeId, core } = this.#context;
+    const { to, term, prev, leaderCommit, readRound } = effect;
+    const message = {
+      type: "AppendEntries" as const,
+      term,
+      leaderId: nodeId,
+      prevLogIndex: prev.index,
+      prevLogTerm: prev.term,
+      entries: [],
+      leaderCommit,
+      readRound,
+    };
+    const traced = this.#parts.proposals.traced.between(prev.index, run.last.index);
+    this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced });
+    core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength });
+  }
+
+  #stateChanged({ role, term, leaderId }: EffectOf<"stateChanged">): void {
+    if (role !== "leader") this.#context.time.reset();
+    this.#context.tracer.term = term;
+    this.#context.leader.update(role, term, leaderId);
+  }
+}
+
+/** The frames of a leader's message from entry `first` on; `receiveFrames` has checked them. */
+function newFrames(first: LogIndex, frames: FrameBlock | undefined): FrameBlock {
+  assert(frames !== undefined, "entries come with their frames");
+  const start = first - frames.index(0);
+  assert(start >= 0 && start < frames.count, "the core appends only what the message holds");
+  return frames.after(start);
+}

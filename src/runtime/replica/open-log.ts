@@ -1,0 +1,82 @@
+import type { LogIndex } from "../../common/brand.ts";
+import type { LogState } from "../../statemachine/log-state.ts";
+import { CompactedLog } from "../../storage/compaction/index.ts";
+import type { DataDirectory } from "../../storage/data-directory.ts";
+import {
+  join,
+  LOG_DIRECTORY,
+  REMOTE_CACHE_DIRECTORY,
+  SNAPSHOT_DIRECTORY,
+} from "../../storage/disk/layout.ts";
+import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
+import { BlockCache, DEFAULT_REMOTE_CACHE_BYTES } from "../../storage/remote/block-cache.ts";
+import { missing, RemoteLog } from "../../storage/remote/remote-log.ts";
+import { withDeadlines } from "../../storage/remote/remote-store.ts";
+import type { LogListener } from "../../storage/types.ts";
+import type { NodeContext } from "../context.ts";
+import { originOf, type RestoredState, restoreState } from "./maintenance/checkpoints.ts";
+import { fetchStartCheckpoint } from "./snapshots/file-repair.ts";
+
+interface RecoveredLog {
+  readonly log: WriteAheadLog;
+  readonly compacted: CompactedLog;
+  readonly restored: RestoredState;
+  readonly notes: readonly string[];
+}
+
+/**
+ * Recovers the log, then the compacted log, then the state from the newest intact checkpoint.
+ * @throws FatalError("corruption") naming the place
+ */
+export async function recoverLog(
+  context: NodeContext,
+  directory: DataDirectory,
+  listener: LogListener,
+  corruptFileFound: () => void,
+): Promise<RecoveredLog> {
+  const { options, fileSystem, members } = context;
+  const log = await directory.openLog(listener);
+  const notes: string[] = [];
+  const { checkpoints, disks, identity } = directory;
+  // Those that were added later are in the log, which is not read yet; their disks are known.
+  const hasPeers = members.peers.length > 0 || disks.current.marks.size > 0;
+  const offsetAfter = (index: LogIndex) =>
+    index <= log.start.last.index ? log.start.nextOffset : log.offsetAfter(index);
+  const compacted = await CompactedLog.open({
+    fileSystem,
+    directory: join(options.dataDirectory, SNAPSHOT_DIRECTORY),
+    logDirectory: join(options.dataDirectory, LOG_DIRECTORY),
+    hardState: directory.hardState,
+    bytesPerSecond: options.cleanerBytesPerSecond ?? 0,
+    workers: context.compactionWorkers,
+    notes,
+    // Only another node can repair the compacted log.
+    peerRepair: hasPeers ? { offsetAfter, corruptionFound: corruptFileFound } : undefined,
+  });
+  await fetchStartCheckpoint(context, log, checkpoints);
+  const restored = await restoreState(log, checkpoints, originOf(identity.current));
+  return { log, compacted, restored, notes: [...directory.notes, ...notes] };
+}
+
+/** Reads through a cache on this node's disk. */
+export function remoteLogOf(
+  { fileSystem, options, remoteStore, scheduler }: NodeContext,
+  { space }: DataDirectory,
+  state: LogState,
+): RemoteLog {
+  const segments = () => state.remote?.segments ?? [];
+  if (remoteStore === undefined) return new RemoteLog(segments);
+  const store = withDeadlines(remoteStore, scheduler);
+  const cache = new BlockCache({
+    fileSystem,
+    directory: join(options.dataDirectory, REMOTE_CACHE_DIRECTORY),
+    maxBytes: options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES,
+    hasRoomFor: (bytes) => space.hasRoomFor(bytes),
+    async fetch(object, position, length) {
+      const found = await store.get(object, position, length);
+      if (found === undefined) throw missing(store, object);
+      return found;
+    },
+  });
+  return new RemoteLog(segments, store, cache);
+}

@@ -1,0 +1,97 @@
+import type { NodeId, Term } from "../../common/brand.ts";
+import { FatalError } from "../../common/errors.ts";
+import { decodeFrame } from "../../common/frame.ts";
+import type { FetchRequest } from "../../transport/peer-transport.ts";
+import { isSameEntry } from "./entry-repair.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+
+/** How long a peer may take to answer. */
+const ASK_TIMEOUT_MS = 1000;
+/** How often a peer is asked the same at most: anybody can cause a question. */
+const ASK_EVERY_MS = 1000;
+
+/**
+ * Whoever reaches this node's port can use a peer's name. What would do lasting harm if it were a
+ * lie is confirmed by the peer itself, over a connection that this node opens to the configured
+ * address: a term far above this node's, and an entry that differs from the same entry here.
+ */
+export class PeerConfirmations {
+  readonly #context: ReplicaContext;
+  readonly #asked = new Set<string>();
+  #stopped = false;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+  }
+
+  /** The core wants to know whether `peer` is in `term`, or a later one. */
+  confirmTerm(peer: NodeId, term: Term): void {
+    const { core, transport, validation } = this.#context;
+    this.#ask(`term of ${peer}`, async () => {
+      const ours = validation.handshake(peer);
+      const { term: onDisk = 0 } = await transport.meet(peer, ours, ASK_TIMEOUT_MS);
+      if (onDisk >= term) core.post({ type: "termConfirmed", term: onDisk as Term });
+    });
+  }
+
+  /**
+   * A message in the name of `peer` holds `entry`, and this log has another one of that index and
+   * term. If the peer confirms it, one of the two broke the rules, and nobody can tell which: both
+   * stop.
+   */
+  confirmDivergence(peer: NodeId, entry: FetchRequest): void {
+    const { log, transport, scheduler } = this.#context;
+    this.#ask(`entries of ${peer}`, async () => {
+      const answer = await transport.fetch(peer, entry, ASK_TIMEOUT_MS);
+      const ours = log.endAt(entry.index);
+      if (this.#stopped || answer.kind !== "have" || !isEntry(answer.frame, entry)) return;
+      if (ours === undefined || !differs(ours, entry)) return;
+      // This makes the peer ask the same of this node, which stays long enough to answer.
+      const { index, term } = entry;
+      await transport
+        .fetch(peer, { index, term, chain: ours.chain }, ASK_TIMEOUT_MS)
+        .catch(() => undefined);
+      scheduler.after(ASK_TIMEOUT_MS, () => this.#diverged(peer, entry));
+    });
+  }
+
+  /** `peer` asked for `entry`: it may have found the other half of a divergence. */
+  asked(peer: NodeId, entry: FetchRequest): void {
+    const ours = this.#context.log.endAt(entry.index);
+    if (ours !== undefined && differs(ours, entry)) this.confirmDivergence(peer, entry);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  #ask(what: string, question: () => Promise<void>): void {
+    if (this.#stopped || this.#asked.has(what)) return;
+    this.#asked.add(what);
+    this.#context.scheduler.after(ASK_EVERY_MS, () => this.#asked.delete(what));
+    // A peer that does not answer has confirmed nothing.
+    question().catch(() => undefined);
+  }
+
+  #diverged(peer: NodeId, { index, term }: FetchRequest): void {
+    if (this.#stopped) return;
+    const { fail, nodeId } = this.#context;
+    fail(
+      new FatalError(
+        "invariant",
+        `${nodeId}: entry ${index} of term ${term} has another history here than on ${peer}: two ` +
+          "logs have diverged; keep both data directories, report it",
+      ),
+    );
+  }
+}
+
+/** Same index and term, another chain. */
+function differs({ last, chain }: { last: { term: Term }; chain: number }, entry: FetchRequest) {
+  return last.term === entry.term && chain !== entry.chain;
+}
+
+function isEntry(bytes: Uint8Array, entry: FetchRequest): boolean {
+  const frame = decodeFrame(bytes, 0, undefined);
+  return typeof frame !== "string" && isSameEntry(frame, entry);
+}

@@ -1,0 +1,94 @@
+import { Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import type { Scheduler } from "../../../common/ports.ts";
+import type { CallOptions, ReadOptions } from "./read-api.ts";
+
+interface Waiter {
+  readonly beyond: Offset;
+  resolve(): void;
+  reject(error: LogError): void;
+}
+
+/** Tails that have everything, and wait for the high watermark to pass their offset. */
+export class HighWatermarkWaiters {
+  readonly #waiters = new Set<Waiter>();
+  #highWatermark: Offset;
+  #closed = false;
+
+  constructor(highWatermark: Offset) {
+    this.#highWatermark = highWatermark;
+  }
+
+  wait(beyond: Offset, options: CallOptions = {}): Promise<void> {
+    if (this.#closed) return Promise.reject(closing());
+    if (this.#highWatermark > beyond) return Promise.resolve();
+    const { signal } = options;
+    if (signal?.aborted === true) return Promise.reject(LogError.from(signal.reason));
+    return new Promise((resolve, reject) => {
+      const onAbort = () => waiter.reject(LogError.from(signal?.reason));
+      const end = () => {
+        this.#waiters.delete(waiter);
+        signal?.removeEventListener("abort", onAbort);
+      };
+      const waiter: Waiter = {
+        beyond,
+        resolve: () => {
+          end();
+          resolve();
+        },
+        reject: (error) => {
+          end();
+          reject(error);
+        },
+      };
+      signal?.addEventListener("abort", onAbort);
+      this.#waiters.add(waiter);
+    });
+  }
+
+  advance(highWatermark: Offset): void {
+    this.#highWatermark = highWatermark;
+    for (const waiter of this.#waiters) if (highWatermark > waiter.beyond) waiter.resolve();
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const waiter of this.#waiters) waiter.reject(closing());
+  }
+}
+
+function closing(): LogError {
+  return new LogError("CLOSED", "the node is shutting down", { hint: "ask another node" });
+}
+
+/** A reader does not wait longer for this node to catch up: another one may have the records. */
+const LONGEST_WAIT_MS = 1000;
+
+/**
+ * Resolves once the high watermark has reached what the reader's session has seen.
+ * @throws LogError the one that `late` makes when that takes too long, or the reason of the signal
+ */
+export async function reachBound(
+  waiters: HighWatermarkWaiters,
+  scheduler: Scheduler,
+  { minHighWatermark = Offset(0), signal }: ReadOptions,
+  late: (bound: Offset) => LogError = behind,
+): Promise<void> {
+  if (minHighWatermark === 0) return;
+  const ending = new AbortController();
+  const follow = () => ending.abort(signal?.reason);
+  signal?.addEventListener("abort", follow, { once: true });
+  const cancel = scheduler.after(LONGEST_WAIT_MS, () => ending.abort(late(minHighWatermark)));
+  try {
+    await waiters.wait(Offset(minHighWatermark - 1), { signal: ending.signal });
+  } finally {
+    cancel();
+    signal?.removeEventListener("abort", follow);
+  }
+}
+
+function behind(bound: Offset): LogError {
+  return new LogError("UNAVAILABLE", `this node has not heard of ${bound} committed records yet`, {
+    hint: "ask another node, or read with consistency linearizable",
+  });
+}

@@ -1,0 +1,225 @@
+import { LogIndex, Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { timeText } from "../../../common/event-text.ts";
+import { LookupTrail } from "../../../storage/lookup-trail.ts";
+import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
+import { RunDecrypter } from "../encryption.ts";
+import { MAX_SKEW_MS } from "../log-time.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { HighWatermarkWaiters, reachBound } from "./high-watermark-waiters.ts";
+import type {
+  CallOptions,
+  Consistency,
+  ExplainedLookup,
+  LogOffsets,
+  LookupTarget,
+  ReadAnswer,
+  ReadOptions,
+  StoredEntry,
+} from "./read-api.ts";
+import { ReadGate } from "./read-gate.ts";
+import { RecordSource, type SourcedRun } from "./record-source.ts";
+
+/** Segments are deleted now and then, not again and again. */
+const MAX_ATTEMPTS = 3;
+
+/** Reads committed records. Nothing at or above the high watermark ever leaves it. */
+export class LogReader {
+  /** Linearizable reads that wait. */
+  readonly gate: ReadGate;
+  readonly #context: ReplicaContext;
+  readonly #decrypter: RunDecrypter;
+  readonly #source: RecordSource;
+  readonly #waiters: HighWatermarkWaiters;
+  /** A commit in the current leader's own term is known: nothing here can be truncated any more. */
+  #readable = false;
+
+  constructor(context: ReplicaContext) {
+    const { core, scheduler, state } = context;
+    this.#context = context;
+    this.#decrypter = new RunDecrypter(context);
+    this.#source = new RecordSource(context);
+    this.#waiters = new HighWatermarkWaiters(state.highWatermark);
+    this.gate = new ReadGate(core, scheduler);
+    this.gate.applied(state.appliedIndex);
+  }
+
+  /** More entries are applied. `ownTerm`: the last of them is of the current term. */
+  applied(ownTerm: boolean): void {
+    this.gate.applied(this.#context.state.appliedIndex);
+    this.#readable ||= ownTerm;
+    this.#waiters.advance(this.#context.state.highWatermark);
+  }
+
+  /** The oldest offset that can be read: the log's own, or that of the oldest record kept here. */
+  get logStartOffset(): Offset {
+    return Offset(Math.max(this.#context.state.logStartOffset, this.#source.heldFrom));
+  }
+
+  async offsets(consistency: Consistency, options: ReadOptions = {}): Promise<LogOffsets> {
+    await this.#pass(consistency, options);
+    const { logStartOffset } = this;
+    return {
+      logStartOffset,
+      highWatermark: this.#context.state.highWatermark,
+      term: this.#context.leader.term,
+    };
+  }
+
+  async offsetAtTime(timestamp: number, trail?: LookupTrail): Promise<Offset> {
+    // A client that asks for what was written just now may have a clock that is a little ahead.
+    const nowMs = this.#context.clock.wallMs() + MAX_SKEW_MS;
+    const { periods } = this.#context.state;
+    const found = await this.#source.offsetAtTime(timestamp, nowMs, periods, trail);
+    const { highWatermark } = this.#context.state;
+    return Offset(Math.min(Math.max(found ?? highWatermark, this.logStartOffset), highWatermark));
+  }
+
+  /** @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE */
+  async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
+    await this.#pass("local", {});
+    return this.#retried(() => {
+      // No record has the high watermark's offset yet: one past it is refused as `read` would.
+      this.#checkRange(Offset(offset < this.#context.state.highWatermark ? offset : offset + 1));
+      return this.#source.locate(offset, trail);
+    });
+  }
+
+  /** As `NodeApi.explain`. */
+  async explain(target: LookupTarget): Promise<ExplainedLookup> {
+    const trail = new LookupTrail();
+    const wanted =
+      "offset" in target ? target.offset : await this.#recordAtTime(target.timestamp, trail);
+    const location = await this.locate(wanted, trail);
+    const { index, baseOffset, recordCount } = location;
+    await this.#source.readLocated(index, trail);
+    const offset = Offset(Math.max(wanted, baseOffset));
+    if (offset > wanted) trail.note("record", `compaction removed offset ${wanted}`);
+    trail.note(
+      "record",
+      `the checksum of entry ${index} is right; offset ${offset} is record ` +
+        `${offset - baseOffset + 1} of ${recordCount} in its batch`,
+    );
+    return { ...location, offset, steps: trail.steps };
+  }
+
+  /** @throws LogError OFFSET_BEYOND_END when all records are older */
+  async #recordAtTime(timestamp: number, trail: LookupTrail): Promise<Offset> {
+    const offset = await this.offsetAtTime(timestamp, trail);
+    if (offset < this.#context.state.highWatermark) return offset;
+    throw new LogError("OFFSET_BEYOND_END", `no record is of ${timeText(timestamp)} or later`, {
+      hint: "give an earlier time",
+    });
+  }
+
+  /** @throws LogError INVALID_ARGUMENT | UNAVAILABLE */
+  async entry(index: LogIndex): Promise<StoredEntry> {
+    await this.#pass("local", {});
+    const { appliedIndex } = this.#context.state;
+    const found = await this.#source.entry(index, appliedIndex, this.logStartOffset);
+    if (found !== undefined) return found;
+    throw new LogError("INVALID_ARGUMENT", `this node has no committed entry ${index} in its log`);
+  }
+
+  /** @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE */
+  async read(
+    from: Offset,
+    maxBytes: number,
+    consistency: Consistency,
+    options: ReadOptions = {},
+  ): Promise<Required<ReadAnswer>> {
+    await this.#pass(consistency, options);
+    return this.#retried(async () => {
+      const { highWatermark, appliedIndex } = this.#context.state;
+      this.#checkRange(from);
+      const found: SourcedRun =
+        from === highWatermark
+          ? { run: this.#emptyRun(appliedIndex), nextOffset: from }
+          : await this.#readUnlessTrimmed(from, maxBytes, appliedIndex);
+      // A trim may meanwhile have deleted records before those that were read.
+      this.#checkRange(from);
+      const { compactedTo } = this.#source;
+      const { logStartOffset } = this;
+      const { compacted, encryption, state } = this.#context;
+      // A compacted file of another node may have a key that this node has not applied yet.
+      const isPlain =
+        encryption === undefined &&
+        state.encryptionKeys.length === 0 &&
+        compacted.segments().every(({ keyId }) => keyId === undefined);
+      const run = isPlain ? found.run : await this.#decrypter.decrypt(found.run);
+      const { nextOffset, deletionsDroppedTo = Offset(0) } = found;
+      return { run, nextOffset, compactedTo, deletionsDroppedTo, logStartOffset, highWatermark };
+    });
+  }
+
+  /** A trim may delete a remote object while it is read: the object is not lost then. */
+  async #readUnlessTrimmed(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
+    try {
+      return await this.#source.read(from, maxBytes, upTo);
+    } catch (thrown) {
+      this.#checkRange(from);
+      throw thrown;
+    }
+  }
+
+  /** Resolves once the high watermark is above `offset`. Rejects when aborted or closing. */
+  waitBeyond(offset: Offset, options: CallOptions = {}): Promise<void> {
+    return this.#waiters.wait(offset, options);
+  }
+
+  close(): void {
+    this.gate.close();
+    this.#waiters.close();
+  }
+
+  #emptyRun(appliedIndex: LogIndex): FrameRun {
+    const last = { index: appliedIndex, term: this.#context.log.tail.last.term };
+    const first = LogIndex(appliedIndex + 1);
+    return { first, last, prevChain: 0, chunks: [], byteLength: 0 };
+  }
+
+  /** Reads again when records moved from the log to the compacted log during the read. */
+  async #retried<T>(read: () => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt++)
+      try {
+        return await read();
+      } catch (thrown) {
+        const gone = thrown instanceof LogError && thrown.code === "OFFSET_TRIMMED";
+        if (!gone || thrown.logStartOffset === this.logStartOffset || attempt === MAX_ATTEMPTS)
+          throw thrown;
+      }
+  }
+
+  #checkRange(from: Offset): void {
+    const { logStartOffset } = this;
+    const { highWatermark } = this.#context.state;
+    if (from < logStartOffset)
+      throw new LogError(
+        "OFFSET_TRIMMED",
+        `offset ${from} is gone; the log starts at ${logStartOffset}`,
+        { logStartOffset, hint: `read from ${logStartOffset} on` },
+      );
+    if (from > highWatermark)
+      throw new LogError("OFFSET_BEYOND_END", `offset ${from} is past the end ${highWatermark}`, {
+        logStartOffset,
+        hint: `the next record will get offset ${highWatermark}`,
+      });
+  }
+
+  async #pass(consistency: Consistency, options: ReadOptions): Promise<void> {
+    const { signal } = options;
+    if (signal?.aborted === true) throw LogError.from(signal.reason);
+    const { lostEntry } = this.#context.leader;
+    if (lostEntry !== undefined) {
+      // Only a leader that was at work when it found the entry still knows where the log ends.
+      const mayServe = consistency === "local" ? this.#readable : this.#context.core.status().ready;
+      if (!mayServe) throw lostEntry;
+    }
+    if (consistency === "linearizable") await this.gate.pass();
+    else if (!this.#readable)
+      throw new LogError("UNAVAILABLE", "this node has not learned yet what is committed", {
+        hint: "it needs to hear from a leader; try again or ask another node",
+      });
+    await reachBound(this.#waiters, this.#context.scheduler, options);
+  }
+}

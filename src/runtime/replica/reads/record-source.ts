@@ -1,0 +1,243 @@
+import { LogIndex, Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { timeText } from "../../../common/event-text.ts";
+import type { TimePeriod } from "../../../common/time-period.ts";
+import type { CompactedLog } from "../../../storage/compaction/index.ts";
+import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
+import { LookupTrail } from "../../../storage/lookup-trail.ts";
+import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
+import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { StoredEntry } from "./read-api.ts";
+import { segmentAtTime } from "./segment-at-time.ts";
+
+/** So many ends of recent reads are remembered: a tail continues there without a search. */
+const MAX_CONTINUATIONS = 64;
+
+/** Frames, and the offset to continue from: past the last of them where offsets have holes. */
+export interface SourcedRun {
+  readonly run: FrameRun;
+  readonly nextOffset: Offset;
+  readonly deletionsDroppedTo?: Offset;
+}
+
+/** Finds committed records in the log, or before it in the compacted log or the remote store. */
+export class RecordSource {
+  readonly #log: WriteAheadLog;
+  readonly #compacted: CompactedLog;
+  readonly #remote: RemoteLog;
+  readonly #state: ReplicaContext["state"];
+  readonly #unrepaired: ReplicaContext["unrepaired"];
+  readonly #continuations = new Map<Offset, LogIndex>();
+
+  constructor({
+    log,
+    compacted,
+    remote,
+    state,
+    unrepaired,
+  }: Pick<ReplicaContext, "log" | "compacted" | "remote" | "state" | "unrepaired">) {
+    this.#unrepaired = unrepaired;
+    this.#log = log;
+    this.#compacted = compacted;
+    this.#remote = remote;
+    this.#state = state;
+  }
+
+  /** Records below it cannot be read on this node. */
+  get heldFrom(): Offset {
+    if (this.#prefix !== undefined) return this.#prefix.heldFrom;
+    return this.#usesRemote ? Offset(0) : this.#log.logStartOffset;
+  }
+
+  /** Offsets below it may have holes. */
+  get compactedTo(): Offset {
+    return this.#prefix?.upTo.nextOffset ?? Offset(0);
+  }
+
+  /** Frames from `from` on, which is not below {@link heldFrom}; none past entry `upTo`. */
+  async read(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
+    const prefix = this.#prefix;
+    if (prefix !== undefined && from < this.#log.logStartOffset)
+      return this.#intactPrefix(() => prefix.read(from, maxBytes));
+    const next = this.#remoteContinuation(from);
+    if (next !== undefined || this.#isRemote(from)) {
+      const found = await this.#remote.read(from, maxBytes, next);
+      this.#remember(found.nextOffset, LogIndex(found.run.last.index + 1));
+      return found;
+    }
+    const run = await this.#readLog(from, maxBytes, upTo);
+    const nextOffset = await this.#log.offsetAfter(run.last.index);
+    // The entry left the log meanwhile: only the compacted log knows now where it ended.
+    if (run.last.index < this.#log.start.last.index) return this.read(from, maxBytes, upTo);
+    this.#remember(nextOffset, LogIndex(run.last.index + 1));
+    return { run, nextOffset };
+  }
+
+  async #readLog(from: Offset, maxBytes: number, upTo: LogIndex): Promise<FrameRun> {
+    const next = this.#continuation(from);
+    try {
+      if (next !== undefined) return await this.#log.read(next, maxBytes, upTo);
+    } catch (thrown) {
+      // The corrupt entry may have no records: then the reader does not need it.
+      if (!isCorruption(thrown)) throw thrown;
+    }
+    const { index } = await this.#log.locate(from);
+    return this.#intact(index, () => this.#log.read(index, maxBytes, upTo));
+  }
+
+  /** A corrupt entry is never served. The error says whether to come again. */
+  async #intact<T>(index: LogIndex, read: () => T | Promise<T>): Promise<T> {
+    try {
+      return await read();
+    } catch (thrown) {
+      throw isCorruption(thrown) ? await this.#unrepaired.entryError(index, thrown) : thrown;
+    }
+  }
+
+  /** The same for a compacted file. */
+  async #intactPrefix<T>(read: () => Promise<T>): Promise<T> {
+    try {
+      return await read();
+    } catch (thrown) {
+      throw isCorruption(thrown) ? this.#unrepaired.fileError(thrown) : thrown;
+    }
+  }
+
+  /**
+   * The entry at `index`; absent where the log does not hold it, it is after `upTo`, or all its
+   * records are trimmed: they are deleted for every reader, before their segment is.
+   */
+  async entry(
+    index: LogIndex,
+    upTo: LogIndex,
+    logStartOffset: Offset,
+  ): Promise<StoredEntry | undefined> {
+    const place = index <= upTo ? await this.#log.locateEntry(index) : undefined;
+    if (place === undefined) return undefined;
+    const { baseOffset, recordCount } = place;
+    if (recordCount > 0 && baseOffset + recordCount <= logStartOffset) return undefined;
+    const { chunks } = await this.#intact(index, () => this.#log.read(index, 1, index));
+    return { file: place.file, position: place.position, frame: Buffer.concat(chunks) };
+  }
+
+  /** The entry that holds `offset`, or the next one if compaction dropped it. */
+  async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
+    const prefix = this.#prefix;
+    const log = this.#log;
+    if (this.#isRemote(offset)) return this.#remote.locate(offset, trail);
+    if (prefix === undefined || offset >= log.logStartOffset) return log.locate(offset, trail);
+    const found = await this.#intactPrefix(() => prefix.locate(offset, trail));
+    return found ?? log.locate(log.logStartOffset, trail);
+  }
+
+  /** Reads the frame that `locate` has found. Before the log's start, `locate` has read it. */
+  async readLocated(index: LogIndex, trail: LookupTrail): Promise<void> {
+    if (index <= this.#log.start.last.index) return;
+    await this.#intact(index, () => this.#log.read(index, 1, index, trail));
+  }
+
+  /**
+   * First offset stamped at or after `timestamp` in the newest time period that covers it (see
+   * `segmentAtTime`); absent when there is none.
+   */
+  async offsetAtTime(
+    timestamp: number,
+    nowMs: number,
+    periods: readonly TimePeriod[],
+    trail?: LookupTrail,
+  ): Promise<Offset | undefined> {
+    const log = this.#log;
+    const { start } = log;
+    const prefix = this.#prefix;
+    const remote = this.#usesRemote && prefix === undefined ? this.#remote : undefined;
+    const older = prefix?.segments() ?? remote?.segments() ?? [];
+    const inPrefix = older.filter(({ baseOffset }) => baseOffset < log.logStartOffset);
+    const inLog = log.segments().filter(({ firstIndex, lastIndex }) => firstIndex <= lastIndex);
+    const segment = segmentAtTime([...inPrefix, ...inLog], periods, timestamp, nowMs);
+    if (segment === undefined) return undefined;
+    trail?.note(
+      "segment",
+      `each segment's last time is in memory; ${segment.file} is the first that is not older: ` +
+        timeText(segment.lastTimestamp),
+    );
+    // An older record may match better.
+    if (remote !== undefined && segment === inLog[0]) this.#needAllBefore(log.logStartOffset);
+    if (prefix !== undefined && inPrefix.includes(segment)) {
+      const { baseOffset } = segment;
+      const found = await this.#intactPrefix(() => prefix.locateTime(timestamp, baseOffset, trail));
+      if (found !== undefined && found < log.logStartOffset) return found;
+    }
+    if (remote !== undefined && inPrefix.includes(segment)) {
+      const found = await remote.locateTime(timestamp, segment.firstIndex, trail);
+      if (found !== undefined) return found;
+    }
+    const located = await log.locateTime(timestamp, segment.firstIndex, trail);
+    // The record may have moved from the log to the compacted log during the search.
+    if (start !== log.start) return this.offsetAtTime(timestamp, nowMs, periods, trail);
+    return located?.baseOffset;
+  }
+
+  /** @throws LogError UNAVAILABLE where this node has not applied yet what became of the records */
+  #needAllBefore(offset: Offset): void {
+    const { logStartOffset, remote } = this.#state;
+    const known = Math.max(logStartOffset, remote?.segments.at(-1)?.nextOffset ?? 0);
+    if (known < offset) throw notKnownYet(Offset(known));
+  }
+
+  get #usesRemote(): boolean {
+    return this.#state.remote !== undefined;
+  }
+
+  /**
+   * Whether the remote store has the record, and this node's log does not.
+   * @throws LogError UNAVAILABLE where this node has not applied yet what became of the record
+   */
+  #isRemote(offset: Offset): boolean {
+    const isOlder = this.#prefix === undefined && offset < this.#log.logStartOffset;
+    if (!isOlder || !this.#usesRemote) return false;
+    if (this.#remote.holds(offset)) return true;
+    throw notKnownYet(offset);
+  }
+
+  /** The compacted log, if it reaches up to the log. */
+  get #prefix(): CompactedLog | undefined {
+    const { index } = this.#compacted.upTo;
+    return index > 0 && index >= this.#log.start.last.index ? this.#compacted : undefined;
+  }
+
+  /** Entries without records may follow a record; if they have left the log, it begins there. */
+  #continuation(from: Offset): LogIndex | undefined {
+    const index = this.#continuations.get(from);
+    return index !== undefined && index > this.#log.start.last.index ? index : undefined;
+  }
+
+  /** The same where that entry has left the log for the remote store. */
+  #remoteContinuation(from: Offset): LogIndex | undefined {
+    // At the log start, nodes delete segments without records that the store never gets.
+    if (from <= this.#state.logStartOffset) return undefined;
+    const index = this.#continuations.get(from);
+    const isOlder = index !== undefined && index <= this.#log.start.last.index;
+    return isOlder && this.#usesRemote && this.#remote.holdsEntry(index) ? index : undefined;
+  }
+
+  #remember(nextOffset: Offset, nextIndex: LogIndex): void {
+    this.#continuations.delete(nextOffset);
+    this.#continuations.set(nextOffset, nextIndex);
+    if (this.#continuations.size <= MAX_CONTINUATIONS) return;
+    for (const oldest of this.#continuations.keys()) {
+      this.#continuations.delete(oldest);
+      break;
+    }
+  }
+}
+
+function isCorruption(thrown: unknown): thrown is LogError {
+  return thrown instanceof LogError && thrown.code === "CORRUPT";
+}
+
+function notKnownYet(offset: Offset): LogError {
+  return new LogError("UNAVAILABLE", `this node does not know yet where offset ${offset} is`, {
+    hint: "it is catching up; try again, or read from another node",
+  });
+}

@@ -1,0 +1,146 @@
+import type { Term } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import { ENCRYPTED_FLAG, type FrameBlock } from "../../common/frame.ts";
+import { ENCRYPTION_BYTES, MAX_BATCH_RECORDS, MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
+import type { AppendEntries, Message } from "../../raft/messages.ts";
+import type { Configuration, TermRun } from "../../raft/types.ts";
+import { checkControl } from "../../statemachine/log-state.ts";
+import { configurationIn } from "../../statemachine/members.ts";
+import { followFault, parseBlock } from "../../storage/index.ts";
+import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
+import type { FetchRequest, PeerMessage } from "../../transport/peer-transport.ts";
+import { countRecords } from "../../wire/record-batch.ts";
+
+/** A message for the core, and its frames, which stay outside. */
+interface ReceivedMessage {
+  readonly message: Message;
+  readonly frames: FrameBlock | undefined;
+}
+
+/** The sender names an entry that has another history in this log: the logs may have diverged. */
+export class DivergenceError extends LogError {
+  /** The entry as the sender has it. */
+  readonly entry: FetchRequest;
+
+  constructor(entry: FetchRequest) {
+    const { index, term } = entry;
+    super("CORRUPT", `entry ${index} of term ${term} has another history here than at the sender`);
+    this.entry = entry;
+  }
+}
+
+/**
+ * Checks the frames of a message before the core receives it: checksums, chain, indexes and offsets
+ * without gaps, payloads that can be applied and read, and that they can follow the entries of this
+ * log. After that the log can append whatever the core decides.
+ * @throws LogError CORRUPT, or {@link DivergenceError}: the message is dropped.
+ */
+export function receiveFrames(
+  { message, frames, prevChain }: PeerMessage,
+  log: Pick<WriteAheadLog, "endAt" | "tail">,
+): ReceivedMessage {
+  if (message.type !== "AppendEntries" || frames.length === 0)
+    return { message, frames: undefined };
+  const [first] = frames;
+  const bytes = first !== undefined && frames.length === 1 ? first : Buffer.concat(frames);
+  const parsed = parseBlock(bytes, prevChain);
+  if (parsed.count === 0) return { message, frames: undefined };
+  if (parsed.index(0) !== message.prevLogIndex + 1)
+    throw corrupt(`entry ${parsed.index(0)} comes after entry ${message.prevLogIndex}`);
+  const configurations = checkContents(parsed);
+  checkPlace(parsed, message, prevChain, log);
+  // Without a spread: V8 would give each message another shape, and look up its fields every time.
+  const known: AppendEntries = {
+    type: message.type,
+    term: message.term,
+    leaderId: message.leaderId,
+    prevLogIndex: message.prevLogIndex,
+    prevLogTerm: message.prevLogTerm,
+    entries: termRuns(parsed),
+    configurations,
+    leaderCommit: message.leaderCommit,
+    readRound: message.readRound,
+  };
+  return { message: known, frames: parsed };
+}
+
+/**
+ * Every node applies and reads what is in the log, for as long as the log exists.
+ * @returns the configurations among the entries
+ */
+function checkContents(frames: FrameBlock): readonly Configuration[] | undefined {
+  let configurations: Configuration[] | undefined;
+  // Within a block numbers only grow.
+  const last = frames.count - 1;
+  const highest = Math.max(
+    frames.index(last),
+    frames.term(last),
+    frames.baseOffset(last),
+    frames.timestamp(last),
+  );
+  if (highest > MAX_RECEIVED_NUMBER) throw corrupt("a number in a frame is too large");
+  for (let at = 0; at < frames.count; at++) {
+    // The leader counted its records. A node without the key cannot, and one with it need not.
+    if (frames.isData(at) && frames.flags(at) === ENCRYPTED_FLAG) {
+      checkEncrypted(frames, at);
+      continue;
+    }
+    if (frames.flags(at) !== 0) throw corrupt(`entry ${frames.index(at)} has unknown flags`);
+    if (!frames.isData(at)) {
+      const frame = frames.frame(at);
+      checkControl(frame);
+      const configuration = configurationIn(frame);
+      if (configuration !== undefined) (configurations ??= []).push(configuration);
+    } else if (countRecords(frames.payload(at)) !== frames.recordCount(at))
+      throw corrupt(`entry ${frames.index(at)} holds another number of records than it says`);
+  }
+  return configurations;
+}
+
+function checkEncrypted(frames: FrameBlock, at: number): void {
+  const count = frames.recordCount(at);
+  if (frames.payload(at).length <= ENCRYPTION_BYTES || count < 1 || count > MAX_BATCH_RECORDS)
+    throw corrupt(`entry ${frames.index(at)} cannot be an encrypted batch`);
+}
+
+/**
+ * Index and term identify an entry: where this log has the same one, its chain must be the same.
+ * The first new frame must fit behind the last one that this log has.
+ */
+function checkPlace(
+  frames: FrameBlock,
+  { prevLogIndex, prevLogTerm }: AppendEntries,
+  prevChain: number,
+  log: Pick<WriteAheadLog, "endAt" | "tail">,
+): void {
+  let fault: string | undefined;
+  for (let at = -1; at < frames.count; at++) {
+    const index = at < 0 ? prevLogIndex : frames.index(at);
+    if (index > log.tail.last.index) break;
+    const held = log.endAt(index);
+    // Committed long ago: only the term can be compared, and the core does that.
+    if (held === undefined) continue;
+    const term = at < 0 ? prevLogTerm : frames.term(at);
+    if (held.last.term !== term) break;
+    const chain = at < 0 ? prevChain : frames.chain(at);
+    if (held.chain !== chain) throw new DivergenceError({ index, term, chain });
+    const next = at + 1;
+    fault = next < frames.count ? followFault(held, frames, next, next) : undefined;
+  }
+  if (fault !== undefined) throw corrupt(`frames break a rule of the log: ${fault}`);
+}
+
+function termRuns(frames: FrameBlock): readonly TermRun[] {
+  const runs: { term: Term; count: number }[] = [];
+  let last: { term: Term; count: number } | undefined;
+  for (let at = 0; at < frames.count; at++) {
+    const term = frames.term(at);
+    if (last?.term === term) last.count++;
+    else runs.push((last = { term, count: 1 }));
+  }
+  return runs;
+}
+
+function corrupt(what: string): LogError {
+  return new LogError("CORRUPT", what);
+}

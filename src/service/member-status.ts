@@ -1,0 +1,82 @@
+import type { NodeId } from "../common/brand.ts";
+import { LogError } from "../common/errors.ts";
+import { afterCongestion, type Scheduler } from "../common/ports.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
+import type { CallNetwork } from "../wire/call-port.ts";
+import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
+
+/** A member that does not answer within this is shown as down. */
+const MEMBER_STATUS_TIMEOUT_MS = 1000;
+/** Asks the other members for their status. */
+export class MemberStatusClient {
+  readonly #network: CallNetwork;
+  readonly #scheduler: Scheduler;
+
+  constructor(network: CallNetwork, scheduler: Scheduler) {
+    this.#network = network;
+    this.#scheduler = scheduler;
+  }
+
+  /** The status of all members but `node`. One that does not answer is `down`, with the reason. */
+  others(node: NodeApi, request: StatusRequest): Promise<WireNodeStatus[]> {
+    const { clientAddresses, clusterId } = node.status();
+    const others = [...clientAddresses].filter(([nodeId]) => nodeId !== node.nodeId);
+    return Promise.all(
+      others.map(([nodeId, address]) => this.ask(nodeId, address, clusterId, request)),
+    );
+  }
+
+  /** The status of another member of the cluster; by default without its segments. */
+  async ask(
+    nodeId: NodeId,
+    address: string | undefined,
+    clusterId: string | undefined,
+    request: Omit<StatusRequest, "cluster"> = { brief: true },
+  ): Promise<WireNodeStatus> {
+    if (address === undefined) return downStatus(nodeId, "", "has not answered any member yet");
+    const channel = this.#network.channel(address, clusterId);
+    const limit = new AbortController();
+    const sinceCongested = () => this.#network.sinceCongested?.(address) ?? Infinity;
+    const cancel = afterCongestion(this.#scheduler, MEMBER_STATUS_TIMEOUT_MS, sinceCongested, () =>
+      limit.abort(new LogError("TIMEOUT", `no answer within ${MEMBER_STATUS_TIMEOUT_MS} ms`)),
+    );
+    try {
+      const { nodes } = await channel.unary("Status", { ...request, cluster: false }, limit.signal);
+      return nodes[0] ?? downStatus(nodeId, address, "answered without a status");
+    } catch (thrown) {
+      return downStatus(nodeId, address, LogError.from(thrown).message);
+    } finally {
+      cancel();
+    }
+  }
+}
+
+/** The status of a member that did not answer. */
+function downStatus(nodeId: NodeId, clientAddress: string, error: string): WireNodeStatus {
+  return {
+    nodeId,
+    clusterId: "",
+    role: "down",
+    term: 0,
+    leaderId: "",
+    lastIndex: 0,
+    durableIndex: 0,
+    commitIndex: 0,
+    appliedIndex: 0,
+    peers: [],
+    logStartOffset: 0,
+    highWatermark: 0,
+    nextOffset: 0,
+    segments: [],
+    uptimeMs: 0,
+    waiting: "",
+    clientAddress,
+    httpAddress: "",
+    version: "",
+    clusterVersion: 0,
+    supportedVersion: 0,
+    error,
+    snapshotIndex: 0,
+    transfers: [],
+  };
+}

@@ -3,7 +3,7 @@ import { findSources } from "../../src/cli/backup-sources.ts";
 import type { ClusterArguments } from "../../src/cli/cluster-client.ts";
 import { connect } from "../../src/index.ts";
 import { NodeConnections } from "../../src/wire/calls.ts";
-import { segmentsOf } from "../runtime/maintenance/segments.ts";
+import { segmentsOf } from "../runtime/replica/maintenance/segments.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 import { balsa } from "./run-balsa.ts";

@@ -5,7 +5,7 @@ import {
   checkpointName,
   encodeCheckpoint,
 } from "../../../src/storage/snapshots/checkpoint-file.ts";
-import { someCheckpoint } from "../../runtime/snapshots/some-checkpoint.ts";
+import { someCheckpoint } from "../../runtime/replica/snapshots/some-checkpoint.ts";
 import {
   compactAll,
   FakeHardState,

@@ -1,0 +1,118 @@
+import { describe, expect, it } from "vitest";
+import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
+import { encodeFrame, FrameBlock } from "../../../src/common/frame.ts";
+import { deferred } from "../../../src/common/promises.ts";
+import { Applier } from "../../../src/runtime/replica/applier.ts";
+import { encodeControl } from "../../../src/statemachine/control.ts";
+import { LogState, type StateImage } from "../../../src/statemachine/log-state.ts";
+import type { WriteAheadLog } from "../../../src/storage/log/write-ahead-log.ts";
+import { testReplicaContext } from "../../support/node-context.ts";
+
+/** Entry `index` trims to `index`; segments hold three entries each. */
+function trims(from: number, to: number): FrameBlock {
+  const frames = Array.from({ length: to - from + 1 }, (_, at) => {
+    const index = from + at;
+    const stamp = {
+      type: "control" as const,
+      index: LogIndex(index),
+      term: Term(1),
+      baseOffset: Offset(1000),
+      timestamp: index,
+      recordCount: 0,
+      producer: undefined,
+      segmentFirstIndex: LogIndex(index - ((index - 1) % 3)),
+    };
+    const control = { control: "trim" as const, logStartOffset: Offset(index) };
+    return encodeFrame(stamp, encodeControl(control), 0);
+  });
+  return FrameBlock.of(frames);
+}
+
+function applierOf(offsetAfter: WriteAheadLog["offsetAfter"] = () => Offset(1000)) {
+  const log = { faulty: [] as { index: LogIndex }[], offsetAfter, segments: () => [] };
+  const captured: string[] = [];
+  const state = new LogState();
+  const checkpoints = {
+    captured: (index: LogIndex, image: StateImage) =>
+      void captured.push(`${index}: ${image.logStartOffset}`),
+  };
+  const context = testReplicaContext({ log, state });
+  return { applier: new Applier(context, checkpoints, () => undefined), log, state, captured };
+}
+
+describe("an applier", () => {
+  it("captures the state at the end of every segment that it applies", () => {
+    const { applier, captured, state } = applierOf();
+    applier.appending(trims(1, 8));
+    applier.commit(LogIndex(5), Term(1));
+    expect(captured).toEqual(["3: 3"]);
+    applier.commit(LogIndex(8), Term(1));
+    expect(captured).toEqual(["3: 3", "6: 6"]);
+    expect(state.logStartOffset).toBe(8);
+  });
+
+  // Found by the first simulation with checkpoints: one append at a time is applied before the
+  // next.
+  it("captures it when the segment ends after all of it was applied", () => {
+    const { applier, captured } = applierOf();
+    applier.appending(trims(1, 3));
+    applier.commit(LogIndex(3), Term(1));
+    expect(captured).toEqual([]);
+    applier.appending(trims(4, 4));
+    expect(captured).toEqual(["3: 3"]);
+  });
+
+  it("forgets the end of a segment that a new leader truncates", () => {
+    const { applier, captured } = applierOf();
+    applier.appending(trims(1, 5));
+    applier.truncated(LogIndex(4));
+    applier.commit(LogIndex(3), Term(1));
+    expect(captured).toEqual([]);
+  });
+
+  it("forgets what waited when a snapshot replaces it", async () => {
+    const { promise, resolve } = deferred<Offset>();
+    const { applier, state, captured } = applierOf(() => promise);
+    applier.appending(trims(1, 5));
+    applier.commit(LogIndex(5), Term(1));
+    const image = { ...state.image(), logStartOffset: Offset(40) };
+    state.install(image, { index: LogIndex(50), nextOffset: Offset(2000) });
+    applier.reset();
+    resolve(Offset(1000));
+    await promise;
+    expect(state).toMatchObject({ appliedIndex: 50, highWatermark: 2000, logStartOffset: 40 });
+    expect(captured).toEqual([]);
+  });
+});
+
+describe("an applier whose log is corrupt", () => {
+  // The frame of an entry that becomes corrupt while the node runs is still in memory.
+  it("applies an entry once that waited in memory while its bytes were corrupt", () => {
+    const { applier, log, state } = applierOf();
+    const applied: number[] = [];
+    const once = state.apply.bind(state);
+    state.apply = (control) => {
+      applied.push(control.header.index);
+      once(control);
+    };
+    applier.appending(trims(2, 2));
+    log.faulty = [{ index: LogIndex(2) }];
+    applier.commit(LogIndex(3), Term(1));
+    expect(state.appliedIndex).toBe(1);
+    log.faulty = [];
+    applier.repaired(trims(2, 2).frame(0));
+    expect(state.appliedIndex).toBe(3);
+    expect(applied).toEqual([2]);
+  });
+
+  // The log repairs from memory without asking a peer, so no answer wakes the applier.
+  it("continues when the log has repaired itself", () => {
+    const { applier, log, state } = applierOf();
+    log.faulty = [{ index: LogIndex(2) }];
+    applier.commit(LogIndex(3), Term(1));
+    expect(state.appliedIndex).toBe(1);
+    log.faulty = [];
+    applier.resume();
+    expect(state.appliedIndex).toBe(3);
+  });
+});

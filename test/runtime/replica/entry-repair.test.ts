@@ -1,0 +1,246 @@
+import { describe, expect, it } from "vitest";
+import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
+import { LogError } from "../../../src/common/errors.ts";
+import { encodeFrame, type Frame } from "../../../src/common/frame.ts";
+import type { Scheduler } from "../../../src/common/ports.ts";
+import type { RaftEvent } from "../../../src/raft/index.ts";
+import { EntryRepair } from "../../../src/runtime/replica/entry-repair.ts";
+import { Scrubber } from "../../../src/runtime/replica/scrubber.ts";
+import type { Leadership } from "../../../src/runtime/replica/leadership.ts";
+import { encodeMembers } from "../../../src/statemachine/members.ts";
+import type { FaultyEntry, SegmentStatus } from "../../../src/storage/types.ts";
+import type { FetchAnswer } from "../../../src/transport/peer-transport.ts";
+import { testReplicaContext } from "../../support/node-context.ts";
+import { turns, until } from "../../support/until.ts";
+
+const IMMEDIATE: Scheduler = {
+  after: (_delayMs, run) => {
+    const timer = setImmediate(run);
+    return () => clearImmediate(timer);
+  },
+  defer: (run) => void setImmediate(run),
+};
+
+function frameAt(index: number, text = "intact"): Frame {
+  const stamp = {
+    type: "data" as const,
+    index: LogIndex(index),
+    term: Term(2),
+    baseOffset: Offset(index),
+    segmentFirstIndex: LogIndex(1),
+    timestamp: 1,
+    recordCount: 1,
+    producer: undefined,
+  };
+  return encodeFrame(stamp, new TextEncoder().encode(text), index);
+}
+
+function faultyAt(index: number): FaultyEntry {
+  const { chain } = frameAt(index).header;
+  return { index: LogIndex(index), term: Term(2), chain, file: "0.log", position: 0 };
+}
+
+const have = (frame: Frame): FetchAnswer => ({ kind: "have", frame: frame.bytes });
+const dontHave: FetchAnswer = { kind: "dontHave", term: Term(3) };
+
+/** A log of corrupt entries, and peers that answer as the test says. */
+class Bench {
+  readonly events: RaftEvent[] = [];
+  readonly repaired: number[] = [];
+  readonly traced: string[] = [];
+  readonly repair: EntryRepair;
+  readonly leader: Leadership;
+  faulty: FaultyEntry[];
+  asked = 0;
+  /** The corrupt entry was truncated, and another one in its place is corrupt. */
+  refuses = false;
+  answer: (peer: string, index: number) => Promise<FetchAnswer>;
+
+  constructor(indexes: readonly number[], answer: Bench["answer"]) {
+    this.faulty = indexes.map(faultyAt);
+    this.answer = answer;
+    const faulty = () => this.faulty;
+    const log = {
+      get faulty() {
+        return faulty();
+      },
+      repair: (bytes: Uint8Array) => {
+        if (this.refuses) return Promise.reject(new LogError("INVALID_ARGUMENT", "another entry"));
+        const index = Number(new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(8, true));
+        this.faulty = this.faulty.filter((entry) => entry.index !== index);
+        return Promise.resolve();
+      },
+      locateEntry: () => Promise.resolve(undefined),
+      possession: () => Promise.resolve({ kind: "dontHave" as const }),
+    };
+    const context = testReplicaContext({
+      log,
+      post: (event) => void this.events.push(event),
+      transport: {
+        fetch: (peer, { index }) => {
+          this.asked++;
+          return this.answer(peer, index);
+        },
+      },
+      scheduler: IMMEDIATE,
+      directory: { hardState: { current: { currentTerm: Term(7) } } },
+      validation: { marks: { whenMarked: (_peer: string, _term: Term, run: () => void) => run() } },
+      trace: ({ event }) => void this.traced.push(event),
+    });
+    const applier = {
+      repaired: ({ header }: Frame) => void this.repaired.push(header.index),
+      resume: () => undefined,
+    };
+    this.leader = context.leader;
+    this.repair = new EntryRepair(context, applier, () => undefined);
+  }
+
+  get firstFaulty(): readonly (number | undefined)[] {
+    return this.events.flatMap((event) => (event.type === "faultyChanged" ? [event.first] : []));
+  }
+}
+
+describe("the repair of corrupt entries", () => {
+  it("writes back what any peer has, and reports to the core what is still corrupt", async () => {
+    const bench = new Bench([4, 9], (peer, index) =>
+      Promise.resolve(peer === "n3" ? have(frameAt(index)) : dontHave),
+    );
+    bench.repair.start();
+    await until(() => bench.faulty.length === 0);
+    expect(bench.repaired.toSorted((a, b) => a - b)).toEqual([4, 9]);
+    await until(() => bench.firstFaulty.at(-1) === undefined);
+    expect(bench.firstFaulty[0]).toBe(4);
+  });
+
+  it("asks a leader that it does not know yet, and reports whom the entry names", async () => {
+    const membership = { voters: ["n1", "n4"], nodes: [] };
+    const stamp = { ...frameAt(4).header, type: "config" as const, recordCount: 0 };
+    const frame = encodeFrame(stamp, encodeMembers(membership), 4);
+    const bench = new Bench([4], (peer) => Promise.resolve(peer === "n4" ? have(frame) : dontHave));
+    bench.faulty = [{ ...faultyAt(4), chain: frame.header.chain }];
+    bench.leader.update("follower", Term(3), "n4");
+    bench.repair.start();
+    await until(() => bench.repaired.length === 1);
+    const read = bench.events.find((event) => event.type === "configurationRead");
+    expect(read).toMatchObject({ index: 4, membership });
+  });
+
+  it("does not take another entry of the same index", async () => {
+    const bench = new Bench([4], () => Promise.resolve(have(frameAt(4, "something else"))));
+    bench.repair.start();
+    await until(() => bench.asked > 6);
+    expect(bench.repaired).toEqual([]);
+    expect(bench.faulty).toHaveLength(1);
+    bench.answer = () => Promise.resolve(have(frameAt(4)));
+    await until(() => bench.repaired.length === 1);
+  });
+
+  it("takes no corrupt bytes from a peer", async () => {
+    const rotten = frameAt(4);
+    rotten.bytes[rotten.bytes.length - 1] = 0;
+    const bench = new Bench([4], () => Promise.resolve(have(rotten)));
+    bench.repair.start();
+    await until(() => bench.asked > 6);
+    expect(bench.repaired).toEqual([]);
+    bench.repair.stop();
+  });
+
+  it("reports to the core which peer lacks the entry, and in which term", async () => {
+    const bench = new Bench([4], () => Promise.resolve(dontHave));
+    bench.repair.start();
+    const missing = () => bench.events.filter((event) => event.type === "entryMissing");
+    await until(() => missing().length >= 2);
+    const entry = { index: 4, term: 2 };
+    expect(missing()[0]).toEqual({ type: "entryMissing", peer: "n2", term: 3, entry });
+    expect(bench.faulty).toHaveLength(1);
+    bench.repair.stop();
+  });
+
+  it("asks again until a peer can be reached", async () => {
+    let reachable = false;
+    const bench = new Bench([4], (_peer, index) =>
+      reachable ? Promise.resolve(have(frameAt(index))) : Promise.reject(new Error("unreachable")),
+    );
+    bench.repair.start();
+    await until(() => bench.asked >= 6);
+    reachable = true;
+    await until(() => bench.repaired.length === 1);
+  });
+
+  it("asks no peer when nothing is corrupt", async () => {
+    const bench = new Bench([], () => Promise.resolve(dontHave));
+    bench.repair.start();
+    expect(bench.asked).toBe(0);
+    expect(bench.firstFaulty).toEqual([undefined]);
+  });
+
+  it("answers a peer with the term that is on its disk", async () => {
+    const bench = new Bench([], () => Promise.resolve(dontHave));
+    const request = { index: LogIndex(1), term: Term(1), chain: 0 };
+    expect(await bench.repair.answer(request)).toEqual({ kind: "dontHave", term: 7 });
+  });
+
+  // It waited a second for a peer that was still starting, although another one had answered.
+  it("does not wait for a peer that does not answer once another one has", async () => {
+    const silent = new Promise<FetchAnswer>(() => undefined);
+    const bench = new Bench([4, 9], (peer, index) =>
+      peer === "n2" ? silent : Promise.resolve(have(frameAt(index))),
+    );
+    bench.repair.start();
+    await until(() => bench.faulty.length === 0);
+  });
+
+  it("continues when the entry was truncated and another one is corrupt there", async () => {
+    const bench = new Bench([4], () => Promise.resolve(have(frameAt(4))));
+    bench.refuses = true;
+    bench.repair.start();
+    await until(() => bench.asked > 4);
+    bench.repair.stop();
+    expect(bench.traced).toEqual([]);
+  });
+});
+
+/** A scrubber whose timer fires when a test says so, over parts that record each read. */
+function scrubberOver(compactedSegments: number) {
+  const looked: string[] = [];
+  let due: (() => void) | undefined;
+  const part = (name: string) => () => {
+    looked.push(name);
+    return Promise.resolve({ bytes: 10, roundEnded: true });
+  };
+  const segments = () => Array<SegmentStatus>(compactedSegments);
+  const context = testReplicaContext({
+    log: { scrub: part("log"), faulty: [] },
+    compacted: { scrub: part("compacted"), segments },
+    scheduler: {
+      after: (_ms, run) => {
+        due = run;
+        return () => (due = undefined);
+      },
+      defer: (run) => run(),
+    },
+  });
+  const scrubber = new Scrubber(context, 1 << 20);
+  const reads = async (count: number) => {
+    for (let i = 0; i < count; i++) {
+      due?.();
+      await turns(2);
+    }
+  };
+  scrubber.start();
+  return { looked, reads };
+}
+
+describe("the scrubber", () => {
+  it("reads the log, then the compacted log, and begins again", async () => {
+    const { looked, reads } = scrubberOver(1);
+    await reads(4);
+    expect(looked).toEqual(["log", "compacted", "log", "compacted"]);
+  });
+
+  it("skips an empty compacted log", async () => {
+    const { looked, reads } = scrubberOver(0);
+    await reads(2);
+    expect(looked).toEqual(["log", "log"]);
+  });
+});

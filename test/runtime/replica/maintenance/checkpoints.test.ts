@@ -1,0 +1,89 @@
+import { describe, expect, it } from "vitest";
+import { LogIndex, Term } from "../../../../src/common/brand.ts";
+import {
+  checkpointBefore,
+  deriveImage,
+  restoreState,
+} from "../../../../src/runtime/replica/maintenance/checkpoints.ts";
+import { decodeStateImage, FIRST_ORIGIN } from "../../../../src/statemachine/log-state.ts";
+import { decodeCheckpoint } from "../../../../src/storage/snapshots/checkpoint-file.ts";
+import type { SegmentStatus } from "../../../../src/storage/types.ts";
+import { checkpointsAt, ControlLog, trimBy } from "./control-log.ts";
+
+describe("the state that a start restores", () => {
+  it("is that of the newest checkpoint, and a corrupt one is to be saved again", async () => {
+    const restored = await restoreState(
+      new ControlLog(14).store,
+      checkpointsAt([3, 9], [6]),
+      FIRST_ORIGIN,
+    );
+    expect(restored.state.logStartOffset).toBe(trimBy(9));
+    expect(restored.captured).toMatchObject([{ index: 6, image: { logStartOffset: trimBy(6) } }]);
+    expect(restored.changes.map(({ header }) => header.index)).toEqual([10, 11, 12, 13, 14]);
+  });
+
+  // Found by reading: sealed segments are not read at boot, so the replay from before a corrupt
+  // checkpoint may be the first to meet corruption. It went on without that entry: state and
+  // checkpoint lacked its word.
+  it("is that of the newest checkpoint alone when an earlier entry turns out corrupt", async () => {
+    const log = new ControlLog(14, 9);
+    const restored = await restoreState(log.store, checkpointsAt([3, 9], [6]), FIRST_ORIGIN);
+    expect(restored.state.logStartOffset).toBe(trimBy(9));
+    expect(restored.captured).toEqual([]);
+    expect(restored.changes.map(({ header }) => header.index)).toEqual([10, 11, 12, 13, 14]);
+  });
+
+  it("does not include a corrupt entry after the newest checkpoint", async () => {
+    const log = new ControlLog(14, 11);
+    const restored = await restoreState(log.store, checkpointsAt([3, 9], [6]), FIRST_ORIGIN);
+    expect(restored.captured).toMatchObject([{ index: 6 }]);
+    expect(restored.changes.map(({ header }) => header.index)).toEqual([10, 12, 13, 14]);
+    expect(restored.unread).toEqual([11]);
+  });
+});
+
+describe("the state at the end of a segment", () => {
+  it("is computed from the checkpoint before it and the controls between", async () => {
+    const image = await deriveImage(
+      new ControlLog(12).store,
+      checkpointsAt([3]),
+      FIRST_ORIGIN,
+      LogIndex(9),
+    );
+    expect(image.logStartOffset).toBe(trimBy(9));
+  });
+
+  it("is not computed while an entry between is corrupt", async () => {
+    const log = new ControlLog(12, 9);
+    const made = deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
+    await expect(made).rejects.toMatchObject({ code: "CORRUPT" });
+  });
+
+  // Found by reading: the corrupt control was passed over, was whole again before the end, and its
+  // word was missing from the checkpoint that the log then began at.
+  it("is not computed without an entry that was corrupt only for a moment", async () => {
+    const log = new ControlLog(12, 9, true);
+    const made = deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
+    await expect(made).rejects.toMatchObject({ code: "CORRUPT" });
+  });
+
+  // Found by reading: controls of the deleted segments were missing in the checkpoint of an object.
+  it("is found again for an object when segments were deleted meanwhile", async () => {
+    const log = new ControlLog(12);
+    const directory = { checkpoints: checkpointsAt([3]), identity: { current: {} } };
+    const context = { directory, log } as unknown as Parameters<typeof checkpointBefore>[0];
+    const segment = { firstIndex: LogIndex(10) } as SegmentStatus;
+    const made = checkpointBefore(context, segment);
+    log.start = { last: { index: LogIndex(6), term: Term(1) } };
+    directory.checkpoints = checkpointsAt([6]);
+    const found = decodeCheckpoint(await made);
+    const state = found.kind === "valid" ? decodeStateImage(found.checkpoint.state) : undefined;
+    expect(state?.logStartOffset).toBe(trimBy(9));
+  });
+
+  it("does not read entries after it", async () => {
+    const log = new ControlLog(12, 10);
+    const image = await deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
+    expect(image.logStartOffset).toBe(trimBy(9));
+  });
+});

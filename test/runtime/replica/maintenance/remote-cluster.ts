@@ -1,0 +1,50 @@
+import type { LogNode } from "../../../../src/runtime/node.ts";
+import { SimRemoteStore } from "../../../../src/sim/remote-store.ts";
+import type { LogSettings } from "../../../../src/statemachine/settings.ts";
+import { SmallCluster } from "./small-cluster.ts";
+
+export const REMOTE = { remoteStorageEnable: true, localRetentionBytes: 4096 };
+
+/** Three nodes with small segments, and the store that they share. */
+export class RemoteCluster extends SmallCluster {
+  readonly store: SimRemoteStore;
+  /** The stores of nodes that are configured differently. */
+  readonly others: Map<string, SimRemoteStore>;
+
+  constructor(seed: number, settings: Partial<LogSettings> = REMOTE) {
+    const stores = new Map<string, SimRemoteStore>();
+    super(seed, settings, {
+      ports: (nodeId, ports) => ({
+        ...ports,
+        remoteStore: (stores.get(nodeId) ?? stores.get("all"))?.of(nodeId),
+      }),
+    });
+    this.store = new SimRemoteStore(this.simulation.time, this.simulation.fork());
+    this.others = stores.set("all", this.store);
+  }
+
+  static async with(seed: number, settings?: Partial<LogSettings>): Promise<RemoteCluster> {
+    const cluster = new RemoteCluster(seed, settings);
+    for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
+    await cluster.leader();
+    return cluster;
+  }
+
+  /** Every node has deleted what `local.retention.bytes` does not keep. */
+  async moved(): Promise<void> {
+    await this.until("all nodes keep a small part", () =>
+      this.nodes.every((node) => this.logBytes(node) < 4096 + 2 * 2048),
+    );
+  }
+
+  /** The segments in the store, as the leader reports them. */
+  remote(): { readonly segments: readonly object[] } {
+    const [node] = this.nodes;
+    const statuses = node?.recoveredLog?.maintenance.retentionStatus() ?? [];
+    return { segments: statuses.filter(({ object }) => object !== undefined) };
+  }
+
+  async offsetsOf(node: LogNode): Promise<readonly number[]> {
+    return (await this.records(node)).map(({ offset }) => offset);
+  }
+}

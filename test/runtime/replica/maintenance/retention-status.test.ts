@@ -1,0 +1,102 @@
+import { describe, expect, it } from "vitest";
+import { LogIndex, Offset } from "../../../../src/common/brand.ts";
+import {
+  type RetentionStatusInput,
+  retentionStatusOf,
+} from "../../../../src/runtime/replica/maintenance/retention-status.ts";
+import { SEGMENT_REASONS } from "../../../../src/runtime/replica/maintenance/maintenance-api.ts";
+import { inputOf, MINUTE_MS, NOW_MS, segmentsOf, settingsOf } from "./segments.ts";
+
+function told(changes: Partial<RetentionStatusInput>): readonly string[] {
+  return retentionStatusOf({ ...inputOf(changes), pinnedFrom: changes.pinnedFrom }).map(
+    ({ segment, reason, explanation }) => `${segment.file} ${reason}: ${explanation}`,
+  );
+}
+
+const mark = (index: number) => ({ index: LogIndex(index), timestamp: NOW_MS });
+
+describe("the retention status of a segment", () => {
+  it("names the missing limits, without any", () => {
+    expect(told({ segments: segmentsOf(2) })).toEqual([
+      "0.log retained: neither retention.ms nor retention.bytes is set",
+      "1.log active: takes appends; 1000 B of 1000 B",
+    ]);
+  });
+
+  it("names the distance to the limits", () => {
+    const settings = settingsOf({ retentionBytes: 4500, retentionMs: 600_000 });
+    expect(told({ settings })[1]).toBe(
+      "1.log retained: retention.bytes keeps 4.4 KiB, 2.9 KiB are newer; " +
+        "retention.ms keeps 10m, its newest record is 2m old",
+    );
+  });
+
+  it.each([
+    { retentionBytes: 1 << 30 },
+    { retentionBytes: 1 },
+    { cleanupPolicy: "compact" },
+  ] as const)("looks at each segment a fixed number of times with %j", (settings) => {
+    let looks = 0;
+    const counting = { get: (...read: [object, string]) => (looks++, Reflect.get(...read)) };
+    const segments = segmentsOf(500).map((segment) => new Proxy<typeof segment>(segment, counting));
+    expect(told({ segments, settings: settingsOf(settings) })).toHaveLength(500);
+    expect(looks / 500).toBeLessThan(50);
+  });
+
+  it("says that it is deleted next, for a limit, for a trim, or because it is compacted", () => {
+    const byBytes = told({ settings: settingsOf({ retentionBytes: 4000 }) });
+    expect(byBytes[0]).toBe("0.log goes next: retention.bytes no longer keeps it");
+    expect(told({ logStartOffset: Offset(10), snapshot: mark(10) })[0]).toBe(
+      "0.log goes next: it is below the log start",
+    );
+    expect(told({ compactedTo: LogIndex(10), snapshot: mark(10) })[0]).toBe(
+      "0.log goes next: it is compacted",
+    );
+  });
+
+  it("says that it is held back for a follower, or pinned by a transfer", () => {
+    const settings = settingsOf({ retentionBytes: 4000 });
+    const followers = [{ peer: "n3", matchIndex: LogIndex(5), live: true }];
+    expect(told({ settings, followers })[0]).toBe(
+      "0.log held back for a follower: n3 does not have it yet; 7.8 KiB wait at most",
+    );
+    const pinnedFrom = LogIndex(1);
+    expect(told({ logStartOffset: Offset(10), snapshot: mark(10), pinnedFrom })[0]).toBe(
+      "0.log pinned by a transfer: it is being sent to a follower",
+    );
+  });
+
+  it("says that it waits for its seal, for a snapshot, or for a compaction", () => {
+    const settings = settingsOf({ cleanupPolicy: "compact" });
+    const lines = told({ settings, snapshot: mark(10), appliedIndex: LogIndex(35) });
+    expect(lines.slice(0, 4)).toEqual([
+      "0.log waits for compaction: snapshot 10 covers it",
+      "1.log no snapshot covers it: a snapshot is taken at 20 MiB or after 1h; " +
+        "3.9 KiB since the last one",
+      expect.stringContaining("2.log no snapshot covers it"),
+      "3.log not sealed yet: its entries are not committed, applied and sealed here yet",
+    ]);
+  });
+
+  it("comes from a closed list, compacted segments first", () => {
+    const compacted = segmentsOf(3).slice(0, 1);
+    const segments = segmentsOf(3).slice(1);
+    const statuses = retentionStatusOf({
+      ...inputOf({ compacted, segments, compactedTo: LogIndex(10), snapshot: mark(10) }),
+      settings: settingsOf({ cleanupPolicy: "compact" }),
+      pinnedFrom: undefined,
+    });
+    expect(statuses[0]).toMatchObject({ reason: "compacted", segment: compacted[0] });
+    for (const { reason } of statuses) expect(SEGMENT_REASONS).toContain(reason);
+  });
+
+  it("includes the time at which it expires by age", () => {
+    const settings = settingsOf({ retentionMs: 600_000 });
+    const [oldest, ...others] = retentionStatusOf({
+      ...inputOf({ settings }),
+      pinnedFrom: undefined,
+    });
+    expect(oldest?.goesAtWallMs).toBe(NOW_MS - 3 * MINUTE_MS + 600_000);
+    expect(others.at(-1)?.goesAtWallMs).toBeUndefined();
+  });
+});

@@ -1,0 +1,105 @@
+import { describe, expect, it } from "vitest";
+import type { LogNode } from "../../../../src/runtime/node.ts";
+import type { LogSettings } from "../../../../src/statemachine/settings.ts";
+import { SmallCluster } from "./small-cluster.ts";
+
+const DAY_MS = 86_400_000;
+
+/** A cluster all of whose clocks go wrong, and right again. */
+class Clocks extends SmallCluster {
+  static override async started(seed: number, settings: Partial<LogSettings>): Promise<Clocks> {
+    const clocks = new Clocks(seed, settings);
+    for (const host of clocks.simulation.hosts) {
+      host.wallSkewMs = 30 * DAY_MS;
+      clocks.simulation.start(host);
+    }
+    await clocks.leader();
+    return clocks;
+  }
+
+  get today(): number {
+    return this.simulation.time.clock(() => 0).wallMs();
+  }
+
+  correct(): void {
+    for (const host of this.simulation.hosts) host.wallSkewMs = 0;
+  }
+
+  async stampOf(offset: number): Promise<number> {
+    const node = await this.leader();
+    return (await this.result(node.log().reader.locate(offset as never))).timestamp;
+  }
+
+  async offsetAt(node: LogNode, timestamp: number): Promise<number> {
+    return this.result(node.log().reader.offsetAtTime(timestamp));
+  }
+
+  periods(): number {
+    const started = this.simulation.trace.filter(({ event }) => event === "period.started");
+    return new Set(started.map(({ facts }) => facts["index"])).size;
+  }
+}
+
+describe("a log whose clocks were 30 days ahead", () => {
+  it("has right timestamps soon after their correction, and can be searched by them", async () => {
+    const clocks = await Clocks.started(21, {});
+    await clocks.append("ahead", "0");
+    expect((await clocks.stampOf(0)) - clocks.today).toBeGreaterThan(29 * DAY_MS);
+    clocks.correct();
+    await clocks.append("not yet", "1");
+    await clocks.until("a period starts", () => clocks.periods() === 1, 15_000);
+    const since = clocks.today;
+    await clocks.simulation.runFor(1000);
+    await clocks.append("right", "2");
+    expect(Math.abs((await clocks.stampOf(2)) - clocks.today)).toBeLessThan(1000);
+    await clocks.agreed();
+    for (const node of clocks.nodes) {
+      expect(await clocks.offsetAt(node, since)).toBe(2);
+      expect(await clocks.offsetAt(node, clocks.today + 1000)).toBe(3);
+      expect(await clocks.offsetAt(node, (await clocks.stampOf(1)) - 5)).toBe(1);
+      expect(await clocks.offsetAt(node, 0)).toBe(0);
+    }
+  });
+
+  it("deletes records by their age since then, also after a restart of all nodes", async () => {
+    const clocks = await Clocks.started(22, { retentionMs: 30_000, segmentMs: 5000 });
+    await clocks.fill(12);
+    for (const host of clocks.simulation.running) clocks.simulation.kill(host);
+    clocks.correct();
+    for (const host of clocks.simulation.hosts) clocks.simulation.start(host);
+    await clocks.until("a period starts", () => clocks.periods() === 1, 30_000);
+    await clocks.simulation.runFor(25_000);
+    expect(clocks.starts).toEqual([0, 0, 0]);
+    for (const host of clocks.simulation.running) clocks.simulation.kill(host);
+    for (const host of clocks.simulation.hosts) clocks.simulation.start(host);
+    await clocks.leader();
+    await clocks.until("all are gone", () => clocks.starts.every((start) => start === 12), 15_000);
+    expect(clocks.periods()).toBe(1);
+  });
+
+  it("is compacted into files of one period each, and can still be searched by time", async () => {
+    const clocks = await Clocks.started(23, {
+      cleanupPolicy: "compact",
+      snapshotMaxIntervalMs: 2000,
+      minCleanableDirtyRatio: 0,
+    });
+    await clocks.fill(12, 100);
+    clocks.correct();
+    await clocks.until("a period starts", () => clocks.periods() === 1, 15_000);
+    const since = clocks.today;
+    await clocks.simulation.runFor(1000);
+    await clocks.fill(24, 10);
+    const compactedAll = (node: LogNode) =>
+      (node.status().segments[0]?.baseOffset ?? 0) > 20 &&
+      node.log().maintenance.snapshots().index > 0;
+    await clocks.until("all have compacted", () => clocks.nodes.every(compactedAll));
+    for (const node of clocks.nodes) {
+      const files = node
+        .log()
+        .maintenance.retentionStatus()
+        .map(({ segment }) => segment);
+      expect(files.every((file) => file.firstTimestamp <= file.lastTimestamp)).toBe(true);
+      expect(await clocks.offsetAt(node, since)).toBeGreaterThanOrEqual(12);
+    }
+  });
+});

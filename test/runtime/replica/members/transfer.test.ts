@@ -1,0 +1,111 @@
+import { describe, expect, it } from "vitest";
+import { LogIndex, Term } from "../../../../src/common/brand.ts";
+import { LogError } from "../../../../src/common/errors.ts";
+import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
+import type { ProposalQueue } from "../../../../src/runtime/replica/appends/proposals.ts";
+import {
+  LeadershipTransfer,
+  SlowDiskWatch,
+} from "../../../../src/runtime/replica/members/transfer.ts";
+import { encodeRecordBatch } from "../../../../src/wire/record-batch.ts";
+import { testReplicaContext } from "../../../support/node-context.ts";
+import { SmallCluster } from "../maintenance/small-cluster.ts";
+
+const RECORD = { key: undefined, value: Buffer.from("value"), headers: [] };
+
+describe("a leadership transfer", () => {
+  it("leaves no append with an unknown outcome, and the new leader takes more", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const old = await cluster.leader();
+    const payload = encodeRecordBatch([RECORD]);
+    const outcomes: (AppendAck | LogError)[] = [];
+    const append = () =>
+      old
+        .log()
+        .proposals.append({ payload, recordCount: 1, producer: undefined }, (said) =>
+          outcomes.push(said),
+        );
+    for (let i = 0; i < 5; i++) append();
+    const moved = old.log().transfer.request();
+    for (let i = 0; i < 5; i++) append();
+    const { leaderId } = await cluster.result(moved);
+    expect(leaderId).not.toBe(old.nodeId);
+    expect(outcomes).toHaveLength(10);
+    const failed = outcomes.filter((said) => said instanceof LogError);
+    expect(failed.map(({ outcome }) => outcome)).not.toContain("unknown");
+    expect((await cluster.leader()).nodeId).toBe(leaderId);
+    expect(await cluster.append("k", "v")).toMatchObject({ term: 2 });
+  });
+
+  it("to a node that is down fails, and appends that waited are acknowledged", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const leader = await cluster.leader();
+    const { nodeId } = await cluster.follower();
+    cluster.simulation.kill(cluster.host(nodeId));
+    const moved = leader.log().transfer.request(nodeId);
+    const appended = cluster.append("k", "v");
+    await expect(cluster.result(moved)).rejects.toMatchObject({ code: "ABORTED" });
+    expect(await appended).toMatchObject({ term: 1 });
+  });
+
+  it("begins by itself when the leader's disk is much slower than the others", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const slow = await cluster.leader();
+    const { disk } = cluster.host(slow.nodeId);
+    disk.fault({ operation: "sync", effect: "slow", delayMs: 80, times: Infinity });
+    for (let i = 0; i < 10_000 && (await cluster.leader()) === slow; i++) {
+      await cluster.append("k", `${i}`);
+      await cluster.simulation.runFor(20);
+    }
+    expect((await cluster.leader()).nodeId).not.toBe(slow.nodeId);
+    expect(slow.trace().map(({ event }) => event)).toContain("disk.slow");
+  });
+});
+
+describe("the watch over a leader's disk", () => {
+  /** Entries that reach this disk `lateMs` after a majority has them, one every 100 ms. */
+  function watched(watch: SlowDiskWatch, entries: number, lateMs: number, from = 0): boolean {
+    let isSlow = false;
+    for (let i = from + 1; i <= from + entries; i++) {
+      watch.applied(LogIndex(i), i * 100);
+      isSlow ||= watch.persisted(LogIndex(i), i * 100 + lateMs);
+    }
+    return isSlow;
+  }
+
+  it("reports a disk that is late every time for ten seconds, and no other", () => {
+    expect(watched(new SlowDiskWatch(), 110, 80)).toBe(true);
+    expect(watched(new SlowDiskWatch(), 90, 80)).toBe(false);
+    expect(watched(new SlowDiskWatch(), 1000, 10)).toBe(false);
+    const recovered = new SlowDiskWatch();
+    expect(watched(recovered, 90, 80)).toBe(false);
+    expect(watched(recovered, 1, 0, 90)).toBe(false);
+    expect(watched(recovered, 90, 80, 91)).toBe(false);
+  });
+});
+
+/** `n1`, which leads term 3 and hands over. */
+function bench() {
+  const context = testReplicaContext();
+  const { leader } = context;
+  const appends = { paused: false };
+  const proposals: Pick<ProposalQueue, "pause" | "resume"> = {
+    pause: () => void (appends.paused = true),
+    resume: () => void (appends.paused = false),
+  };
+  const transfer = new LeadershipTransfer(context, proposals as ProposalQueue);
+  leader.onChange(() => transfer.leaderChanged());
+  leader.update("leader", Term(3), "n1");
+  return { leader, appends, done: transfer.request("n2") };
+}
+
+describe("a leadership transfer that another node could not take", () => {
+  it("ends when this node wins the next election instead, and appends go on", async () => {
+    const { leader, appends, done } = bench();
+    leader.update("follower", Term(4), undefined);
+    leader.update("candidate", Term(5), undefined);
+    leader.update("leader", Term(5), "n1");
+    expect(appends.paused).toBe(false);
+    await expect(done).rejects.toThrow("n1 still leads: it was elected again");
+  });
+});

@@ -1,0 +1,257 @@
+import { describe, expect, it } from "vitest";
+import { LogIndex, Offset, Term } from "../../../../src/common/brand.ts";
+import { LogError } from "../../../../src/common/errors.ts";
+import { deferred } from "../../../../src/common/promises.ts";
+import type { RaftEvent } from "../../../../src/raft/index.ts";
+import { TransferPins } from "../../../../src/runtime/replica/maintenance/transfer-pins.ts";
+import { SnapshotSender } from "../../../../src/runtime/replica/snapshots/sender.ts";
+import { type ExportedFile, fileInMemory } from "../../../../src/storage/compaction/types.ts";
+import { encodeCheckpoint } from "../../../../src/storage/snapshots/checkpoint-file.ts";
+import type { SnapshotSource } from "../../../../src/transport/peer-transport.ts";
+import { testReplicaContext } from "../../../support/node-context.ts";
+import { until } from "../../../support/until.ts";
+import { someCheckpoint } from "./some-checkpoint.ts";
+
+interface Transfer {
+  readonly to: string;
+  readonly source: SnapshotSource;
+  readonly signal: AbortSignal;
+  readonly end: (error?: Error) => void;
+}
+
+const readCheckpoint = () => Promise.resolve(encodeCheckpoint(someCheckpoint(6)));
+
+/** Node n1, whose log starts after entry 6, with a compacted log of `files` up to there. */
+function bench(readFile = readCheckpoint, files: readonly ExportedFile[] = []) {
+  const posted: RaftEvent[] = [];
+  const traced: string[] = [];
+  const failed: unknown[] = [];
+  const transfers: Transfer[] = [];
+  const pins = new TransferPins(() => 1 << 20);
+  const seen = { released: 0, repairs: 0 };
+  const raft = { currentTerm: Term(4), leaderId: "n2" as string | undefined };
+  const release = () => Promise.resolve(void seen.released++);
+  const context = testReplicaContext({
+    transport: {
+      installSnapshot: (to, source, signal) => {
+        const { promise, resolve, reject } = deferred<void>();
+        const end = (error?: Error) => (error === undefined ? resolve() : reject(error));
+        signal.addEventListener("abort", () => end(new LogError("ABORTED", "given up")));
+        transfers.push({ to, source, signal, end });
+        return promise;
+      },
+    },
+    trace: ({ event }) => void traced.push(event),
+    fail: (thrown) => void failed.push(thrown),
+    post: (event) => void posted.push(event),
+    raft,
+    log: { start: someCheckpoint(6).start },
+    directory: { checkpoints: { readFile } },
+    compacted: {
+      upTo: { index: LogIndex(6), nextOffset: Offset(60) },
+      exportFiles: () => Promise.resolve({ index: LogIndex(6), files, release }),
+    },
+  });
+  const sender = new SnapshotSender(context, pins, { repairIfCorrupt: () => void seen.repairs++ });
+  const requested = (from: string, index: number, times = 1) => {
+    for (let i = 0; i < times; i++) sender.requested(from, LogIndex(index));
+  };
+  return { sender, posted, traced, failed, transfers, pins, seen, raft, requested };
+}
+
+async function whole(source: SnapshotSource, maxBytes: number): Promise<Buffer> {
+  const pieces: Uint8Array[] = [];
+  for (let at = 0; at < source.offer.totalBytes; ) {
+    const piece = await source.read(at, maxBytes);
+    expect(piece.length).toBeGreaterThan(0);
+    expect(piece.length).toBeLessThanOrEqual(maxBytes);
+    pieces.push(piece);
+    at += piece.length;
+  }
+  return Buffer.concat(pieces);
+}
+
+describe("the snapshot sender", () => {
+  it("pins the log during a transfer, and posts the last entry when it is complete", async () => {
+    const { sender, pins, transfers, posted, traced, seen } = bench();
+    sender.send({ to: "n2", term: Term(4) });
+    expect(pins.pinnedFrom).toBe(7);
+    await until(() => transfers.length === 1);
+    const { source, to, end } = transfers[0] as Transfer;
+    expect(to).toBe("n2");
+    expect(source.offer).toMatchObject({ term: 4, leaderId: "n1", last: { index: 6, term: 2 } });
+    source.progressed(5);
+    const { totalBytes } = source.offer;
+    expect(sender.transfers()).toEqual([
+      { peer: "n2", direction: "sending", bytes: 5, totalBytes },
+    ]);
+    expect(seen.released).toBe(0);
+    end();
+    await until(() => posted.length === 1);
+    const last = { index: 6, term: 2 };
+    expect(posted).toEqual([{ type: "snapshotSent", to: "n2", term: 4, last }]);
+    expect(traced).toEqual(["snapshot.sending", "snapshot.sent"]);
+    expect(seen.released).toBe(1);
+    expect(pins.pinnedFrom).toBeUndefined();
+    expect(sender.transfers()).toEqual([]);
+  });
+
+  it("reads the same bytes in pieces of any size", async () => {
+    const files = ["", "bytes of b", "c".repeat(99)].map((text, at) =>
+      fileInMemory(`${at}`, Buffer.from(text)),
+    );
+    const { sender, transfers } = bench(readCheckpoint, files);
+    sender.send({ to: "n2", term: Term(4) });
+    await until(() => transfers.length === 1);
+    const { source } = transfers[0] as Transfer;
+    const bytes = await whole(source, 1 << 20);
+    for (const size of [1, 7, 100]) expect((await whole(source, size)).equals(bytes)).toBe(true);
+    expect(bytes.length).toBe(source.offer.totalBytes);
+  });
+
+  it("posts no last entry when a transfer fails", async () => {
+    const { sender, transfers, posted, traced, seen } = bench();
+    sender.send({ to: "n2", term: Term(4) });
+    await until(() => transfers.length === 1);
+    transfers[0]?.end(new LogError("UNAVAILABLE", "the stream broke"));
+    await until(() => posted.length === 1);
+    expect(posted).toEqual([{ type: "snapshotSent", to: "n2", term: 4, last: undefined }]);
+    expect(traced).toEqual(["snapshot.sending", "snapshot.refused"]);
+    expect(seen.released).toBe(1);
+  });
+
+  it("posts no last entry and starts a repair when its files are corrupt", async () => {
+    const corrupt = () => Promise.reject(new LogError("CORRUPT", "6.checkpoint is corrupt"));
+    const { sender, posted, failed, pins, seen } = bench(corrupt);
+    sender.send({ to: "n2", term: Term(4) });
+    await until(() => posted.length === 1);
+    expect(posted).toEqual([{ type: "snapshotSent", to: "n2", term: 4, last: undefined }]);
+    expect(seen).toEqual({ released: 1, repairs: 1 });
+    expect(failed).toEqual([]);
+    expect(pins.pinnedFrom).toBeUndefined();
+  });
+
+  it("aborts all transfers when the node no longer leads", async () => {
+    const { sender, transfers, posted } = bench();
+    sender.send({ to: "n2", term: Term(4) });
+    sender.send({ to: "n3", term: Term(4) });
+    await until(() => transfers.length === 2);
+    sender.abort();
+    await until(() => posted.length === 2);
+    expect(transfers.every(({ signal }) => signal.aborted)).toBe(true);
+  });
+
+  it("aborts a transfer when the follower needs one in a newer term", async () => {
+    const { sender, transfers, posted } = bench();
+    sender.send({ to: "n2", term: Term(4) });
+    await until(() => transfers.length === 1);
+    sender.send({ to: "n2", term: Term(6) });
+    await until(() => transfers.length === 2);
+    transfers[1]?.end();
+    await until(() => posted.length === 2);
+    expect(posted).toEqual([
+      { type: "snapshotSent", to: "n2", term: 4, last: undefined },
+      { type: "snapshotSent", to: "n2", term: 6, last: { index: 6, term: 2 } },
+    ]);
+  });
+
+  it("ends the node when its disk fails", async () => {
+    const { sender, posted, failed } = bench(() => Promise.reject(new Error("EIO")));
+    sender.send({ to: "n2", term: Term(4) });
+    await until(() => failed.length === 1);
+    expect(posted).toEqual([]);
+  });
+});
+
+describe("a leader that requests an entry which this node no longer has", () => {
+  it("gets a snapshot at its third request, because another node may have the entry", async () => {
+    const { requested, transfers, sender, posted } = bench();
+    requested("n2", 6, 2);
+    expect(sender.transfers()).toEqual([]);
+    requested("n2", 6);
+    await until(() => transfers.length === 1);
+    expect(transfers[0]).toMatchObject({
+      to: "n2",
+      source: { offer: { term: 4, leaderId: "n2" } },
+    });
+    transfers[0]?.end();
+    await until(() => sender.transfers().length === 0);
+    expect(posted).toEqual([]);
+  });
+
+  it("gets another one only when the transfer has ended", async () => {
+    const { requested, transfers, sender } = bench();
+    requested("n2", 5, 6);
+    await until(() => transfers.length === 1);
+    transfers[0]?.end(new LogError("ABORTED", "its term is over"));
+    await until(() => sender.transfers().length === 0);
+    requested("n2", 5, 3);
+    await until(() => transfers.length === 2);
+  });
+
+  it("gets none before it has requested one and the same entry three times", () => {
+    const { requested, sender } = bench();
+    for (const index of [4, 5, 6, 4, 5, 6]) requested("n2", index);
+    expect(sender.transfers()).toEqual([]);
+    requested("n2", 4);
+    expect(sender.transfers()).toHaveLength(1);
+  });
+
+  it("gets none for an entry of this log, and a node that does not lead gets none at all", () => {
+    const { requested, sender, raft } = bench();
+    requested("n2", 7, 9);
+    requested("n3", 5, 9);
+    raft.leaderId = undefined;
+    requested("n2", 5, 9);
+    expect(sender.transfers()).toEqual([]);
+  });
+
+  it("does not profit from the requests of the leader before it", () => {
+    const { requested, sender, raft } = bench();
+    requested("n2", 5, 2);
+    raft.leaderId = "n3";
+    requested("n3", 5, 2);
+    expect(sender.transfers()).toEqual([]);
+    requested("n3", 5);
+    expect(sender.transfers()).toMatchObject([{ peer: "n3" }]);
+  });
+});
+
+describe("transfer pins", () => {
+  const bytes = (upTo: number) => (from: LogIndex) => 10 * (upTo - from + 1);
+
+  it("hold the log back at the lowest of them, until they are released", () => {
+    const pins = new TransferPins(() => 1000);
+    expect(pins.pinnedFrom).toBeUndefined();
+    const release = pins.pin(LogIndex(5));
+    const other = pins.pin(LogIndex(8));
+    expect(pins.pinnedFrom).toBe(6);
+    expect(pins.allowed(LogIndex(20), bytes(20))).toBe(5);
+    expect(pins.allowed(LogIndex(4), bytes(4))).toBe(4);
+    release();
+    release();
+    expect(pins.allowed(LogIndex(20), bytes(20))).toBe(8);
+    other();
+    expect(pins.pinnedFrom).toBeUndefined();
+    expect(pins.allowed(LogIndex(20), bytes(20))).toBe(20);
+  });
+
+  it("end for good when they keep more than the maximum", () => {
+    const pins = new TransferPins(() => 100);
+    pins.pin(LogIndex(5));
+    expect(pins.allowed(LogIndex(15), bytes(15))).toBe(5);
+    expect(pins.allowed(LogIndex(16), bytes(16))).toBe(16);
+    expect(pins.allowed(LogIndex(15), bytes(15))).toBe(15);
+    expect(pins.pinnedFrom).toBeUndefined();
+  });
+
+  it("follow a maximum that changes", () => {
+    let maxBytes = 100;
+    const pins = new TransferPins(() => maxBytes);
+    pins.pin(LogIndex(5));
+    maxBytes = 110;
+    expect(pins.allowed(LogIndex(16), bytes(16))).toBe(5);
+    maxBytes = 50;
+    expect(pins.allowed(LogIndex(15), bytes(15))).toBe(15);
+  });
+});

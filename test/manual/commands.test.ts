@@ -61,7 +61,9 @@ async function follow(pages: readonly string[]): Promise<string> {
   });
   writeFileSync(join(folder, "Procfile"), lines.join(""));
 
-  const script = withFreePorts(pages.flatMap(runnableBlocks).join(""));
+  const script = withFreePorts(pages.flatMap(runnableBlocks).join(""))
+    // It warns with 5 if the disk of this machine is nearly full.
+    .replace(/^balsa check /m, "balsa check || [ $? = 5 ] ");
   const outputFile = join(folder, "output");
   const output = openSync(outputFile, "a");
   const shell = spawn("bash", ["-exc", script], {
@@ -92,6 +94,9 @@ describe("the commands of the manual", () => {
   it("lead from an empty folder to replaced members and a compacted log", async () => {
     const printed = await follow(PLAIN);
     expect(printed).toMatch(/^hello, raft\n42$/m);
+    // `curl` also ends with 0 when a request is refused.
+    expect(printed.match(/\{"records":\d+,"firstOffset"/g)).toHaveLength(3);
+    expect(printed).toContain('"key":"o-1","value":"42"');
     expect(printed).toMatch(/^n1 +voter .*\nn2 +voter .*\nn4 +voter /m);
     expect(printed).toMatch(/^http:\/\/10\.0\.0\.7$/m);
     expect(printed).toContain('"type":"log_append_ok"');

@@ -345,6 +345,7 @@ export class ProposalQueue {
   /** @returns whether there was room for it */
   #gather(append: ProposedEntry): boolean {
     if (!this.#queue.gather(append)) return false;
+    // Appends wait for the end of the turn, so that they share a sync.
     if (this.#queue.gathered === 1) this.#context.scheduler.defer(() => this.#flush());
     return true;
   }

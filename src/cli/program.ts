@@ -92,12 +92,15 @@ function commandModule(
     command: name,
     aliases: alias ?? [],
     describe: summary,
-    async builder(parser) {
+    async builder(parser, wantsHelp?: boolean) {
       requireSupportedSystem(path.join(" "));
       const command = await load();
       Object.assign(line, { path, reached: command });
-      describeCommand(declareFlags(parser.version(false), command), path, summary, command);
+      declareFlags(parser.version(false), command);
       if (words[0] === COMPLETE) return parser;
+      if (wantsHelp) describeCommand(parser, path, summary, command);
+      // yargs lays out the help at every run, which for many flags takes longer than the action.
+      else for (const flag of Object.keys(command.flags)) parser.hide(flag);
       // yargs takes a last word `help` for the flag. Here it is a value: `balsa append help`.
       if (words.includes("help") && !words.includes("--help") && !words.includes("-h"))
         parser.help(false);

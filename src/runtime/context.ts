@@ -15,7 +15,7 @@ import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
 import type { EmbeddedState } from "./replica/embedded-state.ts";
-import { Tracer } from "./tracer.ts";
+import type { Tracer } from "./tracer.ts";
 
 /** The options of one node; `config.ts` reads them from file, environment and flags. */
 export interface NodeOptions {

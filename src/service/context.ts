@@ -5,7 +5,7 @@ import type { Counter, NodeMetrics, Series } from "../runtime/metrics/metrics.ts
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { ServerCall } from "../wire/call-port.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
-import { MemberStatusClient } from "./member-status.ts";
+import type { MemberStatusClient } from "./member-status.ts";
 
 /** What all handlers share. */
 export interface ServiceContext {

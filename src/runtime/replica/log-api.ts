@@ -1,4 +1,5 @@
-import { LogIndex, type Offset } from "../../common/brand.ts";
+import type { LogIndex } from "../../common/brand.ts";
+import { type Offset } from "../../common/brand.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { LogTerms } from "../../raft/types.ts";
 import type { FilePiece, FileWanted } from "../../transport/peer-transport.ts";

@@ -1,5 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
-import { FatalError } from "../../common/errors.ts";
+import type { FatalError } from "../../common/errors.ts";
 import type { Random } from "../../common/ports.ts";
 import { type DataDirectory, openDataDirectory } from "../../storage/data-directory.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";

@@ -1,4 +1,5 @@
-import { type NodeId, Offset, Term } from "../../common/brand.ts";
+import type { Offset, Term } from "../../common/brand.ts";
+import { type NodeId } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import { encodeControl } from "../../statemachine/control.ts";

@@ -68,14 +68,14 @@ describe("the gauges of a replica", () => {
 describe("the gauges of a node", () => {
   it("show the free space once it is known", () => {
     const metrics = new NodeMetrics();
-    let freeBytes: number | undefined;
+    const disk: { freeBytes?: number } = {};
     addNodeGauges(
       metrics,
       () => ({ uptimeMs: 1500, waiting: "starting" }),
-      () => freeBytes,
+      () => disk.freeBytes,
     );
     expect(valuesOf(metrics)).toEqual({ balsa_uptime_seconds: 1.5, balsa_node_waiting: 1 });
-    freeBytes = 1e9;
+    disk.freeBytes = 1e9;
     expect(valuesOf(metrics)).toMatchObject({ balsa_disk_free_bytes: 1e9 });
   });
 });

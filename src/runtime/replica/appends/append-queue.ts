@@ -1,6 +1,6 @@
 import { countHolding } from "../../../common/binary-search.ts";
 import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
-import { LogError } from "../../../common/errors.ts";
+import type { LogError } from "../../../common/errors.ts";
 import type { ProposedEntry } from "../replica-context.ts";
 import type { Settle } from "./append-api.ts";
 

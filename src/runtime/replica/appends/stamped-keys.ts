@@ -1,5 +1,5 @@
 import type { Offset } from "../../../common/brand.ts";
-import { LogError } from "../../../common/errors.ts";
+import type { LogError } from "../../../common/errors.ts";
 import { splitBatch } from "../../../wire/record-batch.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
 import type { NewestRecord } from "../reads/read-api.ts";

@@ -1,4 +1,5 @@
-import { LogIndex, type Offset } from "../../../common/brand.ts";
+import type { LogIndex } from "../../../common/brand.ts";
+import { type Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
@@ -11,7 +12,7 @@ import { Checkpointer, deriveImage, originOf, termAt } from "./checkpoints.ts";
 import { Compressor } from "./compressor.ts";
 import type { RemoteTier } from "./remote-tier.ts";
 import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
-import { TransferPins } from "./transfer-pins.ts";
+import type { TransferPins } from "./transfer-pins.ts";
 import { countCovered } from "./truncation.ts";
 
 /** Length of a window of the strategy `time-window`. */

@@ -1,4 +1,5 @@
-import { LogIndex, type Offset, type Term } from "../../../common/brand.ts";
+import type { LogIndex } from "../../../common/brand.ts";
+import { type Offset, type Term } from "../../../common/brand.ts";
 import type { LookupStep } from "../../../common/scene.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 

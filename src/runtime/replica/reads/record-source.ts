@@ -4,7 +4,7 @@ import { timeText } from "../../../common/event-text.ts";
 import type { TimePeriod } from "../../../common/time-period.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
-import { LookupTrail } from "../../../storage/lookup-trail.ts";
+import type { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 import type { ReplicaContext } from "../replica-context.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../src/common/ports.ts";
-import type { SegmentRetention } from "../../../../src/runtime/replica/maintenance/maintenance-api.ts";
+import type * as api from "../../../../src/runtime/replica/maintenance/maintenance-api.ts";
 import { Rescue } from "../../../../src/runtime/rescue/rescue.ts";
 import { SimDisk } from "../../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../../src/sim/host.ts";
@@ -110,7 +110,7 @@ describe("a log whose old part is in the remote storage", () => {
     await cluster.until("all others are copied", () => ownObjects().length > before.length);
     cluster.store.objects.set(first, lost);
     expect(await cluster.offsetsOf(node)).toEqual(upTo(160));
-    const copied = ({ segment }: SegmentRetention) =>
+    const copied = ({ segment }: api.SegmentRetention) =>
       segment.state !== "remote" || segment.file.startsWith(newId);
     // It is tried again after ten minutes, or by the next process.
     cluster.simulation.kill(n1);

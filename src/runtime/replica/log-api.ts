@@ -1,5 +1,4 @@
-import type { LogIndex } from "../../common/brand.ts";
-import { type Offset } from "../../common/brand.ts";
+import type { LogIndex, Offset } from "../../common/brand.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { LogTerms } from "../../raft/types.ts";
 import type { FilePiece, FileWanted } from "../../transport/peer-transport.ts";

@@ -1,5 +1,4 @@
-import type { Offset, Term } from "../../common/brand.ts";
-import { type NodeId } from "../../common/brand.ts";
+import type { NodeId, Offset, Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import { encodeControl } from "../../statemachine/control.ts";

@@ -1,5 +1,4 @@
-import type { LogIndex } from "../../../common/brand.ts";
-import { type Offset, type Term } from "../../../common/brand.ts";
+import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
 import type { ProducerStamp } from "../../../common/frame.ts";
 import type { Cursor, CursorKind } from "../../../statemachine/cursors.ts";

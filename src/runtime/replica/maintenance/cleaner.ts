@@ -1,5 +1,4 @@
-import type { LogIndex } from "../../../common/brand.ts";
-import { type Offset } from "../../../common/brand.ts";
+import type { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";

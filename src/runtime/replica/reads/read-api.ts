@@ -1,5 +1,4 @@
-import type { LogIndex } from "../../../common/brand.ts";
-import { type Offset, type Term } from "../../../common/brand.ts";
+import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
 import type { LookupStep } from "../../../common/scene.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 

@@ -62,6 +62,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/embedding/test-programs.test.ts",
   "test/examples/embedding.test.ts",
   "test/examples/examples.test.ts",
+  "test/labs/labs.test.ts",
   "test/maelstrom/faults.test.ts",
   "test/maelstrom/lies.test.ts",
   "test/maelstrom/protocol.test.ts",

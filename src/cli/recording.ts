@@ -44,7 +44,7 @@ export async function openRecording(file: string): Promise<OpenedRecording> {
   );
 }
 
-function sceneSource(scene: readonly (SceneHead | SceneRecord)[]): ViewSource {
+export function sceneSource(scene: readonly (SceneHead | SceneRecord)[]): ViewSource {
   const lines = () => Readable.from(scene.map((record) => `${JSON.stringify(record)}\n`));
   return { scene: async () => lines() };
 }

@@ -1,0 +1,146 @@
+import type { SceneRecord } from "#dist/common/scene.js";
+import { ALL_CHECKS, type Violation } from "#dist/sim/checkers/index.js";
+import type { SimHost } from "#dist/sim/host.js";
+import { runSimulation } from "#dist/sim/run.js";
+import { SceneObserver } from "#dist/sim/scene-observer.js";
+import type { Simulation } from "#dist/sim/simulation.js";
+import { copyOf, judgeCall, type Mistake } from "./judge-call.ts";
+import type { Lab, Task } from "./lab.ts";
+import type { StudentCode } from "./student-code.ts";
+import { switchboard } from "./switchboard.ts";
+
+const FAULTS_MS = 10_000;
+
+/** Where the page opens. */
+export interface Place {
+  readonly timeMs: number;
+  readonly node: string | undefined;
+  readonly index: number | undefined;
+}
+
+/** The first wrong result of a run. */
+export interface WrongCall extends Mistake, Place {
+  /** There was no result that a node could go on with: the run means nothing after this. */
+  readonly isFatal: boolean;
+}
+
+export interface BrokenRule extends Place {
+  /** The name of the check. */
+  readonly rule: string;
+  /** What must hold. */
+  readonly sentence: string;
+  readonly message: string;
+}
+
+/** Hears of things at once, because a wrong result may keep the run from ending. */
+export interface RunListener {
+  wrong(call: WrongCall): void;
+  /** Absent: no scene is made. */
+  readonly record?: ((record: SceneRecord) => void) | undefined;
+}
+
+/**
+ * Production nodes under faults, which decide by a student's functions. As long as each result
+ * means what the production function's does, this is the run that the production code has.
+ */
+export class ClusterRun {
+  readonly #lab: Lab;
+  readonly #code: StudentCode;
+  readonly #listener: RunListener;
+  #simulation: Simulation | undefined;
+  /** Whose process runs now. */
+  #node: string | undefined;
+  #wrong: WrongCall | undefined;
+  /** When a call had no result. From then on the production functions bring the run to its end. */
+  #failedMs: number | undefined;
+
+  constructor(lab: Lab, code: StudentCode, listener: RunListener) {
+    this.#lab = lab;
+    this.#listener = listener;
+    this.#code = code;
+  }
+
+  /** @returns the rule that was broken first. */
+  async run(seed: number): Promise<BrokenRule | undefined> {
+    const { clusters } = this.#lab;
+    const cluster = clusters[(seed - 1) % clusters.length] ?? clusters[0];
+    const { nodes, faults, sizes } = cluster;
+    const options = { seed, nodes, faults, faultsMs: FAULTS_MS, skip: [] };
+    switchboard.call = (name, args) => this.#call(name, args);
+    const { violations } = await runSimulation(options, sizes, (simulation) => {
+      cluster.prepare?.(simulation);
+      this.#watch(simulation);
+    });
+    // Checks of the final logs can only tell when a client noticed, or nothing of the time.
+    const timed = violations.filter(({ timeMs }) => timeMs !== undefined);
+    const broken = (timed.length > 0 ? timed : violations).map((one) => this.#placed(one));
+    const [first] = broken.sort((a, b) => a.timeMs - b.timeMs);
+    return first !== undefined && first.timeMs < (this.#failedMs ?? Infinity) ? first : undefined;
+  }
+
+  get #nowMs(): number {
+    return this.#simulation?.time.nowMs ?? 0;
+  }
+
+  #watch(simulation: Simulation): void {
+    this.#simulation = simulation;
+    simulation.watchers.push({ started: (host) => this.#follow(host) });
+    const { record } = this.#listener;
+    if (record === undefined) return;
+    new SceneObserver(simulation, (made) => {
+      if (this.#failedMs === undefined) record(made);
+    });
+  }
+
+  /** Everything that calls into a process goes through its `run`. */
+  #follow({ nodeId, process }: SimHost): void {
+    const run = process.run.bind(process);
+    this.#node = nodeId;
+    process.run = (call) => {
+      this.#node = nodeId;
+      run(call);
+    };
+  }
+
+  #call(name: string, args: unknown[]): unknown {
+    const task = this.#lab.tasks[name] as Task;
+    const expected = task.production(...copyOf(task, args));
+    if (this.#failedMs !== undefined) return expected;
+    const { outcome, mistake } = judgeCall(this.#code, [name, task], args, expected);
+    const isFatal = outcome.kind !== "returned";
+    const result = isFatal ? expected : outcome.value;
+    if (mistake !== undefined && this.#wrong === undefined) {
+      const place = { timeMs: this.#nowMs, node: this.#node, index: task.entry?.(result, ...args) };
+      this.#wrong = { ...mistake, ...place, isFatal };
+      this.#listener.wrong(this.#wrong);
+    }
+    if (isFatal) this.#failedMs = this.#nowMs;
+    return result;
+  }
+
+  #placed(violation: Violation): BrokenRule {
+    const { timeMs, operations = [], nodes, index } = violation;
+    const settled = operations.map(({ settledMs, invokedMs }) => settledMs ?? invokedMs);
+    const noticedMs = settled.length === 0 ? this.#nowMs : Math.max(...settled);
+    return {
+      ...this.#ruleOf(violation),
+      timeMs: timeMs ?? Math.max(noticedMs, this.#wrong?.timeMs ?? 0),
+      node: nodes?.at(-1) ?? this.#wrong?.node,
+      index: index ?? this.#wrong?.index,
+    };
+  }
+
+  /** One check reports every node that halts; the node's own reason names the rule. */
+  #ruleOf({ name, message, timeMs, nodes }: Violation): Omit<BrokenRule, keyof Place> {
+    const halt = this.#simulation?.trace.find(
+      ({ event, time, node }) => event === "node.halted" && time === timeMs && node === nodes?.[0],
+    );
+    if (halt === undefined) {
+      const sentence = ALL_CHECKS.find((check) => check.name === name)?.sentence ?? "";
+      return { rule: name, sentence, message };
+    }
+    const sentence = "A node checks its own steps and files, and halts rather than go on wrongly.";
+    const reason = String(halt.facts["reason"]).replace(`${halt.node}: `, "");
+    return { rule: "invariants", sentence, message: `${halt.node} halts: ${reason}` };
+  }
+}

@@ -1,0 +1,82 @@
+import type { BrokenRule, WrongCall } from "./cluster-run.ts";
+import type { Mistake } from "./judge-call.ts";
+
+/** What `check --json` prints. */
+export interface Report {
+  readonly lab: string;
+  readonly file: string;
+  readonly passed: boolean;
+  /** `compile`, `examples`, `clusters`. */
+  readonly stages: readonly Stage[];
+  /** The command that shows the failure of a cluster. */
+  readonly watch: string | undefined;
+  /** They do not change the result. */
+  readonly notes: readonly string[];
+}
+
+export interface Stage {
+  readonly name: "compile" | "examples" | "clusters";
+  readonly status: "passed" | "failed" | "skipped";
+  readonly passed: number;
+  readonly total: number;
+  readonly failures: readonly Failure[];
+  /** By the student's code, outside the calls that failed. */
+  readonly printed?: readonly string[];
+}
+
+export interface Failure extends Partial<Mistake> {
+  readonly message: string;
+  readonly seed?: number;
+  /** What followed from the wrong call in a cluster. */
+  readonly broken?: BrokenRule | undefined;
+}
+
+const MAX_SHOWN_FAILURES = 4;
+const MAX_SHOWN_PRINTED = 40;
+
+export function secondsOf(timeMs: number): string {
+  return `${(timeMs / 1000).toFixed(3)} s`;
+}
+
+export function whereOf({ timeMs, node }: WrongCall): string {
+  return `at ${secondsOf(timeMs)}${node === undefined ? "" : ` on ${node}`}`;
+}
+
+export function textOf({ lab, passed, stages, watch, notes }: Report): string {
+  const lines = [
+    ...stages.flatMap(stageLines),
+    "",
+    ...notes,
+    passed ? `Lab ${lab} is solved.` : `Lab ${lab} is not solved yet.`,
+    ...(watch === undefined ? [] : ["Watch your code fail:", `  ${watch}`]),
+  ];
+  return lines.join("\n");
+}
+
+function stageLines({ name, status, passed, total, failures, printed = [] }: Stage): string[] {
+  // Clusters stop at a failure, so their count says little then.
+  const isCounted = name === "clusters" ? status === "passed" : name === "examples" && total > 0;
+  const count = isCounted ? `  ${passed} of ${total} right` : "";
+  return [
+    `${name.padEnd(10)}${status}${count}`,
+    ...firstOf(printed, MAX_SHOWN_PRINTED, (line) => [`  printed in ${line}`]),
+    ...firstOf(failures, MAX_SHOWN_FAILURES, failureLines),
+  ];
+}
+
+function firstOf<T>(all: readonly T[], count: number, linesOf: (one: T) => string[]): string[] {
+  const more = all.length > count ? [`  and ${all.length - count} more`] : [];
+  return [...all.slice(0, count).flatMap(linesOf), ...more];
+}
+
+function failureLines({ message, call, problem, printed = [], broken }: Failure): string[] {
+  const details = [call, ...printed.map((line) => `printed: ${line}`), problem];
+  const lines = [`  ${message}`, ...details.flatMap((line) => (line ? [`    ${line}`] : []))];
+  if (broken === undefined) return lines;
+  return [
+    ...lines,
+    `  at ${secondsOf(broken.timeMs)} the cluster breaks the rule ${broken.rule}`,
+    `    ${broken.sentence}`,
+    `    ${broken.message}`,
+  ];
+}

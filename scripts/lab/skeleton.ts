@@ -1,0 +1,46 @@
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { repositoryPath } from "../local-cluster/repository-path.ts";
+import type { Lab } from "./lab.ts";
+import { NOT_WRITTEN } from "./student-code.ts";
+
+// These rely on the formatter: only the end of a declaration has a brace in the first column.
+const IMPORT = /^import [^;]*;\n+/gm;
+const HELPER = /^(?:\/\*\*(?:(?!\*\/)[^])*\*\/\n)?function [^]*?^\}\n+/gm;
+const EXPORTED = /^(export function [^]*?\): [^\n]* \{\n)[^]*?^\}$/gm;
+
+const STAMP = /^\/\/ Version of the lab: (\w+)/m;
+
+/** The lab's production file with its types and contracts, and none of its code. */
+function blanked({ file }: Lab): string {
+  return readFileSync(repositoryPath(`src/${file}`), "utf8")
+    .replaceAll("\r\n", "\n")
+    .replace(IMPORT, "")
+    .replace(HELPER, "")
+    .replace(EXPORTED, `$1  throw new Error("${NOT_WRITTEN}");\n}`)
+    .trim();
+}
+
+function versionOf(lab: Lab): string {
+  return createHash("sha256").update(blanked(lab)).digest("hex").slice(0, 8);
+}
+
+/** The text that a student begins with. */
+export function skeletonOf(lab: Lab): string {
+  return `// Lab ${lab.name}: ${lab.title}
+//
+// Write the functions below, and check them with: npm run lab -- check ${lab.name}
+// They compute a result from their arguments, and import nothing. Add helpers as you like.
+// console.log works. More is in docs/guide/labs.md.
+//
+// Version of the lab: ${versionOf(lab)}
+
+${blanked(lab)}
+`;
+}
+
+/** Whether this working copy was made from other types or contracts than the source has now. */
+export function isOutdated(lab: Lab, text: string): boolean {
+  const version = STAMP.exec(text)?.[1];
+  return version !== undefined && version !== versionOf(lab);
+}

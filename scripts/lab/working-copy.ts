@@ -1,0 +1,46 @@
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { shellWord } from "#dist/cli/shell-path.js";
+import { repositoryPath } from "../local-cluster/repository-path.ts";
+import type { Lab } from "./lab.ts";
+import { skeletonOf } from "./skeleton.ts";
+
+/** A student's file for one lab. */
+export class WorkingCopy {
+  readonly lab: Lab;
+  readonly path: string;
+  readonly #folder: string;
+  readonly #flags: readonly string[];
+
+  /** @param folder an absolute path; default: `labs`, which git ignores */
+  constructor(lab: Lab, folder?: string) {
+    this.lab = lab;
+    this.#folder = folder ?? repositoryPath("labs");
+    this.#flags = folder === undefined ? [] : ["--dir", folder];
+    this.path = join(this.#folder, `${lab.name}.ts`);
+  }
+
+  /** @returns false if the file exists: then it stays as it is. */
+  create(): boolean {
+    if (this.read() !== undefined) return false;
+    mkdirSync(this.#folder, { recursive: true });
+    writeFileSync(this.path, skeletonOf(this.lab), { flag: "wx" });
+    return true;
+  }
+
+  /** Absent: the lab is not started. */
+  read(): string | undefined {
+    try {
+      return readFileSync(this.path, "utf8");
+    } catch (thrown) {
+      if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+      throw thrown;
+    }
+  }
+
+  /** The command line that does `verb` with this file. */
+  command(verb: string, ...flags: readonly string[]): string {
+    const words = [verb, this.lab.name, ...flags, ...this.#flags];
+    return `npm run lab -- ${words.map(shellWord).join(" ")}`;
+  }
+}

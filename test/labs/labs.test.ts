@@ -1,0 +1,162 @@
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { ALL_LABS } from "../../scripts/lab/all-labs.ts";
+import type { Report } from "../../scripts/lab/report.ts";
+import { parseAddress } from "../../src/view/page/address.ts";
+import { type Bodies, filledIn, MISTAKES, SOLUTIONS } from "./solutions.ts";
+
+const LAB = "dist/scripts/lab.js";
+const root = mkdtempSync(join(tmpdir(), "balsa labs "));
+let folders = 0;
+
+beforeAll(() => void execFileSync("node_modules/.bin/tsc", ["-p", "scripts/lab"]));
+afterAll(() => rmSync(root, { recursive: true }));
+
+function lab(...words: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [LAB, ...words], (error, stdout, stderr) =>
+      resolve({ code: error?.code ?? 0, stdout, stderr }),
+    );
+  });
+}
+
+function newFolder(): string {
+  return join(root, `student ${++folders}`);
+}
+
+function folderWith(name: string, text: string): string {
+  const folder = newFolder();
+  mkdirSync(folder);
+  writeFileSync(join(folder, `${name}.ts`), text);
+  return folder;
+}
+
+async function check(name: string, folder: string): Promise<Report> {
+  const { code, stdout, stderr } = await lab("check", name, "--json", "--dir", folder);
+  expect(stderr).toBe("");
+  const report = JSON.parse(stdout) as Report;
+  expect(code).toBe(report.passed ? 0 : 1);
+  return report;
+}
+
+function solvedBut(name: string, bodies: Bodies): string {
+  return folderWith(name, filledIn(name, { ...SOLUTIONS[name], ...bodies }));
+}
+
+const statusesOf = ({ stages }: Report) => stages.map(({ status }) => status);
+
+describe.each(ALL_LABS)("lab $name", ({ name, tasks }) => {
+  it("fails as it is started", async () => {
+    const folder = newFolder();
+    expect((await lab("start", name, "--dir", folder)).code).toBe(0);
+    const report = await check(name, folder);
+    expect(statusesOf(report)).toEqual(["passed", "failed", "skipped"]);
+    expect(report.stages[1]?.failures).toEqual(
+      Object.keys(tasks).map((task) => ({ message: `${task} is not written yet` })),
+    );
+  });
+
+  it("fails with each of two typical mistakes, and has a run to watch", async () => {
+    const reports: Report[] = [];
+    for (const { title, bodies } of MISTAKES.filter((mistake) => mistake.lab === name)) {
+      const report = await check(name, solvedBut(name, bodies));
+      expect(statusesOf(report).slice(0, 2), title).toEqual(["passed", "failed"]);
+      expect(report.stages[1]?.failures[0]?.call, title).toContain(Object.keys(bodies)[0]);
+      reports.push(report);
+    }
+    expect(reports).toHaveLength(2);
+    // A rare mistake may need more seeds than a slow machine has time for.
+    const watched = reports.find((report) => report.stages[2]?.status === "failed");
+    expect(watched?.watch).toMatch(`npm run lab -- watch ${name} --seed `);
+  });
+
+  it("passes with a solution that is written differently", async () => {
+    const report = await check(name, solvedBut(name, {}));
+    expect(statusesOf(report)).toEqual(["passed", "passed", "passed"]);
+    expect(report).toMatchObject({ passed: true, notes: [] });
+  });
+});
+
+describe("a careless student", () => {
+  it("keeps the work after a second start, and hears that the lab has changed", async () => {
+    const text = filledIn("vote", {}).replace(/lab: \w+/, "lab: 00000000");
+    const folder = folderWith("vote", text);
+    expect((await lab("start", "vote", "--dir", folder)).stdout).toContain("stays as it is");
+    expect(readFileSync(join(folder, "vote.ts"), "utf8")).toBe(text);
+    expect((await check("vote", folder)).notes.join()).toContain("has changed since you started");
+  });
+
+  it("is told to start first, and which name was meant", async () => {
+    const folder = newFolder();
+    const { stages } = await check("vote", folder);
+    expect(stages[0]?.failures[0]?.message).toContain(`-- start vote --dir '${folder}'`);
+    const misspelt = await lab("check", "comit");
+    expect(misspelt).toMatchObject({ code: 128, stdout: "" });
+    expect(misspelt.stderr).toContain("did you mean commit?");
+  });
+
+  it.each([
+    ["syntax", "return (;", /^vote\.ts:\d+: Unexpected ";"/],
+    ["type", "return 1;", /^vote\.ts:\d+: Type 'number' is not assignable to type 'boolean'/],
+  ])("gets the line of a %s error", async (_, isUpToDate, message) => {
+    const report = await check("vote", solvedBut("vote", { isUpToDate }));
+    expect(statusesOf(report)).toEqual(["failed", "skipped", "skipped"]);
+    expect(report.stages[0]?.failures[0]?.message).toMatch(message);
+  });
+
+  it("gets the call that never ends, what it printed, and a run that stops there", async () => {
+    const storedOnMajority = "for (let n = 0; ; n++) if (n < 99) console.log('round', n);";
+    const report = await check("commit", solvedBut("commit", { storedOnMajority }));
+    for (const { failures } of report.stages.slice(1)) {
+      expect(failures[0]?.problem).toContain("does a loop never end?");
+      expect(failures[0]?.printed).toHaveLength(11);
+      expect(failures[0]?.printed?.[0]).toBe("round 0");
+    }
+    expect(report.watch).toContain("--seed 1");
+  });
+
+  it("gets the line that throws, also where only a cluster reaches it", async () => {
+    const storedOnMajority = `if (matchIndexes.some((n) => n > 11 && n < 99))
+      throw new RangeError("too far");
+      ${SOLUTIONS["commit"]?.["storedOnMajority"]}`;
+    const folder = solvedBut("commit", { storedOnMajority });
+    const lines = readFileSync(join(folder, "commit.ts"), "utf8").split("\n");
+    const line = lines.findIndex((text) => text.includes("too far")) + 1;
+    const report = await check("commit", folder);
+    expect(statusesOf(report)).toEqual(["passed", "passed", "failed"]);
+    const problem = `threw RangeError: too far (commit.ts:${line})`;
+    expect(report.stages[2]?.failures).toMatchObject([{ problem }]);
+  });
+});
+
+it("serves the student's run at its wrong step, until Ctrl-C", async () => {
+  const folder = solvedBut("commit", { storedOnMajority: "return Math.max(...matchIndexes);" });
+  const words = ["watch", "commit", "--seed", "1", "--port", "0", "--dir", folder];
+  const child = spawn(process.execPath, [LAB, ...words], { stdio: ["ignore", "pipe", "ignore"] });
+  const exited = once(child, "exit");
+  try {
+    const [line] = await Promise.race([once(createInterface(child.stdout), "line"), exited]);
+    const { hash, origin } = new URL(line);
+    const { source, rule, entry, atMs = 0 } = parseAddress(hash);
+    expect(source).toBe("recording");
+    expect(rule).toMatch(/your storedOnMajority\(\[ .* \]\) returned \d+; expected \d+/);
+    expect(entry?.index).toBeGreaterThan(0);
+    const authorization = `Bearer ${new URLSearchParams(hash.slice(1)).get("token")}`;
+    const scene = await (await fetch(`${origin}/scene`, { headers: { authorization } })).text();
+    const [head, ...records] = scene
+      .trim()
+      .split("\n")
+      .map((text) => JSON.parse(text));
+    expect(head.title).toBe("Lab commit with your code, seed 1");
+    const own = records.filter(({ node, timeMs }) => node === entry?.node && timeMs <= atMs);
+    expect(own.some(({ change }) => change?.lastIndex >= (entry?.index ?? 0))).toBe(true);
+  } finally {
+    child.kill("SIGINT");
+  }
+  expect(await exited).toEqual([130, null]);
+});

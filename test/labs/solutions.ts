@@ -1,0 +1,165 @@
+import { findLab } from "../../scripts/lab/all-labs.ts";
+import { skeletonOf } from "../../scripts/lab/skeleton.ts";
+
+/** The bodies of functions, by their names. */
+export type Bodies = Readonly<Record<string, string>>;
+
+/** A lab's skeleton with these bodies. */
+export function filledIn(name: string, bodies: Bodies): string {
+  let text = skeletonOf(findLab(name)!);
+  for (const [written, body] of Object.entries(bodies)) {
+    const blank = new RegExp(`(export function ${written}\\([^]*?) {2}throw new Error.*`);
+    text = text.replace(blank, (_, head: string) => head + body);
+  }
+  return text;
+}
+
+/** Right, and written differently from the production code. */
+export const SOLUTIONS: Readonly<Record<string, Bodies>> = {
+  vote: {
+    isUpToDate: `return candidate.term > voter.term ||
+      (candidate.term === voter.term && candidate.index >= voter.index);`,
+    whyNoVote: `const isFree = !voter.votedFor || voter.votedFor === candidate.candidateId;
+      const isGood = isUpToDate(candidate.last, voter.last) && candidate.term === voter.currentTerm;
+      return isFree && isGood ? undefined : "no";`,
+  },
+  matching: {
+    matches: `if (prevLogIndex === 0) return true;
+      return prevLogIndex <= log.lastIndex && log.termAt(prevLogIndex) === prevLogTerm;`,
+    firstConflict: `for (const { index, term } of entries)
+        if (log.termAt(index) !== term) return index;
+      return undefined;`,
+    followerCommit: `if (leaderCommit > follower.commitIndex)
+        return Math.min(leaderCommit, lastNewIndex);
+      return follower.commitIndex;`,
+  },
+  commit: {
+    storedOnMajority: `const copies = (n: number) => matchIndexes.filter((m) => m >= n).length;
+      return Math.max(...matchIndexes.filter((n) => 2 * copies(n) > matchIndexes.length));`,
+    nextCommitIndex: `for (let n = log.lastIndex; n > leader.commitIndex; n--)
+        if (n <= stored && log.termAt(n) === leader.currentTerm) return n;
+      return leader.commitIndex;`,
+  },
+  lookup: {
+    lastAtMost: `let found = -1;
+      for (let step = 2 ** 30; step >= 1; step /= 2)
+        if (found + step < count && keyAt(found + step) <= target) found += step;
+      return found;`,
+    segmentHolding:
+      "return segments.findIndex((s) => s.baseOffset <= offset && offset < s.nextOffset);",
+  },
+  recovery: {
+    countProven: `let proven = 0;
+      for (let at = 0; at < slots; at++) if (isIntact(at)) proven = at + 1;
+      return proven;`,
+    whySynced: `const { footerLastIndex, nextFirstIndex, lastIndexed, knownCommit } = evidence;
+      const end = nextFirstIndex === undefined ? footerLastIndex : nextFirstIndex - 1;
+      return index <= (end ?? Math.max(lastIndexed, knownCommit)) ? "synced" : undefined;`,
+  },
+  truncation: {
+    countCovered: `let n = 0;
+      for (const { state, lastIndex } of segments) {
+        if (state !== "sealed" || lastIndex > snapshotIndex || lastIndex > appliedIndex) break;
+        n++;
+      }
+      return n;`,
+    countOverLimit: `let kept = 0;
+      for (let at = segments.length - 1; at >= 0; at--) {
+        kept += segments[at].bytes;
+        if (kept >= retentionBytes) return at;
+      }
+      return 0;`,
+    countReplicated:
+      "return segments.filter((s) => matchIndexes.every((m) => m >= s.lastIndex)).length;",
+  },
+};
+
+/** Typical mistakes: each replaces one function of the solution above. */
+export const MISTAKES: readonly { lab: string; title: string; bodies: Bodies }[] = [
+  {
+    lab: "vote",
+    title: "the longer log wins",
+    bodies: { isUpToDate: "return candidate.index >= voter.index;" },
+  },
+  {
+    lab: "vote",
+    title: "a second vote in one term",
+    bodies: {
+      whyNoVote: `if (candidate.term < voter.currentTerm) return "old";
+        return isUpToDate(candidate.last, voter.last) ? undefined : "behind";`,
+    },
+  },
+  {
+    lab: "matching",
+    title: "any entry at prevLogIndex matches",
+    bodies: { matches: "return prevLogIndex <= log.lastIndex;" },
+  },
+  {
+    lab: "matching",
+    title: "everything after prevLogIndex is deleted",
+    bodies: { firstConflict: "return entries[0]?.index;" },
+  },
+  {
+    lab: "commit",
+    title: "an older entry is committed by counting",
+    bodies: { nextCommitIndex: "return Math.max(leader.commitIndex, stored);" },
+  },
+  {
+    lab: "commit",
+    title: "numbers are sorted as text",
+    bodies: { storedOnMajority: "return matchIndexes.sort()[(matchIndexes.length - 1) >> 1];" },
+  },
+  {
+    lab: "lookup",
+    title: "the search stops at any equal key",
+    bodies: {
+      lastAtMost: `let [low, high] = [0, count - 1];
+        while (low <= high) {
+          const middle = (low + high) >> 1;
+          if (keyAt(middle) === target) return middle;
+          if (keyAt(middle) < target) low = middle + 1;
+          else high = middle - 1;
+        }
+        return high;`,
+    },
+  },
+  {
+    lab: "lookup",
+    title: "nextOffset belongs to the segment",
+    bodies: {
+      segmentHolding:
+        "return segments.findIndex((s) => s.baseOffset <= offset && offset <= s.nextOffset);",
+    },
+  },
+  {
+    lab: "recovery",
+    title: "every bad frame of the newest segment is torn",
+    bodies: {
+      whySynced: `const { footerLastIndex, nextFirstIndex = 0 } = evidence;
+        return index <= (footerLastIndex ?? nextFirstIndex - 1) ? "synced" : undefined;`,
+    },
+  },
+  {
+    lab: "recovery",
+    title: "the index ends at its first bad slot",
+    bodies: { countProven: "let n = 0; while (n < slots && isIntact(n)) n++; return n;" },
+  },
+  {
+    lab: "truncation",
+    title: "a segment goes if the snapshot covers its first entry",
+    bodies: {
+      countCovered: `const upTo = Math.min(snapshotIndex, appliedIndex) + 1;
+        return segments.filter((s) => s.state === "sealed" && s.firstIndex <= upTo).length;`,
+    },
+  },
+  {
+    lab: "truncation",
+    title: "segments go until the log is below the limit",
+    bodies: {
+      countOverLimit: `let total = segments.reduce((sum, s) => sum + s.bytes, 0);
+        let n = 0;
+        while (total > retentionBytes) total -= segments[n++].bytes;
+        return n;`,
+    },
+  },
+];

@@ -1,5 +1,5 @@
 import { listed } from "../../common/event-text.ts";
-import { LogError } from "../../common/errors.ts";
+import type { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { ageText, bytesText } from "../../runtime/config/quantity.ts";
 import { type ClusterArguments, leaderOf } from "../cluster-client.ts";

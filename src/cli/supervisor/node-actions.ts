@@ -3,8 +3,8 @@ import { askStatus, leaderOf } from "../cluster-client.ts";
 import { connectError } from "../reachability.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { ProcessReport } from "./cluster-file.ts";
-import { ManagedNode } from "./managed-node.ts";
-import { Narrator } from "./messages.ts";
+import type { ManagedNode } from "./managed-node.ts";
+import type { Narrator } from "./messages.ts";
 
 const LEADER_PATIENCE_MS = 10_000;
 

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
-import { addAnswers } from "../support/surface/answers.ts";
+import { addAnswers, addSupervised } from "../support/surface/answers.ts";
 import { addCommands, addProtobuf, addTables } from "../support/surface/definitions.ts";
 import { addExports } from "../support/surface/exports.ts";
 import { Surface } from "../support/surface/surface.ts";
@@ -20,6 +20,7 @@ async function surfaceOf(...roots: readonly string[]): Promise<Surface> {
     await addTables(surface, root);
     addProtobuf(surface, root);
     await addAnswers(surface, root);
+    await addSupervised(surface, root);
   }
   return surface;
 }

@@ -1,9 +1,13 @@
-import { appendFileSync, mkdtempSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { appendFileSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts } from "#dist/chaos/free-ports.js";
 import { LocalCluster } from "../../../scripts/local-cluster/local-cluster.ts";
+import { BALSA } from "../../cli/run-balsa.ts";
+import { TemporaryCluster } from "../../cli/temporary-cluster.ts";
 import { TestCluster } from "../cluster.ts";
+import { eventually } from "../until.ts";
 import { runLines } from "./command-lines.ts";
 import type { Surface } from "./surface.ts";
 
@@ -53,6 +57,10 @@ const READING = [
   "certs list --dir ./certs",
   "context list",
   "chaos list",
+  "trace --event leader",
+  "sim run --duration 1s --faults none --trace run.ndjson",
+  "sim replay run.ndjson",
+  "trace run.ndjson --event leader",
   "version",
   "upgrade",
   "group delete billing",
@@ -66,8 +74,22 @@ const READING = [
   "leader transfer",
   "leader history",
 ];
+/** Those of a supervised cluster. */
+const SUPERVISED = [
+  "wait --for healthy --timeout 4m",
+  "cluster status",
+  "cluster pause n1",
+  "cluster resume n1",
+  "cluster kill n2",
+  "cluster restart n2",
+  "wait --for healthy --timeout 4m",
+  "chaos run pause.yaml --duration 1s",
+  "cluster down",
+];
 /** Their exit codes count, too. */
 const FAILING = ["tail -n abc", "tail --no-such-flag", "get 999999", "verify ./nothing"];
+const SCENARIO =
+  "summary: A pause\ncalm: 100ms\nfaults: [{ do: pause, node: follower, for: 100ms }]\n";
 const BAD_FLAGS = 128;
 
 const REQUESTS = [
@@ -99,6 +121,26 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   await run([...FAILING, ...READING]);
 }
 
+/** What the commands answer that talk to the supervisor of the program in `root`. */
+export async function addSupervised(surface: Surface, root: string): Promise<void> {
+  await using cluster = await TemporaryCluster.create();
+  const program = join(root, "dist/cli/main.js");
+  const procfile = cluster.path("Procfile");
+  writeFileSync(procfile, readFileSync(procfile, "utf8").replaceAll(BALSA, program));
+  writeFileSync(cluster.path("pause.yaml"), SCENARIO);
+  const where = { cwd: cluster.directory };
+  const supervisor = spawn(process.execPath, [program, "cluster", "up"], {
+    ...where,
+    stdio: "ignore",
+  });
+  try {
+    await eventually("the file of the supervisor", () => cluster.hasFile);
+    await addJson(surface, root, SUPERVISED, where);
+  } finally {
+    supervisor.kill();
+  }
+}
+
 async function addJson(
   surface: Surface,
   root: string,
@@ -117,8 +159,15 @@ async function addJson(
     if (code === BAD_FLAGS && !fails) continue;
     if (fails) surface.add(`exit code of \`${line}\``, String(code));
     for (const value of valuesIn(fails ? stderr : stdout))
-      surface.addKeys(`json \`${line}\``, value);
+      surface.addKeys(`json \`${line}\``, withoutChance(value));
   }
+}
+
+/** These keys of a simulation or a chaos run hold what happened to occur, which may change. */
+function withoutChance(value: unknown): unknown {
+  if (typeof value !== "object" || value === null || !("faults" in value)) return value;
+  const ofChance = ["faults", "rareStates", "skipped"].filter((key) => key in value);
+  return { ...value, ...Object.fromEntries(ofChance.map((key) => [key, null])) };
 }
 
 /** One JSON value, or the objects that have a line each. */

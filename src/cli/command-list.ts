@@ -375,7 +375,7 @@ export const BALSA: CommandGroup = {
       },
     },
     lesson: {
-      summary: "Learn Raft in fifteen lessons, on running or simulated nodes",
+      summary: "Learn Raft and log storage in twenty lessons, on running or simulated nodes",
       load: async () => (await import("./commands/lesson.ts")).lesson,
     },
     chaos: {

@@ -3,10 +3,11 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import type { Client, Producer } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
-import type { AppendRecord, StructurePicture, Subject } from "../common/scene.ts";
+import type { AppendRecord, Query, StructurePicture, Subject } from "../common/scene.ts";
 import { askStatus, clientIdentity, clusterAccess } from "./cluster-client.ts";
 import { packagePath } from "../server/package-files.ts";
-import { LOG_DIRECTORY } from "../storage/disk/layout.ts";
+import type { Channel } from "../wire/call-port.ts";
+import { askTable, changeSize, findRecord } from "../wire/scene-calls.ts";
 import type { LiveCluster, LiveNode } from "../view/live-cluster.ts";
 
 import { type Action, RequestError, SceneStream, type ViewSource } from "../view/server.ts";
@@ -65,7 +66,8 @@ export class LiveSource implements ViewSource {
     }
   }
 
-  async act({ verb, node }: Action): Promise<void> {
+  async act({ verb, node, value = "" }: Action): Promise<void> {
+    if (verb === "find") return this.#find(node ?? "", value);
     const { verbs = [] } = this.#processes ?? {};
     if (verb === "append" && verbs.length > 0) return this.#append();
     if (!verbs.includes(verb))
@@ -73,46 +75,67 @@ export class LiveSource implements ViewSource {
         403,
         `"${verb}" is not possible here: ${verbs.join(", ") || "only look"}`,
       );
+    if (verb === "set") return this.#set(value);
     if (node === undefined) throw new RequestError(400, `${verb} needs the name of a node`);
     await this.#processes?.run(verb, node);
   }
 
-  async inspect({ node, file, ...entry }: Subject): Promise<readonly StructurePicture[]> {
+  async inspect(subject: Subject): Promise<readonly StructurePicture[]> {
+    const { node, file } = subject;
     const directory = this.#processes?.dataDirectoryOf(node);
-    if (directory === undefined && "index" in entry) return this.#fetchEntry(node, entry.index);
+    if (directory === undefined && "index" in subject) return this.#fetchEntry(node, subject.index);
     if (directory === undefined)
       throw new RequestError(404, `the files of ${node} are not on this machine`);
-    if (!/^[\w-]+\.log$/.test(file)) throw new RequestError(400, `"${file}" is no segment`);
-    const { inspectEntry, inspectSegment } = await import("../storage/hexdump/structures.ts");
+    if (!/^[\w-]+\.(log|compacted)$/.test(file))
+      throw new RequestError(400, `"${file}" is no segment`);
+    const { inspectSubject } = await import("../storage/hexdump/structures.ts");
     const { nodeFileSystem } = await import("../storage/node-file-system.ts");
-    const path = join(directory, LOG_DIRECTORY, file);
     try {
-      return "index" in entry
-        ? await inspectEntry(nodeFileSystem, path, entry.index)
-        : await inspectSegment(nodeFileSystem, path);
+      return await inspectSubject(nodeFileSystem, directory, subject);
     } catch (thrown) {
       // The segment may have been deleted meanwhile.
       throw new RequestError(404, (thrown as Error).message);
     }
   }
 
+  async table(query: Query): Promise<object> {
+    return askTable(
+      await this.#channelTo(query.node),
+      query,
+      AbortSignal.timeout(FETCH_TIMEOUT_MS),
+    );
+  }
+
+  async #find(node: string, target: string): Promise<void> {
+    const channel = await this.#channelTo(node);
+    const found = await findRecord(channel, target, AbortSignal.timeout(FETCH_TIMEOUT_MS));
+    const { stream, originMs } = await this.#watched();
+    stream.add({ kind: "lookup", timeMs: Date.now() - originMs, node, ...found });
+  }
+
+  async #set(change: string): Promise<void> {
+    const { leader } = (await this.#watched()).cluster;
+    if (leader === undefined) throw new RequestError(409, "no node leads: try again when one does");
+    await changeSize(await this.#channelTo(leader), change, AbortSignal.timeout(FETCH_TIMEOUT_MS));
+  }
+
+  async #watched(): Promise<OpenedScene> {
+    if (this.#opened === undefined) throw new RequestError(409, "the page has no scene yet");
+    return this.#opened;
+  }
+
+  async #channelTo(node: string): Promise<Channel> {
+    const channel = (await this.#watched()).cluster.channelTo(node);
+    if (channel === undefined) throw new RequestError(404, `there is no node "${node}"`);
+    return channel;
+  }
+
   /** Of a node elsewhere: only what is committed, and without the index of its segment. */
   async #fetchEntry(node: string, index: number): Promise<readonly StructurePicture[]> {
-    const nodes = (await this.#opened)?.nodes ?? [];
-    const address = nodes.find(({ nodeId }) => nodeId === node)?.address;
-    if (address === undefined) throw new RequestError(404, `there is no node "${node}"`);
-    const { callNode } = await import("../wire/calls.ts");
-    const { logService } = await import("../wire/protos.ts");
+    const channel = await this.#channelTo(node);
     const { pictureOfFrame } = await import("../storage/hexdump/structures.ts");
     try {
-      const access = await clusterAccess();
-      const found = await callNode(
-        address,
-        logService().Entry,
-        { index },
-        FETCH_TIMEOUT_MS,
-        access,
-      );
+      const found = await channel.unary("Entry", { index }, AbortSignal.timeout(FETCH_TIMEOUT_MS));
       return [pictureOfFrame(found.file, found.position, index, found.frame)];
     } catch (thrown) {
       throw new RequestError(404, LogError.from(thrown).message);
@@ -130,7 +153,8 @@ export class LiveSource implements ViewSource {
     const access = await clusterAccess();
     // A whole second, so that the marks of the time axis are round.
     const originMs = Math.floor((Date.now() - BEFORE_MS) / 1000) * 1000;
-    const { verbs = [] } = this.#processes ?? {};
+    // To find a record changes nothing, so every page may.
+    const verbs = [...(this.#processes?.verbs ?? []), "find"];
     const stream: SceneStream = new SceneStream(
       { balsaScene: 1, originMs, verbs, isLive: true, title: "running nodes" },
       { start: () => cluster.start(), stop: () => cluster.stop() },
@@ -142,8 +166,7 @@ export class LiveSource implements ViewSource {
 
   /** What becomes of the appends is part of the scene, as it is with simulated clients. */
   async #append(): Promise<void> {
-    const opened = await this.#opened;
-    if (opened === undefined) throw new RequestError(409, "the page has no scene yet");
+    const opened = await this.#watched();
     this.#client ??= this.#connect(opened.nodes).catch((thrown: unknown) => {
       this.#client = undefined;
       throw thrown;

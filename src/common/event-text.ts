@@ -14,6 +14,20 @@ export function timeText(wallMs: number): string {
   return new Date(wallMs).toISOString();
 }
 
+/** Printed below the steps of a lookup. */
+export const WHY_ONE_INDEX_ENTRY =
+  "One index entry for each batch is enough: a batch is written, checked and read as\n" +
+  "a whole, and its offsets have no gaps, so counting finds the record within it.";
+
+/** What a lookup cost: `with 2 reads of 5440 bytes in all`. */
+export function readsText(steps: readonly { readonly readBytes: number }[]): string {
+  const reads = steps.filter(({ readBytes }) => readBytes > 0);
+  const bytes = reads.reduce((sum, { readBytes }) => sum + readBytes, 0);
+  if (reads.length === 0) return "without a read: all was in memory";
+  if (reads.length === 1) return `with 1 read of ${bytes} bytes`;
+  return `with ${reads.length} reads of ${bytes} bytes in all`;
+}
+
 /** The facts of an event, and its term. */
 type EventFacts = Readonly<Record<string, unknown>>;
 
@@ -54,7 +68,8 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "leader.steppedDown": ({ term }) => `no longer leads, term ${text(term)}`,
   "transfer.started": ({ to }) => `hands its leadership to ${text(to)}`,
   "transfer.failed": ({ reason }) => `keeps its leadership: ${text(reason)}`,
-  "log.truncated": ({ from }) => `removed entries that no majority had, from index ${text(from)}`,
+  "log.truncated": ({ from }) =>
+    `removed entries that were never committed, from index ${text(from)}`,
   "leader.repairing": ({ firstFaulty }) =>
     `first asks the others for corrupt entries, from index ${text(firstFaulty)} on`,
   "entry.damaged": ({ index, file, position }) =>

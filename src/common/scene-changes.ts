@@ -1,9 +1,22 @@
-import type { NodePicture, NodeRecord, SceneRecord } from "./scene.ts";
+import type { NodePicture, NodeRecord, SceneRecord, SegmentPicture } from "./scene.ts";
 
 /** Values of a picture; `undefined`: the value is gone. */
 export type PictureChanges = {
   readonly [Key in keyof NodePicture]?: NodePicture[Key] | undefined;
 };
+
+/** A segment of a node's status, as it is shown. */
+export function segmentPictureOf(
+  segment: Omit<SegmentPicture, "state"> & { readonly state: string },
+  reason: string | undefined,
+): SegmentPicture {
+  const { file, firstIndex, lastIndex, baseOffset, nextOffset, bytes, storedBytes } = segment;
+  // In a status, a compacted segment is a sealed one.
+  const state = (
+    file.endsWith(".compacted") ? "compacted" : segment.state
+  ) as SegmentPicture["state"];
+  return { file, state, firstIndex, lastIndex, baseOffset, nextOffset, bytes, storedBytes, reason };
+}
 
 /** The latest pictures of all nodes. A new picture becomes a record of its changes. */
 export class NodePictures {

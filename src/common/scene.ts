@@ -10,6 +10,7 @@ export type SceneRecord =
   | MessageRecord
   | AppendRecord
   | LinksRecord
+  | LookupRecord
   | TimeRecord;
 
 /**
@@ -92,6 +93,19 @@ export interface AppendRecord {
    * it and sent it again.
    */
   readonly resolved?: "found" | "sentAgain" | undefined;
+}
+
+/** A node has looked for a record, because the user asked for it. */
+export interface LookupRecord {
+  readonly kind: "lookup";
+  readonly timeMs: TimeMs;
+  readonly node: string;
+  /** An offset, or `@` and milliseconds since 1970. */
+  readonly target: string;
+  readonly steps: readonly LookupStep[];
+  /** Absent: `error` says why. */
+  readonly found?: { readonly offset: number; readonly index: number; readonly file: string };
+  readonly error?: string;
 }
 
 /** All links that carry nothing now, as `from>to`. */
@@ -212,6 +226,8 @@ export interface StructurePicture {
   readonly fields: readonly FieldPicture[];
   /** What follows the fields, in hexadecimal: `0a 05 68`. Of a long one only the first 16 KiB. */
   readonly payload: string | undefined;
+  /** The length of all of it. */
+  readonly payloadBytes: number;
 }
 
 export interface FieldPicture {
@@ -228,4 +244,57 @@ export interface LookupStep {
   readonly text: string;
   /** Bytes that it read from a file; 0: it worked in memory. */
   readonly readBytes: number;
+}
+
+/** The tables that a page may ask a node for. */
+export const TABLES = ["records", "segments", "groups", "settings"] as const;
+
+export interface Query {
+  readonly table: (typeof TABLES)[number];
+  readonly node: string;
+  /** Of records: the first offset. */
+  readonly from?: number | undefined;
+}
+
+export interface Tables {
+  readonly records: RecordsPicture;
+  readonly segments: readonly SegmentPicture[];
+  readonly groups: readonly GroupPicture[];
+  readonly settings: SettingsPicture;
+}
+
+/** The committed records from offset `from` up to, and without, `nextOffset`. */
+export interface RecordsPicture {
+  readonly logStartOffset: number;
+  readonly highWatermark: number;
+  readonly from: number;
+  readonly nextOffset: number;
+  readonly records: readonly RecordPicture[];
+}
+
+export interface RecordPicture {
+  readonly offset: number;
+  readonly index: number;
+  readonly timestamp: number;
+  readonly key: string | undefined;
+  /** Absent: a tombstone. */
+  readonly value: string | undefined;
+  /** The newest record of its key among those that are shown, if that is another one. */
+  readonly supersededBy: number | undefined;
+}
+
+export interface GroupPicture {
+  readonly name: string;
+  readonly nextOffset: number;
+  /** Committed records that the group has not finished. */
+  readonly lag: number;
+}
+
+/** A size that is absent is unlimited. */
+export interface SettingsPicture {
+  readonly segmentBytes?: number | undefined;
+  readonly retentionBytes?: number | undefined;
+  readonly localRetentionBytes?: number | undefined;
+  readonly cleanupPolicy?: string | undefined;
+  readonly remoteStorageEnable?: boolean | undefined;
 }

@@ -5,9 +5,11 @@ import type { AppendRecord } from "../common/scene.ts";
 import type { AppendResponse } from "../wire/log-messages.ts";
 import { encodeRecordBatch } from "../wire/record-batch.ts";
 import { ClientProcess } from "./calls/client-process.ts";
+import type { SimHost } from "./host.ts";
 import type { Simulation } from "./simulation.ts";
 
 const APPEND_EVERY_MS = 160;
+const FILL_EVERY_MS = 8;
 const FIRST_APPEND_MS = 300;
 const APPEND_TIMEOUT_MS = 2000;
 const VALUE_BYTES = 40;
@@ -44,7 +46,6 @@ function customerOf(order: number): number {
 export class PlainAppender {
   readonly #scene: AppendScene;
   readonly #program: ClientProcess;
-  readonly #addresses: readonly string[];
   /** The position in `#addresses` of the node that it takes for the leader. */
   #believed = 0;
 
@@ -52,7 +53,10 @@ export class PlainAppender {
     const { simulation } = scene;
     this.#scene = scene;
     this.#program = new ClientProcess(simulation, simulation.fork());
-    this.#addresses = simulation.hosts.map(({ nodeId }) => nodeId);
+  }
+
+  get #addresses(): readonly string[] {
+    return this.#scene.simulation.hosts.map(({ nodeId }) => nodeId);
   }
 
   async keepAppending(): Promise<never> {
@@ -63,15 +67,34 @@ export class PlainAppender {
     }
   }
 
-  /** Sends a record; when a node refuses it, up to `attempts` nodes are asked. */
-  async append(attempts: number, order = this.#scene.nextOrder()): Promise<void> {
+  /** Appends so many batches in quick succession, as soon as a leader accepts them. */
+  async fill(batches: number, records: number): Promise<void> {
+    const { hosts } = this.#scene.simulation;
+    const isReady = (host: SimHost): boolean => host.node?.status().raft?.ready === true;
+    while (!hosts.some(isReady)) await this.#program.sleep(RECONNECT_MS);
+    this.#believed = hosts.findIndex(isReady);
+    for (let batch = 0; batch < batches; batch++) {
+      void this.append(1, records);
+      await this.#program.sleep(FILL_EVERY_MS);
+    }
+  }
+
+  /** Sends one batch; when a node refuses it, up to `attempts` nodes are asked. */
+  append(attempts: number, records = 1): Promise<void> {
+    return this.#send(
+      attempts,
+      Array.from({ length: records }, () => this.#scene.nextOrder()),
+    );
+  }
+
+  async #send(attempts: number, orders: readonly Order[]): Promise<void> {
     const { process } = this.#program;
     const asked = this.#believed;
     const to = this.#addresses[asked];
     if (to === undefined) return;
     const sentMs = process.nowMs;
-    const result = await this.#call(to, order).catch((thrown: unknown) => LogError.from(thrown));
-    const { number } = order;
+    const result = await this.#call(to, orders).catch((thrown: unknown) => LogError.from(thrown));
+    const number = orders[0]?.number ?? 0;
     const told = { kind: "append", timeMs: process.nowMs, sentMs, number, to } as const;
     if (!(result instanceof LogError)) {
       const { index, offset } = result;
@@ -80,14 +103,20 @@ export class PlainAppender {
     const hinted = this.#addresses.indexOf(result.leader ?? "");
     this.#believed = hinted >= 0 ? hinted : (asked + 1) % this.#addresses.length;
     const outcome = result.code === "TIMEOUT" ? "unknown" : result.outcome;
-    if (attempts > 1 && outcome === "failed") return this.append(attempts - 1, order);
+    if (attempts > 1 && outcome === "failed") return this.#send(attempts - 1, orders);
     this.#scene.emit({ ...told, outcome, code: result.code });
   }
 
   /** Each call has its own connection: an old one may lead to a machine that has lost its power. */
-  async #call(address: string, { key, value }: Order): Promise<AppendResponse> {
-    const batch = encodeRecordBatch([{ key, value, headers: [] }]);
-    const request = { batch, recordCount: 1, producerId: 0, producerEpoch: 0, producerSequence: 0 };
+  async #call(address: string, orders: readonly Order[]): Promise<AppendResponse> {
+    const batch = encodeRecordBatch(orders.map(({ key, value }) => ({ key, value, headers: [] })));
+    const request = {
+      batch,
+      recordCount: orders.length,
+      producerId: 0,
+      producerEpoch: 0,
+      producerSequence: 0,
+    };
     const network = this.#program.openNetwork();
     using scope = new Scope().limit(this.#program.process.scheduler, APPEND_TIMEOUT_MS);
     try {

@@ -1,32 +1,37 @@
-import type { SceneRecord, StructurePicture, Subject } from "../common/scene.ts";
-import type { LogSettings } from "../statemachine/settings.ts";
-import { inspectEntry, inspectSegment } from "../storage/hexdump/structures.ts";
+import type { SceneRecord } from "../common/scene.ts";
 import { ALL_LOST } from "./disk/index.ts";
 import type { SimHost } from "./host.ts";
+import type { DeliveredMessage } from "./network.ts";
 import { type AppendScene, keepReading, orderOf, PlainAppender } from "./sandbox-clients.ts";
+import { JumpingClock } from "./sandbox-clock.ts";
+import { deleteIndex, fastDisk, flipBit, slowDisk, tearNextWrite } from "./sandbox-disks.ts";
+import { leaderOf, SandboxOperator } from "./sandbox-operator.ts";
 import { ObservedProducer } from "./sandbox-producer.ts";
-import type { SandboxAction, SandboxVerb, Scenario } from "./scenario.ts";
-import { SceneObserver } from "./scene-observer.ts";
+import { sandboxOptions } from "./sandbox-variants.ts";
+import { messageName, type SandboxAction, type Scenario, type Variant } from "./scenario.ts";
+import { entriesIn, SceneObserver } from "./scene-observer.ts";
 import { Simulation } from "./simulation.ts";
 
-/** So small that segments fill and go within seconds, and so slow that messages can be watched. */
-const SEGMENT_BYTES = 1800;
-const RETAINED_SEGMENTS = 5;
+/** So slow that messages can be watched. */
 const DELAY_MS_MIN = 8;
 const DELAY_MS_MAX = 22;
 /** Appends of one `append`: enough to see them travel together. */
 const APPENDS_AT_ONCE = 12;
-const SLOW_SYNC_MS = 120;
-/** The producer appends much more often. */
-const RETRYING_SEGMENT_BYTES = 9000;
+const CONSUMED_AT_ONCE = 10;
+/** A batch that is too large for the journal: it goes straight into its segment. */
+const TORN_RECORDS = 100;
+/** What the log of the variant `batches` begins with. */
+const FIRST_BATCHES = 115;
+const BATCH_RECORDS = 5;
 
-/** What the log keeps. */
-function keptBy(variant: Scenario["variant"]): Partial<LogSettings> {
-  if (variant === "compact") return { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 };
-  // A producer finds a lost append in the log only while it is there.
-  if (variant === "retry") return { cleanupPolicy: "delete" };
-  return { cleanupPolicy: "delete", retentionBytes: RETAINED_SEGMENTS * SEGMENT_BYTES };
-}
+/** The variants in which a client appends all the time. */
+const BUSY: readonly (Variant | undefined)[] = [
+  undefined,
+  "compressed",
+  "remote",
+  "encrypted",
+  "figure8",
+];
 
 /** Production nodes for a person to try things on: a client appends, and another one reads. */
 export class Sandbox {
@@ -35,39 +40,48 @@ export class Sandbox {
   emit: (record: SceneRecord) => void;
   readonly #observer: SceneObserver;
   readonly #appender: PlainAppender;
+  readonly #operator: SandboxOperator;
+  readonly #clocks = new Map<string, JumpingClock>();
+  /** The `drop` actions that still wait for their message. */
+  readonly #drops = new Set<SandboxAction>();
+  /** The leaders of these terms get no entry of their own term across. */
+  readonly #lostTerms = new Set<number>();
 
-  constructor({ seed, nodes, actions, variant }: Scenario, emit: (record: SceneRecord) => void) {
+  constructor(scenario: Scenario, emit: (record: SceneRecord) => void) {
+    const { seed, actions, variant } = scenario;
     this.emit = emit;
-    this.simulation = new Simulation(seed, {
-      nodes,
-      segmentBytes: variant === "retry" ? RETRYING_SEGMENT_BYTES : SEGMENT_BYTES,
-      maxInflightMessages: 4,
-      maxAppendEntriesBytes: 2048,
-      maxUncommittedBytes: 1 << 16,
-      scrubBytesPerSecond: 4096,
-      settings: {
-        ...keptBy(variant),
-        snapshotMaxRecordBytes: 2 * SEGMENT_BYTES,
-        snapshotMaxIntervalMs: 4000,
+    const simulation = new Simulation(seed, {
+      ...sandboxOptions(scenario),
+      ports: (nodeId, ports) => {
+        const clock = new JumpingClock(ports);
+        this.#clocks.set(nodeId, clock);
+        return clock.ports;
       },
     });
-    const { network, hosts } = this.simulation;
+    this.simulation = simulation;
+    const { network, hosts } = simulation;
     const delays = { delayMsMin: DELAY_MS_MIN, delayMsMax: DELAY_MS_MAX };
     network.conditions = { ...network.conditions, ...delays };
-    this.#observer = new SceneObserver(this.simulation, (record) => this.emit(record));
-    for (const host of hosts) this.simulation.start(host);
+    network.drops = (message) => this.#isDropped(message);
+    if (variant === "figure8") this.#loseEntriesOfLaterLeaders();
+    const aheadMs = (nodeId: string): number => this.#clocks.get(nodeId)?.aheadMs ?? 0;
+    this.#observer = new SceneObserver(simulation, (record) => this.emit(record), aheadMs);
+    this.#operator = new SandboxOperator(simulation);
+    for (const host of hosts) simulation.start(host);
     let orders = 0;
     const scene: AppendScene = {
-      simulation: this.simulation,
+      simulation,
       nextOrder: () => orderOf(++orders, variant === "compact"),
       emit: (record) => this.emit(record),
     };
     this.#appender = new PlainAppender(scene);
     if (variant === "retry") void new ObservedProducer(scene).keepAppending();
-    else if (variant === undefined) void this.#appender.keepAppending();
+    else if (variant === "batches" || variant === "scrubbed")
+      void this.#appender.fill(FIRST_BATCHES, BATCH_RECORDS);
+    else if (BUSY.includes(variant)) void this.#appender.keepAppending();
     const last = hosts.at(-1)?.nodeId;
     if (last !== undefined)
-      void keepReading(this.simulation, last, (nextOffset) =>
+      void keepReading(simulation, last, (nextOffset) =>
         this.#observer.changeReaders(last, [{ name: "reader", nextOffset }]),
       );
     for (const action of actions) this.act(action);
@@ -90,40 +104,42 @@ export class Sandbox {
     });
   }
 
-  /** Reads a copy of the disk, so that it takes no simulated time. */
-  async inspect(subject: Subject): Promise<readonly StructurePicture[]> {
-    const disk = this.#hostNamed(subject.node)?.disk;
-    const path = disk?.files().find((file) => file.endsWith(`/${subject.file}`));
-    if (disk === undefined || path === undefined) return [];
-    const files = disk.fork().mount();
-    return "index" in subject
-      ? inspectEntry(files, path, subject.index)
-      : inspectSegment(files, path);
+  #do(action: SandboxAction): void {
+    const { verb, node, value = "" } = action;
+    const { simulation } = this;
+    if (verb === "append") for (let i = 0; i < APPENDS_AT_ONCE; i++) this.#append(1);
+    else if (verb === "set") void this.#operator.set(value);
+    else if (verb === "add") void this.#operator.add();
+    else if (verb === "consume") void this.#operator.consume(CONSUMED_AT_ONCE);
+    else if (verb === "drop") this.#drops.add(action);
+    else if (verb === "reconnect" && node === undefined) {
+      simulation.network.links.restoreAll();
+      simulation.record("reconnected");
+    } else {
+      const named = simulation.hosts.find(({ nodeId }) => nodeId === node);
+      const host = node === "leader" ? leaderOf(simulation) : named;
+      if (host !== undefined) this.#doToHost(action, host);
+    }
   }
 
-  #do({ verb, node, to }: SandboxAction): void {
-    if (verb === "append") {
-      const attempts = this.simulation.hosts.length;
-      for (let i = 0; i < APPENDS_AT_ONCE; i++) void this.#appender.append(attempts);
-      return;
-    }
-    if (verb === "reconnect" && node === undefined) {
-      this.simulation.network.links.restoreAll();
-      return this.simulation.record("reconnected");
-    }
-    const host = node === "leader" ? this.#leader() : this.#hostNamed(node);
-    if (host === undefined) return;
+  #doToHost(action: SandboxAction, host: SimHost): void {
+    const { verb, to, value = "" } = action;
+    const { simulation } = this;
     const isUp = host.process.alive;
-    if (verb === "start" && !isUp) this.simulation.start(host);
+    if (verb === "start" && !isUp) simulation.start(host);
     else if (verb === "reconnect") this.#reconnect(host);
     else if (verb === "cut" || verb === "isolate") this.#cut(host, to);
-    else if (verb === "flip-bit") this.#flipBit(host);
-    else if (isUp) this.#doToProcess(verb, host);
+    else if (verb === "flip-bit") flipBit(simulation, host);
+    else if (verb === "delete-index") deleteIndex(simulation, host);
+    else if (verb === "remove") void this.#operator.remove(host.nodeId);
+    else if (verb === "find")
+      void this.#operator.find(host.nodeId, value).then((record) => this.emit(record));
+    else if (isUp) this.#doToProcess(action, host);
   }
 
-  #doToProcess(verb: SandboxVerb, host: SimHost): void {
+  #doToProcess({ verb }: SandboxAction, host: SimHost): void {
     const { simulation } = this;
-    const { process, disk } = host;
+    const { process } = host;
     if (verb === "kill") simulation.kill(host);
     if (verb === "power-loss") simulation.crash(host, ALL_LOST);
     if (verb === "pause" && !process.paused) {
@@ -134,29 +150,58 @@ export class Sandbox {
       process.resume();
       simulation.record("resumed", host);
     }
-    if (verb === "slow-disk") {
-      disk.fault({ operation: "sync", effect: "slow", delayMs: SLOW_SYNC_MS, times: Infinity });
-      disk.fault({ operation: "write", effect: "slow", delayMs: SLOW_SYNC_MS, times: Infinity });
-      simulation.record("disk slow", host, { delayMs: SLOW_SYNC_MS });
-    }
-    if (verb === "fast-disk") {
-      disk.clearFaults();
-      simulation.record("disk fast", host);
+    if (verb === "slow-disk") slowDisk(simulation, host);
+    if (verb === "fast-disk") fastDisk(simulation, host);
+    if (verb === "time-out") this.#timeOut(host);
+    if (verb === "tear-write") {
+      void tearNextWrite(simulation, host).then(() => this.#observer.look());
+      this.#append(TORN_RECORDS);
     }
   }
 
-  #leader(): SimHost | undefined {
-    return this.simulation.running.find((host) => host.leads);
+  #append(records: number): void {
+    void this.#appender.append(this.simulation.hosts.length, records);
   }
 
-  #hostNamed(name: string | undefined): SimHost | undefined {
-    return this.simulation.hosts.find(({ nodeId }) => nodeId === name);
+  #timeOut(host: SimHost): void {
+    const dueMs = host.node?.status().raft?.electionDeadlineMs;
+    if (dueMs === undefined) return;
+    this.simulation.record("timed out", host);
+    this.#clocks.get(host.nodeId)?.jumpTo(dueMs);
+  }
+
+  /** As in Figure 8 of the paper, the second and the third leader get no entry of theirs across. */
+  #loseEntriesOfLaterLeaders(): void {
+    let leaders = 0;
+    this.simulation.watchers.push({
+      traced: ({ event, facts }) => {
+        if (event !== "election.won") return;
+        if (++leaders === 2 || leaders === 3) this.#lostTerms.add(Number(facts["term"]));
+      },
+    });
+  }
+
+  #isDropped({ from, to, sentMs, message }: Omit<DeliveredMessage, "delivery">): boolean {
+    const { type, term } = message.message;
+    const entries = entriesIn(message);
+    if (this.#lostTerms.has(term) && entries.some((entry) => entry.term === term)) return true;
+    for (const drop of this.#drops) {
+      const isMeant =
+        drop.value === undefined
+          ? entries.length > 0
+          : drop.value === messageName({ from, type, sentMs });
+      if (drop.node !== to || !isMeant) continue;
+      this.#drops.delete(drop);
+      this.simulation.record("message dropped", undefined, { from, to, type });
+      return true;
+    }
+    return false;
   }
 
   /** Cuts the link to one node, or all links in both directions. */
-  #cut({ nodeId }: SimHost, to: string | undefined): void {
+  #cut(host: SimHost, to: string | undefined): void {
     const { hosts, network } = this.simulation;
-    const host = this.#hostNamed(nodeId);
+    const { nodeId } = host;
     if (to !== undefined) {
       network.cut(nodeId, to);
       return this.simulation.record("link cut", host, { to });
@@ -176,15 +221,5 @@ export class Sandbox {
       network.links.of(other, host.nodeId).cuts = 0;
     }
     this.simulation.record("reconnected", host);
-  }
-
-  /** Corrupts the middle of the newest sealed segment, or of the log's only one. */
-  #flipBit(host: SimHost): void {
-    const logs = host.disk.files().filter((path) => path.endsWith(".log"));
-    const path = logs.at(-2) ?? logs.at(-1);
-    if (path === undefined) return;
-    const byte = Math.floor(host.disk.readFile(path).length / 2);
-    host.disk.flip(path, byte, 4);
-    this.simulation.record("bit flipped", host, { file: path, byte });
   }
 }

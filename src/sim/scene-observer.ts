@@ -1,15 +1,20 @@
+import { type FrameHeader, frameAt, frameLengthAt, viewOf } from "../common/frame.ts";
 import type { NodeId } from "../common/brand.ts";
 import type { MessageRecord, NodePicture, SceneRecord } from "../common/scene.ts";
-import { type PictureChanges, NodePictures } from "../common/scene-changes.ts";
+import { type PictureChanges, NodePictures, segmentPictureOf } from "../common/scene-changes.ts";
 import type { TraceFacts } from "../common/trace.ts";
 import type { Message, RaftStatus } from "../raft/index.ts";
 import { parseTermRuns } from "../runtime/tracer.ts";
+import { nameOf } from "../storage/disk/layout.ts";
+import type { PeerMessage } from "../transport/peer-transport.ts";
 import type { SimHost } from "./host.ts";
 import type { DeliveredMessage } from "./network.ts";
 import type { Simulation, SimulationEvent } from "./simulation.ts";
 
 /** Segments, snapshots and links are looked at again after this time. */
 const LOOK_EVERY_MS = 20;
+
+const LOG_FILE = /\/log\/|\/journal$/;
 
 /** Events that say no more than the positions of a node do. */
 const IN_POSITIONS: ReadonlySet<string> = new Set([
@@ -26,12 +31,23 @@ export class SceneObserver {
   readonly #simulation: Simulation;
   readonly #emit: (record: SceneRecord) => void;
   readonly #pictures: NodePictures;
+  readonly #aheadMs: (nodeId: NodeId) => number;
+  /** The nodes that have started, and have not opened their log yet. */
+  readonly #recovering = new Set<NodeId>();
   #eventsTold = 0;
   #lookAtMs = 0;
   #cutLinks = "";
 
-  /** Attach it before the first node starts. */
-  constructor(simulation: Simulation, emit: (record: SceneRecord) => void) {
+  /**
+   * Attach it before the first node starts.
+   * @param aheadMs how far the clock of a node is ahead of the simulation
+   */
+  constructor(
+    simulation: Simulation,
+    emit: (record: SceneRecord) => void,
+    aheadMs: (nodeId: NodeId) => number = () => 0,
+  ) {
+    this.#aheadMs = aheadMs;
     this.#simulation = simulation;
     this.#emit = emit;
     this.#pictures = new NodePictures(emit);
@@ -41,7 +57,11 @@ export class SceneObserver {
       onMessage(message);
       this.#arrived(message);
     };
-    watchers.push({ stepped: (host, _, after) => this.#stepped(host, after) });
+    watchers.push({
+      stepped: (host, _, after) => this.#stepped(host, after),
+      started: (host) => this.#watchRecovery(host),
+      traced: ({ event, node }) => event === "log.opened" && this.#recovering.delete(node),
+    });
     for (const { nodeId } of hosts) this.#change(nodeId, { process: "down" });
   }
 
@@ -70,9 +90,22 @@ export class SceneObserver {
     return this.#simulation.time.nowMs;
   }
 
+  /** Tells what a starting node does with its segments, their indexes and its journal. */
+  #watchRecovery({ nodeId: node, disk }: SimHost): void {
+    this.#recovering.add(node);
+    disk.observe(({ kind: operation, path, detail }) => {
+      if (!this.#recovering.has(node) || !LOG_FILE.test(path)) return;
+      const readsNothing = operation === "read" && (detail ?? "+0").endsWith("+0");
+      if (operation === "open" || readsNothing) return;
+      this.#tellEvents();
+      const facts = { operation, file: nameOf(path), detail };
+      this.#emit({ kind: "event", timeMs: this.#nowMs, node, event: "disk.used", facts });
+    });
+  }
+
   #stepped({ nodeId }: SimHost, after: RaftStatus): void {
     this.#tellEvents();
-    const { electionDeadlineMs: dueMs } = after;
+    const dueMs = after.electionDeadlineMs && after.electionDeadlineMs - this.#aheadMs(nodeId);
     const [, dueBeforeMs] = this.#pictures.of(nodeId).electionDeadline ?? [];
     this.#change(nodeId, {
       ...raftPictureOf(after),
@@ -83,11 +116,14 @@ export class SceneObserver {
     if (this.#nowMs >= this.#lookAtMs) this.look();
   }
 
-  #arrived({ from, to, message: { message }, sentMs, delivery }: DeliveredMessage): void {
+  #arrived({ from, to, message: sent, sentMs, delivery }: DeliveredMessage): void {
     // It arrives later, when its receiver goes on.
     if (delivery === "held") return;
     this.#tellEvents();
+    const { message } = sent;
     const { type, term } = message;
+    const entries = entriesIn(sent);
+    const [first, last] = [entries[0], entries.at(-1)];
     const lost = ["lost", "cut", "overflow", "gone"].includes(delivery) ? delivery : undefined;
     const record: MessageRecord = {
       kind: "message",
@@ -99,9 +135,14 @@ export class SceneObserver {
       term,
       lost,
       fields: fieldsOf(message),
-      entries: entriesOf(message),
+      entries: first && last && [first.index, last.index],
     };
     this.#emit(record);
+    if (message.type !== "AppendEntriesResult" || message.conflict === undefined) return;
+    const { prevLogIndex, conflictTerm } = message.conflict;
+    const facts = { prevLogIndex, conflictTerm };
+    const event = "entries.refused";
+    this.#emit({ kind: "event", timeMs: this.#nowMs, node: from, term, event, facts });
   }
 
   #tellEvents(): void {
@@ -178,10 +219,9 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
     reason: waiting,
     ...(raft === undefined && { role: "waiting" }),
     ...(raft !== undefined && !voter && !isLearner(raft) && { role: "nonVoter" }),
-    segments: (maintenance?.retentionStatus() ?? []).map(({ segment, reason }) => {
-      const { firstTimestamp: _, lastTimestamp: __, ...picture } = segment;
-      return { ...picture, reason, state: reason === "compacted" ? "compacted" : picture.state };
-    }),
+    segments: (maintenance?.retentionStatus() ?? []).map(({ segment, reason }) =>
+      segmentPictureOf(segment, reason),
+    ),
     segmentBytes: maintenance?.settings()?.segmentBytes,
     snapshotIndex: maintenance?.snapshots().index ?? 0,
     logStartOffset,
@@ -212,10 +252,14 @@ function termsAfter(
   });
 }
 
-function entriesOf(message: Message): MessageRecord["entries"] {
-  if (message.type !== "AppendEntries" || message.entries.length === 0) return undefined;
-  const count = message.entries.reduce((sum, run) => sum + run.count, 0);
-  return [message.prevLogIndex + 1, message.prevLogIndex + count];
+/** The entries that a message carries. On the way, only its frames name them. */
+export function entriesIn({ frames }: PeerMessage): readonly FrameHeader[] {
+  const bytes = Buffer.concat(frames);
+  const view = viewOf(bytes);
+  const headers: FrameHeader[] = [];
+  for (let at = 0; at < bytes.length; at += frameLengthAt(view, at))
+    headers.push(frameAt(bytes, view, at).header);
+  return headers;
 }
 
 /** The fields of a message but type and term, as plain values. */

@@ -16,7 +16,7 @@ interface PlannedCall {
 }
 
 /** Wall time at the beginning of every simulation: the first second of 2026. */
-const EPOCH_MS = 1_767_225_600_000;
+export const EPOCH_MS = 1_767_225_600_000;
 
 /** Simulated time. It jumps from one planned call to the next. */
 export class VirtualTime {

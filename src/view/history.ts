@@ -1,6 +1,7 @@
 import type {
   AppendRecord,
   EventRecord,
+  LookupRecord,
   MessageRecord,
   NodePicture,
   NodeRecord,
@@ -39,6 +40,7 @@ export class SceneHistory {
   readonly #messages: MessageRecord[] = [];
   readonly events: EventRecord[] = [];
   readonly appends: AppendRecord[] = [];
+  readonly lookups: LookupRecord[] = [];
   startMs = 0;
   endMs = 0;
   /** Where the scene continued differently, in the order in which that happened. */
@@ -49,6 +51,10 @@ export class SceneHistory {
   /** All nodes, in the order of their names. */
   get nodes(): readonly string[] {
     return [...this.#nodes.keys()].sort();
+  }
+
+  get #happenings(): { readonly timeMs: number }[][] {
+    return [this.#messages, this.events, this.appends, this.lookups];
   }
 
   add(record: SceneRecord): void {
@@ -64,6 +70,9 @@ export class SceneHistory {
       case "append":
         if (record.outcome !== "acknowledged" || record.resolved !== undefined) this.version++;
         return insert(this.appends, record);
+      case "lookup":
+        this.version++;
+        return insert(this.lookups, record);
       case "links":
         return insert(this.#cutLinks, { timeMs: record.timeMs, value: record.cut });
       case "time":
@@ -74,7 +83,7 @@ export class SceneHistory {
   clear(): void {
     this.#nodes.clear();
     this.#roles.clear();
-    for (const list of [this.#cutLinks, this.#messages, this.events, this.appends]) list.length = 0;
+    for (const list of [this.#cutLinks, ...this.#happenings]) list.length = 0;
     this.startMs = 0;
     this.endMs = 0;
     this.version++;
@@ -86,11 +95,10 @@ export class SceneHistory {
       ...this.#nodes.values(),
       ...this.#roles.values(),
       this.#cutLinks,
-      this.#messages,
-      this.events,
-      this.appends,
+      ...this.#happenings,
     ];
     for (const list of lists) list.length = countUntil(list, timeMs);
+    for (const [node, moments] of this.#nodes) if (moments.length === 0) this.#nodes.delete(node);
     this.endMs = timeMs;
     this.forksMs.push(timeMs);
     this.version++;
@@ -100,10 +108,14 @@ export class SceneHistory {
   forgetBefore(timeMs: number): void {
     for (const list of [...this.#nodes.values(), ...this.#roles.values(), this.#cutLinks])
       list.splice(0, Math.max(0, countUntil(list, timeMs) - 1));
-    for (const list of [this.#messages, this.events, this.appends])
-      list.splice(0, countUntil(list, timeMs));
+    for (const list of this.#happenings) list.splice(0, countUntil(list, timeMs));
     this.startMs = timeMs;
     this.version++;
+  }
+
+  /** The events after `fromMs`, up to `toMs`. */
+  eventsBetween(fromMs: number, toMs: number): readonly EventRecord[] {
+    return this.events.slice(countUntil(this.events, fromMs), countUntil(this.events, toMs));
   }
 
   /** The node at `timeMs`; undefined: nothing was known of it. */

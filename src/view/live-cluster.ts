@@ -1,13 +1,8 @@
-import type {
-  NodePicture,
-  PeerPicture,
-  ProcessState,
-  SceneRecord,
-  SegmentPicture,
-} from "../common/scene.ts";
-import type { PictureChanges } from "../common/scene-changes.ts";
+import type { NodePicture, PeerPicture, ProcessState, SceneRecord } from "../common/scene.ts";
+import { type PictureChanges, segmentPictureOf } from "../common/scene-changes.ts";
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
+import type { Channel } from "../wire/call-port.ts";
 import type { TraceFacts } from "../common/trace.ts";
 import { NodeConnections } from "../wire/calls.ts";
 import type { Access } from "../wire/identity.ts";
@@ -45,6 +40,7 @@ export class LiveCluster {
   readonly #nodes = new Map<string, WatchedNode>();
   readonly #watched: (node: LiveNode) => WatchedNode;
   readonly #connections: NodeConnections;
+  readonly #scene: TraceScene;
   readonly #tellTime: () => void;
   readonly #find: (() => Promise<readonly LiveNode[]>) | undefined;
   #running: AbortController | undefined;
@@ -62,6 +58,7 @@ export class LiveCluster {
   ) {
     this.#connections = new NodeConnections(access);
     const scene = new TraceScene(emit);
+    this.#scene = scene;
     const nowMs = () => systemClock.wallMs() - originMs;
     this.#tellTime = () => emit({ kind: "time", timeMs: nowMs() });
     this.#watched = (node) => new WatchedNode(node, this.#connections, scene, nowMs, emit);
@@ -100,6 +97,22 @@ export class LiveCluster {
         signal.addEventListener("abort", () => resolve(cancel()), { once: true });
       });
     }
+  }
+
+  /** Calls to one node; absent: there is no such node. */
+  channelTo(nodeId: string): Channel | undefined {
+    const address = this.#nodes.get(nodeId)?.node.address;
+    return address === undefined ? undefined : this.#connections.channel(address);
+  }
+
+  /** The node that leads the highest term, as far as the scene has told. */
+  get leader(): string | undefined {
+    const pictures = [...this.#nodes.keys()].map((node) => ({
+      node,
+      ...this.#scene.pictures.of(node),
+    }));
+    const leaders = pictures.filter(({ role, process }) => role === "leader" && process === "up");
+    return leaders.sort((a, b) => (b.term ?? 0) - (a.term ?? 0))[0]?.node;
   }
 
   /** The next `start` continues the scene. */
@@ -334,9 +347,7 @@ function pictureOf(
     snapshotIndex,
     logStartOffset,
     highWatermark,
-    segments: status.segments.map(({ firstTimestamp: _, lastTimestamp: __, state, ...segment }) => {
-      return { ...segment, state: state as SegmentPicture["state"] };
-    }),
+    segments: status.segments.map((segment) => segmentPictureOf(segment, segment.reason)),
     peers: role === "leader" ? peersOf(status, before, nowMs) : undefined,
     ...(view && {
       votedFor: view.votedFor === "" ? undefined : view.votedFor,

@@ -1,10 +1,13 @@
 import { hasMajority, majorityOf } from "../common/membership.ts";
 import { listed } from "../common/event-text.ts";
-import type { AppendRecord, EventRecord, MembersPicture } from "../common/scene.ts";
+import type { AppendRecord, EventRecord, LookupRecord, MembersPicture } from "../common/scene.ts";
 import type { NodeView, SceneHistory } from "./history.ts";
 
 /** Followers learn of a commit with the next message, so a log that grows is never quite equal. */
 const COMMITS_BEHIND_MAX = 3;
+
+/** So many entries without a majority are more than were on their way. */
+const STRANDED_ENTRIES_MIN = 2;
 
 /** The scene at one moment, as lessons and answers look at it. */
 export class Moment {
@@ -20,8 +23,9 @@ export class Moment {
     return new Moment(this.history, this.timeMs - byMs);
   }
 
+  /** Without those that are added later. */
   get nodes(): readonly string[] {
-    return this.history.nodes;
+    return this.history.nodes.filter((node) => this.history.at(node, this.timeMs) !== undefined);
   }
 
   /** Members, and nodes that run or have a log. Others may join later. */
@@ -134,6 +138,17 @@ export class Moment {
     return last?.role === "leader";
   }
 
+  /** A node that was cut off while it led, and has entries that it could not commit. */
+  get strandedLeader(): string | undefined {
+    return this.running.find((node) => {
+      const { lastIndex = 0, commitIndex = 0, term } = this.of(node);
+      const hasLed = this.history
+        .rolesOf(node)
+        .some((period) => period.role === "leader" && period.term === term);
+      return hasLed && this.isCutOff(node) && lastIndex - commitIndex >= STRANDED_ENTRIES_MIN;
+    });
+  }
+
   /** Whether the process of a leader has ended after `begin`. */
   hasLostLeader(begin: Moment): boolean {
     const running = new Set(begin.running);
@@ -150,11 +165,27 @@ export class Moment {
     return this.nodes.every((other) => other === node || cut.has(`${other}>${node}`));
   }
 
+  /** The term of an entry on a node; absent: its log does not have it. */
+  termAt(node: string, index: number): number | undefined {
+    const { terms = [], lastIndex = 0 } = this.of(node);
+    return index > lastIndex ? undefined : terms.findLast(([first]) => first <= index)?.[1];
+  }
+
+  /** The events of this name after `begin`. */
+  eventsSince(begin: Moment, name: string): readonly EventRecord[] {
+    return this.history
+      .eventsBetween(begin.timeMs, this.timeMs)
+      .filter(({ event }) => event === name);
+  }
+
   /** An event of this name after `begin`. */
   happened(event: string, begin: Moment, node?: string): boolean {
-    const isIt = (found: EventRecord): boolean =>
-      found.event === event && (node === undefined || found.node === node);
-    return this.#since(begin, this.history.events).some(isIt);
+    return this.eventsSince(begin, event).some((one) => node === undefined || one.node === node);
+  }
+
+  /** Lookups after `begin`. */
+  lookupsSince(begin: Moment): readonly LookupRecord[] {
+    return this.#since(begin, this.history.lookups);
   }
 
   /** Outcomes of appends after `begin`. */

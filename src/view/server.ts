@@ -4,12 +4,14 @@ import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { foreignSite, isThisMachine } from "../common/address.ts";
-import type {
-  NodeRecord,
-  SceneHead,
-  SceneRecord,
-  StructurePicture,
-  Subject,
+import {
+  type NodeRecord,
+  type Query,
+  type SceneHead,
+  type SceneRecord,
+  type StructurePicture,
+  type Subject,
+  TABLES,
 } from "../common/scene.ts";
 import { changedBy } from "../common/scene-changes.ts";
 import { systemClock } from "../common/system-ports.ts";
@@ -19,6 +21,8 @@ export interface Action {
   /** One of the verbs in the head of the scene. */
   readonly verb: string;
   readonly node?: string | undefined;
+  /** What to find, or what to set. */
+  readonly value?: string | undefined;
 }
 
 /** What a page shows. Errors are answered with their message. */
@@ -27,6 +31,7 @@ export interface ViewSource {
   scene(): Promise<Readable>;
   act?(action: Action): Promise<void>;
   inspect?(subject: Subject): Promise<readonly StructurePicture[]>;
+  table?(query: Query): Promise<object>;
   close?(): Promise<void>;
 }
 
@@ -195,6 +200,11 @@ export class ViewServer {
       const subject = subjectIn(await this.#bodyOf(request));
       return this.#work(response, async () => (await source.inspect?.(subject)) ?? []);
     }
+    if (method === "POST" && path === "/table") {
+      if (source.table === undefined) throw new RequestError(404, "a recording has no such table");
+      const query = queryIn(await this.#bodyOf(request));
+      return this.#work(response, async () => (await source.table?.(query)) ?? {});
+    }
     throw new RequestError(404, `${method} ${path} is not served here`);
   }
 
@@ -291,10 +301,20 @@ function sendJson(response: ServerResponse, status: number, value: object): void
   response.end(body);
 }
 
-function actionIn({ verb, node }: Readonly<Record<string, unknown>>): Action {
+function actionIn({ verb, node, value }: Readonly<Record<string, unknown>>): Action {
   if (typeof verb !== "string" || (node !== undefined && typeof node !== "string"))
     throw new RequestError(400, "an action has a verb, and the name of a node");
-  return { verb, node };
+  if (value === undefined) return { verb, node };
+  if (typeof value === "string") return { verb, node, value };
+  throw new RequestError(400, "the value of an action is a text");
+}
+
+function queryIn({ table: name, node, from = 0 }: Readonly<Record<string, unknown>>): Query {
+  const table = TABLES.find((known) => known === name);
+  if (table === undefined || typeof node !== "string")
+    throw new RequestError(400, `a query has a node, and a table: ${TABLES.join(", ")}`);
+  if (Number.isSafeInteger(from) && Number(from) >= 0) return { table, node, from: Number(from) };
+  throw new RequestError(400, "the first offset of a query is a whole number, 0 or more");
 }
 
 function subjectIn({ node, file, index }: Readonly<Record<string, unknown>>): Subject {

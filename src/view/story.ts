@@ -1,4 +1,4 @@
-import { EVENT_TEXTS, listed } from "../common/event-text.ts";
+import { EVENT_TEXTS, listed, readsText } from "../common/event-text.ts";
 import type { EventRecord } from "../common/scene.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
@@ -43,6 +43,18 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
   "world.disk fast": () => "has a fast disk again",
   "world.bit flipped": ({ file }) => `has a flipped bit in ${String(file).replace(/.*\//, "")}`,
   "world.bit rot": ({ file }) => `has a flipped bit in ${String(file).replace(/.*\//, "")}`,
+  "world.write torn": ({ arrivedBytes, bytes }) =>
+    `gets only ${String(arrivedBytes)} of ${String(bytes)} bytes of a write onto its disk`,
+  "world.index deleted": ({ file }) => `lost ${String(file).replace(/.*\//, "")}`,
+  "world.timed out": () => "has waited long enough: its election timeout ends now",
+  "world.message dropped": ({ type, from, to }) =>
+    `The network loses ${String(type)} from ${String(from)} to ${String(to)}`,
+  "world.refused": ({ what, reason }) => `${String(what)}: ${String(reason)}`,
+  "entries.refused": ({ prevLogIndex, conflictTerm }) =>
+    `refuses what follows entry ${String(prevLogIndex)}: ` +
+    (conflictTerm === undefined
+      ? "it has no such entry"
+      : `its own is of another term, ${String(conflictTerm)}`),
   "world.wiped": () => "lost its disk, and has an empty one",
   "preVote.started": ({ standingFor }) =>
     `asks who would vote for it in term ${String(standingFor)}`,
@@ -76,6 +88,10 @@ const TROUBLE: ReadonlySet<string> = new Set([
   "world.bit flipped",
   "world.bit rot",
   "world.wiped",
+  "world.write torn",
+  "world.index deleted",
+  "world.message dropped",
+  "world.refused",
   "node.halted",
   "log.truncated",
   "entry.damaged",
@@ -111,7 +127,11 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     const tone = isTurn ? "turn" : isTrouble ? "trouble" : "plain";
     tell({ timeMs, nodes: [], text, tone, term: isTurn ? event.term : undefined }, node);
   }
-  const ofClients = [...unknownOutcomes(history), ...resolvedOutcomes(history)];
+  const ofClients = [
+    ...unknownOutcomes(history),
+    ...resolvedOutcomes(history),
+    ...lookups(history),
+  ];
   return [...items, ...ofClients].sort((a, b) => a.timeMs - b.timeMs);
 }
 
@@ -153,6 +173,18 @@ function resolvedOutcomes({ appends }: SceneHistory): readonly StoryItem[] {
         : `Append ${number} was not in the log: the client has sent it again`;
     return [{ timeMs, nodes: [], text, tone: "plain" }];
   });
+}
+
+function lookups(history: SceneHistory): readonly StoryItem[] {
+  return history.lookups.map(({ timeMs, node, found, error, steps }) => ({
+    timeMs,
+    nodes: [{ node, timeMs }],
+    tone: "plain",
+    text:
+      found === undefined
+        ? `finds no record: ${error}`
+        : `finds offset ${found.offset} in entry ${found.index}, ${readsText(steps)}`,
+  }));
 }
 
 /** An item as it was known at `nowMs`: `n1 and n3`, `follow n2 in term 1`. */

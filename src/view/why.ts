@@ -71,6 +71,8 @@ function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
   const source = "src/raft/commit.ts (Raft paper, section 5.4.2)";
   const view = moment.of(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
+  if (index < (view.firstIndex ?? 1))
+    return answer(`It was committed, and a snapshot has replaced it on ${node}.`);
   if (index > (view.lastIndex ?? 0))
     return answer(`${node} has no entry ${index}: its log ends with ${view.lastIndex ?? 0}.`);
   const term = termAt(view, index);
@@ -82,7 +84,11 @@ function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
   });
   const synced = `${listed(having) || "No node"} synced it; ${moment.majorityText}.`;
   if (index <= (view.commitIndex ?? 0))
-    return answer("It is committed: a majority has it on disk, so it stays.", [synced]);
+    return answer(
+      "It is committed, so it stays: a leader had it, or a later entry, on a majority in the term " +
+        "of that entry.",
+      [synced],
+    );
   const { leader } = moment;
   if (leader === undefined)
     return answer("No node leads, and only a leader commits.", [synced, ...withoutLeader(moment)]);
@@ -90,8 +96,8 @@ function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
   const leaderTerm = termAt(leading, index);
   if (leaderTerm !== undefined && term !== undefined && leaderTerm !== term)
     return answer(
-      `It never will be: the leader ${leader} has another entry ${index}, of term ${leaderTerm}. ` +
-        `${node} removes its own when it hears from ${leader}.`,
+      `No: the leader ${leader} has another entry ${index}, of term ${leaderTerm}. ` +
+        `${node} removes its own when that one arrives.`,
       [synced],
     );
   if (index <= (leading.commitIndex ?? 0))

@@ -307,6 +307,23 @@ describe("get", () => {
     });
   });
 
+  it("explains the lookup of an offset and of a time", async () => {
+    const from = await end();
+    await single.balsa(["append", "one", "two"]);
+    const { stdout } = await single.balsa(["get", `${from}`, "--explain"]);
+    const stages = /\n  segment +binary search.*\n  index .*\n  frame .*\n  record +the checksum/s;
+    expect(stdout.toString()).toMatch(stages);
+    const first = await single.balsa(["get", "@2000-01-01T00:00:00Z", "--explain", "--json"]);
+    expect(JSON.parse(first.stdout.toString())).toMatchObject({
+      offset: 0,
+      lookup: expect.arrayContaining([expect.objectContaining({ stage: "record", readBytes: 0 })]),
+    });
+    for (const flags of [[], ["--explain"]]) {
+      const late = await single.balsa(["get", "@2999-01-01T00:00:00Z", ...flags]);
+      expect(late.stderr).toContain("no record is of 2999-01-01T00:00:00.000Z or later");
+    }
+  });
+
   it("does not wait for a record that is not there", async () => {
     const { code, stderr } = await single.balsa(["get", "999999999"]);
     expect(code).toBe(3);

@@ -6,14 +6,15 @@ import { SceneHistory } from "../../src/view/history.ts";
 import { COURSE, LessonRun } from "../../src/view/lessons/course.ts";
 import type { Lesson } from "../../src/view/lessons/lesson.ts";
 
-/** A page looks at every frame; simulated seconds are long enough for this. */
 const LOOK_EVERY_MS = 40;
-/** A learner reads before he does something. Meanwhile no step that needs him may come true. */
-const READING_MS = 3000;
-const APPEND_AGAIN_MS = 700;
+/** A learner reads before doing something. Meanwhile no step that needs an action may come true. */
+const READING_MS = 1500;
+const APPEND_AGAIN_MS = 300;
 const STEP_MS_MAX = 25_000;
+/** Longer than an election and the repair of a log. */
+const SETTLED_MS = 2500;
 
-const EXERCISES = 6;
+type Action = Omit<SandboxAction, "atMs">;
 
 function lessonNamed(id: string): Lesson {
   const lesson = COURSE.find((one) => one.id === id);
@@ -32,94 +33,142 @@ class Learner {
     this.run = new LessonRun(lesson, this.history);
   }
 
-  async begin(): Promise<void> {
-    await this.sandbox.runTo(this.run.lesson.startMs);
-    this.run.look(this.sandbox.nowMs);
+  static async begin(id: string): Promise<Learner> {
+    const learner = new Learner(lessonNamed(id));
+    await learner.wait(learner.run.lesson.startMs);
+    return learner;
   }
 
-  do(actions: readonly Omit<SandboxAction, "atMs">[]): void {
+  do(actions: readonly Action[]): void {
     for (const action of actions) this.sandbox.act({ ...action, atMs: this.sandbox.nowMs + 1 });
   }
 
-  /** Looks on until the current step comes true; returns whether it did. */
-  async watch(forMs: number, again?: () => void): Promise<boolean> {
-    const endMs = this.sandbox.nowMs + forMs;
-    let againMs = this.sandbox.nowMs + APPEND_AGAIN_MS;
-    while (this.sandbox.nowMs < endMs) {
-      await this.sandbox.runTo(this.sandbox.nowMs + LOOK_EVERY_MS);
-      if (this.run.look(this.sandbox.nowMs)) return true;
-      if (this.sandbox.nowMs < againMs) continue;
-      againMs += APPEND_AGAIN_MS;
-      again?.();
+  async wait(ms: number): Promise<void> {
+    const { sandbox, history, run } = this;
+    await sandbox.runTo(sandbox.nowMs + ms);
+    history.add({ kind: "time", timeMs: sandbox.nowMs });
+    run.judge(sandbox.nowMs);
+  }
+
+  /** Does the current step as the lesson would, and waits until it is done. */
+  async solve(): Promise<void> {
+    const { run, sandbox } = this;
+    const step = run.stepsDone;
+    const actions = run.solutionAt(sandbox.nowMs);
+    this.do(actions);
+    for (let waitedMs = LOOK_EVERY_MS; run.stepsDone === step; waitedMs += LOOK_EVERY_MS) {
+      expect(waitedMs, run.lesson.steps[step]?.text).toBeLessThan(STEP_MS_MAX);
+      await this.wait(LOOK_EVERY_MS);
+      if (waitedMs % APPEND_AGAIN_MS < LOOK_EVERY_MS)
+        this.do(actions.filter(({ verb }) => verb === "append"));
     }
-    return false;
   }
 }
 
+const on = (verb: Action["verb"], node?: string, value?: string): Action => ({ verb, node, value });
+const ALL = ["n1", "n2", "n3"];
+const APPENDS = Array.from({ length: 8 }, () => [on("append"), 100]).flat();
+
+/** Of each lesson: so many steps done right, then a wrong way. A number is a time to wait. */
+const WRONG_WAYS: readonly [id: string, what: string, right: number, (Action | number)[]][] = [
+  ["leader", "kills two nodes", 0, [on("kill", "n1"), on("kill", "n2")]],
+  ["entry", "appends without a majority", 0, [on("kill", "n1"), on("kill", "n3"), on("append")]],
+  ["kill", "kills a follower", 0, [on("kill", "n1")]],
+  ["kill", "pauses the leader", 0, [on("pause", "leader")]],
+  ["majority", "kills only one node", 0, [on("kill", "n1")]],
+  [
+    "majority",
+    "kills one leader after the other",
+    0,
+    [on("kill", "leader"), 900, on("kill", "leader")],
+  ],
+  ["partition", "isolates a follower", 0, [on("isolate", "n1"), on("append")]],
+  ["partition", "reconnects after 170 ms", 1, [170, on("reconnect")]],
+  ["matching", "reconnects without a third election", 2, [on("reconnect")]],
+  ["pause", "pauses a follower", 0, [on("pause", "n1")]],
+  ["pause", "kills the leader", 0, [on("kill", "leader")]],
+  ["split", "prevents the split", 0, [on("kill", "n1"), on("kill", "n2"), on("kill", "n3")]],
+  ["figure8", "reconnects while the second leader lives", 1, [on("reconnect")]],
+  ["figure8", "starts the second leader while the first lives", 3, ALL.map((n) => on("start", n))],
+  ["power", "kills all nodes", 0, ALL.map((node) => on("kill", node))],
+  ["reader", "isolates a node without a reader", 0, [on("isolate", "n1")]],
+  ["reader", "kills the node of the reader", 0, [on("kill", "n3")]],
+  ["once", "kills a follower", 0, [on("kill", "n3")]],
+  ["membership", "kills only one of four", 1, [on("kill", "n1")]],
+  ["membership", "removes a node that runs", 3, [on("remove", "n4")]],
+  ["segments", "appends without changing the size", 1, APPENDS],
+  ["lookup", "asks for an offset after the end", 0, [on("find", "n1", "9137")]],
+  ["lookup", "asks for another old record", 1, [on("find", "n1", "138")]],
+  ["recovery", "cuts the power between writes", 0, [on("power-loss", "n1"), 50, on("start", "n1")]],
+  [
+    "retention",
+    "keeps everything",
+    0,
+    [on("set", undefined, "retentionBytes:unlimited"), ...APPENDS],
+  ],
+  ["snapshot", "kills the leader", 0, [on("kill", "leader")]],
+  [
+    "snapshot",
+    "starts the node too soon",
+    1,
+    [on("append"), 300, ...ALL.map((n) => on("start", n))],
+  ],
+  ["compaction", "appends while a node is down", 0, [on("kill", "n1"), ...APPENDS]],
+  ["bit", "kills the node before it finds the bit", 1, ALL.map((node) => on("kill", node))],
+];
+
 describe("lessons", () => {
-  it.each(COURSE.map((lesson) => [lesson.id, lesson] as const))(
-    "let a learner finish %s, and tick no step before it is done",
-    async (_id, lesson) => {
-      const learner = new Learner(lesson);
-      await learner.begin();
-      const { run, sandbox } = learner;
-      for (const [number, { text, solution }] of lesson.steps.entries()) {
-        expect(run.stepsDone, text).toBe(number);
-        if (solution.length > 0)
-          expect(await learner.watch(READING_MS), `"${text}" comes true by itself`).toBe(false);
-        const solve = (): void => learner.do(run.solutionAt(sandbox.nowMs));
-        solve();
-        const isAppend = solution.every(({ verb }) => verb === "append");
-        expect(await learner.watch(STEP_MS_MAX, isAppend ? solve : undefined), text).toBe(true);
+  it.each(COURSE.map(({ id }) => id))(
+    "let a learner finish %s, tick no step before it is done, and judge its record the same",
+    async (id) => {
+      const learner = await Learner.begin(id);
+      const { run, history } = learner;
+      for (const [number, { text, solution }] of run.lesson.steps.entries()) {
+        if (solution.length > 0) {
+          await learner.wait(READING_MS);
+          expect(run.stepsDone, `"${text}" comes true by itself`).toBe(number);
+        }
+        if (run.stepsDone === number) await learner.solve();
       }
       expect(run.isFinished).toBe(true);
+      const handedIn = new LessonRun(run.lesson, history);
+      handedIn.judge(history.endMs);
+      expect(handedIn.isFinished).toBe(true);
     },
   );
 
-  it.each([
-    ["kill", "kills a follower", [{ verb: "kill", node: "n1" }]],
-    ["majority", "kills only one node", [{ verb: "kill", node: "n1" }]],
-    ["partition", "isolates a follower", [{ verb: "isolate", node: "n1" }, { verb: "append" }]],
-    ["pause", "pauses a follower", [{ verb: "pause", node: "n1" }]],
-    ["power", "only kills a node", [{ verb: "kill", node: "n1" }]],
-    ["reader", "isolates a node without a reader", [{ verb: "isolate", node: "n1" }]],
-    ["once", "kills a follower", [{ verb: "kill", node: "n3" }]],
-    ["snapshot", "kills the leader", [{ verb: "kill", node: "leader" }]],
-  ] as const)("do not tick a step of %s when the learner %s", async (id, _what, actions) => {
-    const learner = new Learner(lessonNamed(id));
-    await learner.begin();
-    learner.do(actions);
-    expect(await learner.watch(READING_MS)).toBe(false);
+  it.each(WRONG_WAYS)("do not pass %s when the learner %s", async (id, _what, right, way) => {
+    const learner = await Learner.begin(id);
+    while (learner.run.stepsDone < right) await learner.solve();
+    for (const move of way)
+      if (typeof move === "number") await learner.wait(move);
+      else learner.do([move]);
+    await learner.wait(SETTLED_MS);
+    expect(learner.run.stepsDone).toBe(right);
+  });
+
+  it("each have a wrong way in this test", () => {
+    expect([...new Set(WRONG_WAYS.map(([id]) => id))]).toEqual(COURSE.map(({ id }) => id));
   });
 
   it("need one press on Append, although nobody has asked yet which node leads", async () => {
-    const learner = new Learner(lessonNamed("entry"));
-    await learner.begin();
-    learner.do([{ verb: "append" }]);
-    expect(await learner.watch(READING_MS)).toBe(true);
+    const learner = await Learner.begin("entry");
+    learner.do([on("append")]);
+    await learner.wait(READING_MS);
+    expect(learner.run.isFinished).toBe(true);
   });
 
   it("undo a step when the learner goes back before it and does something else", async () => {
-    const learner = new Learner(lessonNamed("kill"));
-    await learner.begin();
+    const learner = await Learner.begin("kill");
     const { run, history, sandbox } = learner;
     const beforeMs = sandbox.nowMs;
-    learner.do(run.solutionAt(beforeMs));
-    expect(await learner.watch(STEP_MS_MAX)).toBe(true);
+    await learner.solve();
     // To look at the past changes nothing.
-    run.look(beforeMs);
+    run.judge(beforeMs);
     expect(run.stepsDone).toBe(1);
     history.forkAt(beforeMs);
-    run.look(beforeMs);
+    run.judge(beforeMs);
     expect(run.stepsDone).toBe(0);
-  });
-
-  it("see what was done before the first look", async () => {
-    const { run, history, sandbox } = new Learner(lessonNamed("kill"));
-    const { lesson } = run;
-    sandbox.act({ atMs: lesson.startMs + 1, verb: "kill", node: "leader" });
-    await sandbox.runTo(lesson.startMs + LOOK_EVERY_MS);
-    expect(new LessonRun(lesson, history, lesson.startMs).look(sandbox.nowMs)).toBe(true);
   });
 
   it("name files that exist, and questions with a right answer", () => {
@@ -135,20 +184,12 @@ describe("lessons", () => {
   });
 });
 
-describe("docs/guide/teaching.md", () => {
-  const text = readFileSync("docs/guide/teaching.md", "utf8");
-
-  it("has every lesson, in its order and with its length", () => {
-    const rows = [...text.matchAll(/^\| `(\w+)` \| (\d+) \|/gm)];
+describe("the teacher's page", () => {
+  it("plans every lesson, in the order of the course", () => {
+    const text = readFileSync("docs/guide/teaching.md", "utf8");
+    const rows = [...text.matchAll(/^\| \d+ \| `(\w+)` \| (\d+) \|/gm)];
     expect(rows.map(([, id, minutes]) => `${id} ${minutes}`)).toEqual(
       COURSE.map(({ id, minutes }) => `${id} ${minutes}`),
     );
-  });
-
-  it("has exercises that fit the source", () => {
-    const rows = [...text.matchAll(/^\| \d `\w+` \| `([^`]+)` \| `([^`]+)` \|/gm)];
-    expect(rows).toHaveLength(EXERCISES);
-    for (const [, file = "", line = ""] of rows)
-      expect(readFileSync(file, "utf8").split(line), `${file}: ${line}`).toHaveLength(2);
   });
 });

@@ -1,6 +1,16 @@
 import type { Page } from "playwright-core";
 import { afterAll, beforeEach, describe, expect, it } from "vitest";
-import { findChromium, openPage, PAGE_FOLDER, serveFolder } from "./support/chromium.ts";
+import { seededRandom } from "../../src/common/ports.ts";
+import { TemporaryCluster } from "../cli/temporary-cluster.ts";
+import {
+  findChromium,
+  openPage,
+  PAGE_FOLDER,
+  serveFolder,
+  valueWhenThere,
+} from "./support/chromium.ts";
+import { clickAtRandom } from "./support/random-clicks.ts";
+import { Student } from "./support/student.ts";
 
 const browser = await findChromium();
 
@@ -14,9 +24,10 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
   const { url, server } = await serveFolder(PAGE_FOLDER);
   const errors: string[] = [];
   let page: Page;
+  let student: Student;
 
   /** Waits until `condition`, an expression in the page, is true. */
-  const until = (condition: string) => page.waitForFunction(condition);
+  const until = (condition: string) => valueWhenThere(page, condition);
   const valueOf = (expression: string) => page.evaluate(expression);
   const show = async (address: string, untilMs: number) => {
     await page.goto(`${url}${address}`);
@@ -26,9 +37,10 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
   beforeEach(async () => {
     if (browser === undefined) return;
     page = await openPage(browser, errors);
+    student = new Student(page);
     return async () => {
       await page.close();
-      expect(errors).toEqual([]);
+      expect(errors.splice(0)).toEqual([]);
     };
   });
 
@@ -50,7 +62,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
   it("shows the whole past when the user acts before it is computed", async () => {
     await page.goto(`${url}#seed=3&at=9000`);
     await until("globalThis.viewer !== undefined");
-    await valueOf(`viewer.act("kill", "n1")`);
+    await valueOf(`viewer.act({ verb: "kill", node: "n1" })`);
     await until("viewer.history.endMs > 9200");
     // A client appends about six times a second, from 2 s on.
     expect(await valueOf(`viewer.history.at("n2", 8900).commitIndex`)).toBeGreaterThan(40);
@@ -88,7 +100,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
 
   it("shows an entry down to its bytes, with its index and its offset", async () => {
     await show("#seed=1&at=4000", 4000);
-    await valueOf(`viewer.select({ kind: "entry", node: "n1", index: 6 })`);
+    await student.point("Entry 6, term 1, on n1");
     const details = page.getByRole("region", { name: "Entry 6 on n1" });
     await details.getByText("Frame in the .log file").waitFor();
     const text = await details.innerText();
@@ -100,27 +112,113 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
 
   it("says why a segment still exists", async () => {
     await show("#seed=1&at=6000", 6000);
-    const file = await valueOf(`viewer.history.at("n1", 6000).segments[0].file`);
-    await valueOf(`viewer.select({ kind: "segment", node: "n1", file: ${JSON.stringify(file)} })`);
-    const details = page.getByRole("region", { name: `Segment ${String(file)}` });
-    expect(await details.innerText()).toMatch(/Why does it still exist\?\s+[A-Z][^\n]+\./);
+    await student.point("00000000000000000000.log on n1");
+    await student.details.getByText("Footer of the file").waitFor();
+    expect(await student.details.innerText()).toMatch(/Why does it still exist\?\s+[A-Z][^\n]+\./);
   });
 
-  it("teaches a lesson, and ticks its steps as the learner does them", async () => {
+  it("lets arrow keys move among the answers, and begins only with the button", async () => {
     await page.goto(`${url}#lesson=kill`);
-    const lesson = page.getByRole("region", { name: "Lesson" });
-    await lesson.getByLabel("They all stay").click();
-    await until(`(() => {
-      const bottomOf = (name) => document.querySelector(name).getBoundingClientRect().bottom;
-      return bottomOf(".steps .now") < bottomOf("#stage");
-    })()`);
-    await page.getByLabel("Speed").selectOption("1");
-    await page.getByRole("button", { name: "Kill: n2" }).click();
-    await until("viewer.lesson.stepsDone === 2");
-    await page.getByRole("button", { name: "Start: n2" }).click();
-    await lesson.getByText("Your answer was right").waitFor();
-    await lesson.getByRole("button", { name: /^Next: / }).click();
-    await until(`viewer.lesson.lesson.id === "majority"`);
+    await student.lesson.getByRole("radio").first().focus();
+    for (let presses = 0; presses < 2; presses++) await page.keyboard.press("ArrowDown");
+    expect(page.url()).not.toContain("answer=");
+    await student.click("Begin");
+    expect(page.url()).toContain("answer=2");
+  });
+
+  it("keeps the step, the details and the story in sight, and gives a hint and a restart", async () => {
+    await page.goto(`${url}#lesson=kill`);
+    await student.lesson.getByRole("radio").first().check();
+    await student.click("Begin");
+    await student.lesson.getByText("Hint").click();
+    await student.click("Do it for me");
+    await student.until(2);
+    await student.click("More: n1");
+    for (const part of [".steps .now", "#inspector h2", ".story li"]) {
+      const { y = Infinity, height = 0 } = (await page.locator(part).first().boundingBox()) ?? {};
+      expect(y + height, part).toBeLessThan(768);
+    }
+    await student.click("Restart");
+    await student.lesson.getByRole("radio").first().waitFor();
+    expect(page.url()).not.toContain("do=");
+  });
+
+  it("judges the link of a finished run without playing it, also without an answer", async () => {
+    await page.goto(`${url}#lesson=kill&seed=1&do=5000.kill.n2,5600.start.n2&at=7000`);
+    await student.lesson.getByText("All steps are done.").waitFor();
+    expect(await valueOf("viewer.isPlaying")).toBe(false);
+  });
+
+  it("drops the message that was clicked", async () => {
+    await show("#seed=1&at=4000", 4400);
+    const next = "viewer.history.messagesBetween(4050, 4300).find(({ entries }) => entries)";
+    const sentMs = Number(await valueOf(`${next}.sentMs`));
+    await valueOf(`viewer.seek(${sentMs + 4})`);
+    await student.point("store entries");
+    await student.click("Drop this message");
+    await until(`viewer.history.messagesBetween(${sentMs}, ${sentMs}).some(({ lost }) => lost)`);
+    const lost = "viewer.history.messagesBetween(0, 5000).filter(({ lost }) => lost).length";
+    expect(await valueOf(lost)).toBe(1);
+  });
+
+  it("shows an error of one part in its place, and goes on with the others", async () => {
+    await show("#seed=1&at=4000", 4000);
+    await valueOf(`void (viewer.bytes = () => { throw new Error("planted") })`);
+    await student.point("Entry 6, term 1, on n1");
+    await page.getByText("The page cannot show these details: planted").waitFor();
+    await valueOf(`void (stage.draw = () => { throw new Error("planted, too") })`);
+    await student.click("Play");
+    await page.getByText("The page cannot draw the nodes: planted, too").waitFor();
+    await until(`Number(document.querySelector("output").textContent) > 4.05`);
+  });
+
+  it.each(["compact", "compressed", "remote", "encrypted"])(
+    "survives random clicks on a log of the variant %s",
+    async (variant) => {
+      const appends = [2600, 2900, 3200, 3500].map((atMs) => `${atMs}.append`).join();
+      await show(`#seed=1&variant=${variant}&do=${appends}&at=5000`, 5000);
+      await clickAtRandom(page, seededRandom(variant.length), 14);
+    },
+  );
+
+  it("survives random clicks on running nodes with large, binary and compacted records", async () => {
+    await using cluster = await TemporaryCluster.create();
+    await cluster.up();
+    const run = async (words: string, input = Buffer.alloc(0)) => {
+      const { code, stderr, stdout } = await cluster.balsa(words.split(" "), { input });
+      expect(code, stderr).toBe(0);
+      return stdout.toString();
+    };
+    const lines = (line: (at: number) => Buffer) =>
+      Buffer.concat(Array.from({ length: 10_000 }, (_, at) => line(at)));
+    await run("config set cleanup.policy=compact");
+    await run(
+      "append -K :",
+      lines((at) => Buffer.from(`${at % 7}:${at}\n`)),
+    );
+    await run("snapshot trigger");
+    await run(
+      "append -K :",
+      lines((at) => Buffer.from(`b${at}:\xff\x00\n`, "latin1")),
+    );
+    await page.goto((await run("view")).trim());
+    await until(`globalThis.viewer?.history.at("n1", viewer.nowMs)?.highWatermark === 20000`);
+    await student.click("Records");
+    await student.click("Last");
+    await student.click("19999");
+    await student.click(/^Look at entry/);
+    await student.details.getByText("Frame in the .log file").waitFor();
+    await clickAtRandom(page, seededRandom(1), 30);
+    // Lessons from the printed address have all their buttons.
+    await student.click("Begin with lesson 1");
+    await page.getByRole("button", { name: "Isolate: n1" }).waitFor();
+  });
+
+  it("opens a replay at a moment, with its banner and the bytes of its entry", async () => {
+    const run = "run&seed=3&faults=kill&duration=1000";
+    await page.goto(`${url}#${run}&entry=n2.1&rule=a%20broken%20rule&at=2500`);
+    await page.getByRole("alert").getByText("a broken rule").waitFor();
+    await student.details.getByText("Frame in the .log file").waitFor();
   });
 
   it("shows the faults of a seed of the simulator, and its verdict", async () => {
@@ -136,5 +234,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await until(`document.querySelector("header p").textContent.includes("leads term")`);
     const isWide = "document.documentElement.scrollWidth > innerWidth";
     expect(await valueOf(isWide)).toBe(false);
+    await student.click("Kill: n5");
+    await page.getByRole("button", { name: "Start: n5" }).waitFor();
   });
 });

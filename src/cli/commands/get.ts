@@ -1,9 +1,21 @@
 import type { Client, LogRecord } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
-import type { LocateResponse } from "../../wire/log-messages.ts";
-import { askStatus, clusterAccess, clusterFlags, leaderOf, withClient } from "../cluster-client.ts";
+import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/event-text.ts";
+import { InvalidValue } from "../../runtime/config/quantity.ts";
+import type { LocateRequest, LocateResponse } from "../../wire/log-messages.ts";
+import { readFromIn } from "../../wire/read-from.ts";
+import { cannotExplain } from "../../wire/scene-calls.ts";
+import {
+  askStatus,
+  clusterAccess,
+  type ClusterArguments,
+  clusterFlags,
+  leaderOf,
+  withClient,
+} from "../cluster-client.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand, integer } from "../command.ts";
+import { invalidValue } from "../failure.ts";
 import { printObject, write } from "../output.ts";
 import { recordJson } from "../../wire/record-lines.ts";
 import { printable } from "../../common/printable.ts";
@@ -12,39 +24,93 @@ export const get = defineCommand({
   positionals: {
     offset: {
       required: true,
-      read: integer(),
-      describe: "Offset of the record: 0 is the first",
+      read: offsetOrTime,
+      describe: "Offset of the record: 0 is the first; or @time: the first record from then on",
     },
   },
-  flags: clusterFlags,
+  flags: {
+    explain: { type: "boolean", describe: "Show each step of the leader's lookup, and its reads" },
+    ...clusterFlags,
+  },
   examples: [
     ["get 0", "the first record"],
     ["get 1041 --json", "as JSON; bytes that are not UTF-8 are given in base64"],
     ["get 1041 -w simple", "the value alone, as it is"],
+    ["get 1041 --explain", "from the offset to the segment, the index entry and the byte"],
+    ["get @2026-01-31T12:00:00Z --explain", "the same for a time"],
   ],
   async run(args) {
-    const { offset, timeout, writeOut } = args;
-    const record = await withClient(args, (client) => readOne(client, offset));
+    const { offset: target, explain, writeOut } = args;
+    if (explain && writeOut === "simple")
+      throw invalidValue("--explain", "-w simple prints the value alone", "leave out one of them");
+    // Before the record is read: that would fill the caches, and hide the reads.
+    const explained = explain ? await explainLookup(args, target) : undefined;
+    const from = explained === undefined || "offset" in target ? target : explained;
+    const record = await withClient(args, (client) => readOne(client, from));
     if (writeOut === "simple") return write(Buffer.from(record.value ?? ""));
-    const { callNode } = await import("../../wire/calls.ts");
-    const { logService } = await import("../../wire/protos.ts");
-    const endpoints = resolveEndpoints(args.endpoints);
-    const leader = leaderOf(await askStatus(endpoints, timeout));
-    const access = await clusterAccess();
-    const address = leader?.clientAddress ?? endpoints[0] ?? "";
-    const location = await callNode(address, logService().Locate, { offset }, timeout, access);
-    const { nodeId, file, position, length, baseOffset, recordCount } = location;
+    const location = explained?.location ?? (await locate(args, { offset: record.offset }));
+    const { nodeId, file, position, length, baseOffset, recordCount, steps } = location;
     const place = { nodeId, file, position, length, baseOffset, recordCount };
-    const object = { ...recordJson(record), location: place };
-    await printObject(writeOut, object, asText(record, location));
+    const object = { ...recordJson(record), location: place, ...(explain && { lookup: steps }) };
+    const lookup = explain ? `\n\n${lookupText(location)}` : "";
+    await printObject(writeOut, object, asText(record, location) + lookup);
   },
 });
 
+type Target = { readonly offset: number } | { readonly timestamp: number };
+
+function offsetOrTime(text: string): Target {
+  if (!text.startsWith("@")) return { offset: integer()(text) };
+  const from = readFromIn(text);
+  if (typeof from === "object" && "timestamp" in from) return from;
+  throw new InvalidValue(`"${text}" is no time: write @2026-01-31T12:00:00Z, or @ and a Unix time`);
+}
+
+/** Asks the leader where it keeps a record. */
+async function locate(args: ClusterArguments, request: LocateRequest): Promise<LocateResponse> {
+  const { callNode } = await import("../../wire/calls.ts");
+  const { logService } = await import("../../wire/protos.ts");
+  const endpoints = resolveEndpoints(args.endpoints);
+  const leader = leaderOf(await askStatus(endpoints, args.timeout));
+  const address = leader?.clientAddress ?? endpoints[0] ?? "";
+  return callNode(address, logService().Locate, request, args.timeout, await clusterAccess());
+}
+
+async function explainLookup(
+  args: ClusterArguments,
+  target: Target,
+): Promise<{ readonly offset: number; readonly location: LocateResponse }> {
+  const wanted = "offset" in target ? target : { offset: 0, atTimestamp: target.timestamp };
+  const location = await locate(args, { ...wanted, explain: true });
+  if (location.offset === undefined) throw cannotExplain();
+  return { offset: location.offset, location };
+}
+
+function lookupText({ nodeId, steps }: LocateResponse): string {
+  const lines = steps.map(({ stage, text }, at) => {
+    const label = stage === steps[at - 1]?.stage ? "" : stage;
+    return `  ${label.padEnd(7)}  ${printable(text)}`;
+  });
+  return [`${nodeId} found it ${readsText(steps)}`, ...lines, "", WHY_ONE_INDEX_ENTRY].join("\n");
+}
+
 /** @throws LogError OFFSET_BEYOND_END, instead of waiting for a future record */
-async function readOne(client: Client, offset: number): Promise<LogRecord> {
+async function readOne(client: Client, from: Target): Promise<LogRecord> {
   const { highWatermark } = await client.offsets();
+  if ("timestamp" in from) {
+    for await (const record of client.tail({ from, to: highWatermark })) return record;
+    const time = timeText(from.timestamp);
+    throw new LogError("OFFSET_BEYOND_END", `no record is of ${time} or later`, {
+      hint: "give an earlier time",
+    });
+  }
+  const { offset } = from;
   if (offset < highWatermark)
     for await (const record of client.tail({ from: { offset }, to: offset + 1 })) return record;
+  if (offset < highWatermark)
+    throw new LogError("OFFSET_BEYOND_END", `compaction removed the record at offset ${offset}`, {
+      hint: `\`balsa tail --from ${offset}\` prints those that follow`,
+    });
   throw new LogError("OFFSET_BEYOND_END", `there is no record at offset ${offset} yet`, {
     hint: highWatermark === 0 ? "the log is empty" : `the last one is ${highWatermark - 1}`,
   });

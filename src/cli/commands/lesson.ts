@@ -56,7 +56,7 @@ export const lesson = defineCommand({
     if (!sandbox && !chosen.onRealNodes)
       throw invalidValue(
         "[name]",
-        `"${chosen.title}" needs faults that real processes do not have`,
+        `"${chosen.title}" needs simulated nodes`,
         `balsa lesson ${name} --sandbox`,
       );
     const nodes = sandbox ? await simulatedNodes(chosen) : await realNodes(procfile);
@@ -89,24 +89,28 @@ async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
   await print(`${title} (${minutes} minutes)`, "", text, "", `Before you begin: ${question.text}`);
   for (const [at, choice] of question.choices.entries()) await print(`  ${at + 1}  ${choice}`);
   const guess = await ask(`Your answer, 1 to ${question.choices.length}: `);
-  const run = new LessonRun(chosen, nodes.history);
+  const run = new LessonRun(chosen, nodes.history, nodes.nowMs);
   const tellStory = storyTeller(nodes);
-  run.look(nodes.nowMs);
   const now = (): string => headlineOf(nodes.history, nodes.nowMs);
   await print("", `Now: ${now()}`);
   for (const [at, step] of steps.entries()) {
     await print("", `Step ${at + 1} of ${steps.length}: ${step.text}`);
-    await nodes.begin(step, run);
-    while (!run.look(nodes.nowMs) && run.stepsDone === at) {
+    const beginMs = nodes.nowMs;
+    if (run.stepsDone === at) await nodes.begin(step, run);
+    while (run.stepsDone === at) {
       await nodes.goOn();
+      run.judge(nodes.nowMs);
       await tellStory(nodes.nowMs - TOGETHER_MS);
     }
     await tellStory(nodes.nowMs);
+    for (const lookup of nodes.history.lookups.filter(({ timeMs }) => timeMs > beginMs))
+      for (const { stage, text } of lookup.steps) await print(`    ${stage.padEnd(7)}  ${text}`);
     await print(`  ✓ done. ${now()}`);
   }
   const isRight = guess === String(question.answer + 1);
   const verdict = isRight ? "You were right" : "The answer";
   await print("", question.text, `${verdict}: ${question.choices[question.answer]}.`, question.why);
+  await print("", `Raft: ${chosen.raft}`, "", `Balsa's choice: ${chosen.balsa}`);
   await print("", "The source that decides it:");
   for (const { file, section } of sources)
     await print(
@@ -217,19 +221,17 @@ async function simulatedNodes({ scenario, startMs }: Lesson): Promise<LessonNode
     },
     async goOn() {
       await sandbox.runTo(sandbox.nowMs + LOOK_EVERY_MS);
+      history.add({ kind: "time", timeMs: sandbox.nowMs });
       if (sandbox.nowMs < againMs) return;
       againMs += APPEND_AGAIN_MS;
       actAgain?.();
     },
     async begin({ solution }, run) {
-      const act = (): void => {
-        for (const action of run.solutionAt(sandbox.nowMs)) sandbox.act(action);
-      };
-      const isAppend = solution.length > 0 && solution.every(({ verb }) => verb === "append");
-      actAgain = isAppend ? act : undefined;
+      const append = (): void => sandbox.act({ atMs: sandbox.nowMs, verb: "append" });
+      actAgain = solution.some(({ verb }) => verb === "append") ? append : undefined;
       againMs = sandbox.nowMs + APPEND_AGAIN_MS;
       if (solution.length > 0) await ask("  Press Enter to do it. ");
-      act();
+      for (const action of run.solutionAt(sandbox.nowMs)) sandbox.act(action);
     },
     close: () => undefined,
   };

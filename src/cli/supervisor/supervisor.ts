@@ -64,7 +64,7 @@ export class Supervisor {
       publish: () => this.#publish(),
     });
     this.#pageSource = new LiveSource(() => this.#liveNodes(), {
-      verbs: ["append", "kill", "pause", "resume", "start"],
+      verbs: ["append", "kill", "pause", "resume", "start", "set"],
       run: (verb, nodeId) => this.#actForPage(verb, nodeId),
       dataDirectoryOf: (nodeId) => this.#nodeOf(nodeId)?.spec.dataDirectory,
       client: clientOf(cluster.processes),

@@ -1,5 +1,5 @@
 import { FRAME_HEADER_BYTES, type FrameHeader, viewOf } from "../../common/frame.ts";
-import type { StructurePicture } from "../../common/scene.ts";
+import type { StructurePicture, Subject } from "../../common/scene.ts";
 import {
   COMPACTED_FOOTER_BYTES,
   COMPACTED_INDEX_ENTRY_BYTES,
@@ -7,7 +7,8 @@ import {
   readCompactedIndexEntry,
 } from "../compaction/compacted-file.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
-import { readAt, readWhole } from "../disk/files.ts";
+import { exists, readAt, readWhole } from "../disk/files.ts";
+import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
 import {
   decodeIndexHeader,
   INDEX_HEADER_BYTES,
@@ -19,6 +20,7 @@ import {
   type DumpedFrame,
   dumpJournal,
   dumpSegment,
+  isCompactedPath,
   summarizeSegments,
 } from "../recovery/dump.ts";
 import { describedFiles, type SnapshotFile } from "../recovery/list.ts";
@@ -77,6 +79,7 @@ export function pictureOfStructure(structure: Structure): StructurePicture {
       kind === "frame" || payload.length > 0
         ? hex(payload.subarray(0, MAX_PICTURED_BYTES))
         : undefined,
+    payloadBytes: payload.length,
   };
 }
 
@@ -95,6 +98,26 @@ export function pictureOfFrame(
   const fields = readFields(frame.subarray(0, FRAME_HEADER_BYTES), position, FRAME_FIELDS);
   const payload = frame.subarray(FRAME_HEADER_BYTES);
   return pictureOfStructure({ ...plain("frame", file, position), index, fields, payload });
+}
+
+/**
+ * The bytes of an entry or of a segment's ends in a data directory. Empty where its file is not
+ * there: it was deleted, or only the remote storage has it.
+ */
+export async function inspectSubject(
+  fileSystem: FileSystem,
+  directory: string,
+  subject: Subject,
+): Promise<readonly StructurePicture[]> {
+  const { file } = subject;
+  const isCompacted = isCompactedPath(file);
+  const path = join(join(directory, isCompacted ? SNAPSHOT_DIRECTORY : LOG_DIRECTORY), file);
+  if (file.includes("/") || !(await exists(fileSystem, path))) return [];
+  if (isCompacted)
+    return [pictureOfStructure(await withFile(fileSystem, path, "read", compactedFooterOf))];
+  return "index" in subject
+    ? inspectEntry(fileSystem, path, subject.index)
+    : inspectSegment(fileSystem, path);
 }
 
 /**
@@ -303,7 +326,6 @@ async function* compactedIn(fileSystem: FileSystem, path: string): AsyncIterable
 
 async function* endOf(opened: File): AsyncIterable<Structure> {
   const size = await opened.size();
-  const at = Math.max(0, size - COMPACTED_FOOTER_BYTES);
   const footer = await readCompactedFooter(opened, size);
   if (typeof footer === "object")
     for (let number = 0; number < footer.rows; number++) {
@@ -314,8 +336,15 @@ async function* endOf(opened: File): AsyncIterable<Structure> {
       const fields = readFields(bytes, position, COMPACTED_INDEX_ENTRY_FIELDS);
       yield { ...plain("row", opened.path, position), fields, fault };
     }
+  yield await compactedFooterOf(opened);
+}
+
+async function compactedFooterOf(opened: File): Promise<Structure> {
+  const size = await opened.size();
+  const at = Math.max(0, size - COMPACTED_FOOTER_BYTES);
+  const footer = await readCompactedFooter(opened, size);
   const bytes = await readAt(opened, at, size - at);
   const fields = readFields(bytes, at, COMPACTED_FOOTER_FIELDS);
   const fault = typeof footer === "object" ? undefined : `the footer ${FAULT_WORDS[footer]}`;
-  yield { ...plain("footer", opened.path, at), fields, fault };
+  return { ...plain("footer", opened.path, at), fields, fault };
 }

@@ -132,6 +132,8 @@ export class IndexEntryPages {
     if (this.#bounds.get(segment.stem) === undefined) {
       const guess = guessPage(segment, key, target);
       trail?.note("index", `if ${key}s grow evenly, page ${guess + 1} of the index has it`);
+      if (trail !== undefined && this.#pages.has(pageKey(segment, guess)))
+        trail.note("index", "that page is in memory");
       const guessed = await this.#page(segment, guess, trail);
       if (this.#settles(guessed, key, target)) return this.#floorIn(guessed, key, target, trail);
       trail?.note("index", "it is not on that page, so the node notes where each page begins");

@@ -19,11 +19,12 @@ export const READER: Lesson = {
   title: "What a reader may see",
   minutes: 3,
   text:
-    "Another program reads the log, record after record. It asks n3, which is not the leader. A " +
-    "reader gets only committed records. So nothing that it has seen can disappear again.",
+    "Another program reads the log, record after record. It asks n3, which is not the leader, " +
+    "for whatever n3 knows to be committed: a local read. So nothing that it has seen can be " +
+    "replaced later, but it may be behind.",
   watchFor: ["A small triangle below the log of n3 is the reader. It shows how far it has read."],
   question: {
-    text: "n3 is cut off from the others. What does its reader get?",
+    text: "n3 is cut off from the others. What does its local reader get?",
     choices: [
       "An error, and no records at all",
       "New records, a little later",
@@ -35,14 +36,26 @@ export const READER: Lesson = {
       "anything newer. The reader waits. It never sees a wrong record, only an old end of the " +
       "log.",
   },
+  raft:
+    "Clients ask the leader, and a read is linearizable: it is never behind (paper, section " +
+    "8). A follower may serve one after it has asked the leader what is committed (thesis " +
+    "6.4).",
+  balsa:
+    "A reader may choose local reads, as this one does: they need no leader, and may be " +
+    "behind. A linearizable read at n3 would fail now.",
   steps: [
     {
       text: "Isolate n3, and let the others go on. The reader stops.",
+      hint: "Click Isolate in the row of n3, and wait for five more records.",
       solution: [{ verb: "isolate", node: READING_NODE }],
-      watch: () => (now) => now.isCutOff(READING_NODE) && unreadRecords(now) >= UNREAD_MIN,
+      watch: () => (now) =>
+        now.isCutOff(READING_NODE) &&
+        now.running.includes(READING_NODE) &&
+        unreadRecords(now) >= UNREAD_MIN,
     },
     {
       text: "Reconnect. The reader continues at the record where it was.",
+      hint: "Click Reconnect in the row of n3.",
       solution: [{ verb: "reconnect" }],
       watch: () => (now) => now.isLevel && unreadRecords(now) <= UNREAD_MAX,
     },
@@ -50,7 +63,7 @@ export const READER: Lesson = {
   scenario: { seed: 8, nodes: 3, actions: [] },
   startMs: 4000,
   onRealNodes: false,
-  sources: [{ file: "src/runtime/replica/reads/log-reader.ts", section: "8" }],
+  sources: [{ file: "src/runtime/replica/reads/log-reader.ts" }],
 };
 
 /** Earlier than the first step sees that an outcome is unknown. */
@@ -78,29 +91,43 @@ export const EXACTLY_ONCE: Lesson = {
     "Then it says what the client found out about each of them.",
   ],
   question: {
-    text: "The client has no answer for record 41. What should it do first?",
-    choices: ["Send it again at once", "Forget it", "Ask the new leader whether 41 is in the log"],
+    text: "The client has no answer for record 41. What does Balsa's client do?",
+    choices: [
+      "It sends it again, under a new number",
+      "It forgets it",
+      "It finds out whether 41 is in the log",
+    ],
     answer: 2,
     why:
       "The client first tells the new leader to refuse everything that is still on its way from " +
       "before. Then it reads the end of the log. If 41 is there, it was written. If not, it " +
       "never will be, and the client sends it again.",
   },
+  raft:
+    "The client sends the command again with the same serial number. The log may have it " +
+    "twice, and the state machine skips the second one (paper, section 8; thesis 6.3).",
+  balsa:
+    "Readers see the log itself, so a record must not be in it twice. This client looks into " +
+    "the log before it sends again. For a producer with a name, the leader recognises the " +
+    "number instead.",
   steps: [
     {
       text:
         "Kill the leader while appends are on their way. If the client has an answer for all of " +
         "them, start the node and try it again.",
+      hint: "Click Kill in the row of the filled circle.",
       solution: [{ verb: "kill", node: "leader" }],
       watch: (begin) => (now) => now.hasLostLeader(begin) && unresolvedAppends(begin, now) > 0,
     },
     {
       text: "Wait until the client knows what became of each of them.",
+      hint: "Two nodes must run. Press Play if time stands still.",
       solution: [],
       watch: (begin) => (now) => unresolvedAppends(begin.earlier(UNKNOWN_SINCE_MS), now) === 0,
     },
     {
       text: "Start the dead node again, and see that all nodes have the same log.",
+      hint: "Click Start in the row of the node that is down.",
       solution: [{ verb: "start", node: "stopped" }],
       watch: () => (now) => now.isLevel,
     },
@@ -108,8 +135,5 @@ export const EXACTLY_ONCE: Lesson = {
   scenario: { seed: 8, nodes: 3, actions: [], variant: "retry" },
   startMs: 3000,
   onRealNodes: false,
-  sources: [
-    { file: "src/client/producer-session.ts", section: "8" },
-    { file: "docs/internals/wire.md" },
-  ],
+  sources: [{ file: "src/client/producer-session.ts" }, { file: "docs/internals/wire.md" }],
 };

@@ -1,6 +1,7 @@
 import type { SandboxAction } from "../../sim/scenario.ts";
 import type { SceneHistory } from "../history.ts";
 import { EXACTLY_ONCE, READER } from "./clients.ts";
+import { LOOKUP, RECOVERY } from "./files.ts";
 import {
   KILL_THE_LEADER,
   SLOW_IS_NOT_DEAD,
@@ -20,6 +21,7 @@ import {
   SNAPSHOT,
   WAY_OF_AN_ENTRY,
 } from "./log.ts";
+import { FIGURE_8, LOG_MATCHING, MEMBERSHIP } from "./replication.ts";
 
 /** All lessons. Each one uses only words that an earlier one has explained. */
 export const COURSE: readonly Lesson[] = [
@@ -28,36 +30,45 @@ export const COURSE: readonly Lesson[] = [
   KILL_THE_LEADER,
   TWO_OF_THREE,
   UNHEARD_LEADER,
+  LOG_MATCHING,
   SLOW_IS_NOT_DEAD,
   SPLIT_VOTE,
+  FIGURE_8,
   POWER_CUT,
   READER,
   EXACTLY_ONCE,
+  MEMBERSHIP,
   SEGMENTS,
+  LOOKUP,
+  RECOVERY,
   RETENTION,
   SNAPSHOT,
   COMPACTION,
   ONE_BIT,
 ];
 
-/** Follows what a learner does in one lesson, step after step. */
+/** The history is judged at these intervals, however fast or slowly it is shown. */
+const JUDGED_EVERY_MS = 5;
+
+/**
+ * Judges what a learner has done in one lesson. The verdict depends on the recorded history alone,
+ * so a link to a run shows the same steps done as the page on which they were done.
+ */
 export class LessonRun {
   readonly lesson: Lesson;
   readonly #history: SceneHistory;
-  /** When each finished step came true. */
-  readonly #doneMs: number[] = [];
-  #forks: number;
   readonly #startMs: number;
-  /** When the current step began; absent: with the next look. */
-  #beginMs: number | undefined;
-  #isDone: ((now: Moment) => boolean) | undefined;
+  /** When each finished step came true. */
+  #doneMs: number[] = [];
+  /** The last moment that was judged. */
+  #judgedMs: number;
+  #forks: number;
 
-  /** Of simulated nodes the lesson begins at a known time, whenever the page has got there. */
-  constructor(lesson: Lesson, history: SceneHistory, startMs?: number) {
+  constructor(lesson: Lesson, history: SceneHistory, startMs = lesson.startMs) {
     this.lesson = lesson;
     this.#history = history;
-    this.#startMs = startMs ?? 0;
-    this.#beginMs = startMs;
+    this.#startMs = startMs;
+    this.#judgedMs = startMs;
     this.#forks = history.forksMs.length;
   }
 
@@ -70,30 +81,28 @@ export class LessonRun {
     return this.stepsDone === this.lesson.steps.length;
   }
 
-  /**
-   * Checks the current step at `nowMs`; returns whether it has just come true. It costs little, so
-   * a page may call it for every frame. In the past nothing is checked.
-   */
-  look(nowMs: number): boolean {
+  /** Judges what is new in the history up to `untilMs`; returns whether a step has come true. */
+  judge(untilMs: number): boolean {
     this.#undoForked();
-    const step = this.lesson.steps[this.stepsDone];
-    if (step === undefined) return false;
-    const beginMs = (this.#beginMs ??= nowMs);
-    if (nowMs < beginMs) return false;
-    this.#isDone ??= step.watch(new Moment(this.#history, beginMs));
-    if (!this.#isDone(new Moment(this.#history, nowMs))) return false;
-    this.#doneMs.push(nowMs);
-    this.#beginMs = nowMs;
-    this.#isDone = undefined;
-    return true;
+    const before = this.stepsDone;
+    const lastMs = Math.min(untilMs, this.#history.endMs) - JUDGED_EVERY_MS;
+    for (const step of this.lesson.steps.slice(before)) {
+      const isDone = step.watch(new Moment(this.#history, this.#doneMs.at(-1) ?? this.#startMs));
+      do {
+        if (this.#judgedMs >= lastMs) return this.stepsDone > before;
+        this.#judgedMs += JUDGED_EVERY_MS;
+      } while (!isDone(new Moment(this.#history, this.#judgedMs)));
+      this.#doneMs.push(this.#judgedMs);
+    }
+    return this.stepsDone > before;
   }
 
   /** What a learner could do now to solve the current step in the sandbox. */
   solutionAt(nowMs: number): readonly SandboxAction[] {
     const now = new Moment(this.#history, nowMs);
     const actions = this.lesson.steps[this.stepsDone]?.solution ?? [];
-    return actions.flatMap(({ verb, node }) =>
-      nodesFor(node, now).map((name) => ({ atMs: nowMs, verb, node: name })),
+    return actions.flatMap((action) =>
+      nodesFor(action.node, now).map((node) => ({ ...action, atMs: nowMs, node })),
     );
   }
 
@@ -112,17 +121,16 @@ export class LessonRun {
     if (forksMs.length === this.#forks) return;
     const forkMs = Math.min(...forksMs.slice(this.#forks));
     this.#forks = forksMs.length;
-    if (this.#beginMs === undefined || this.#beginMs <= forkMs) return;
-    this.#doneMs.length = this.#doneMs.filter((doneMs) => doneMs <= forkMs).length;
-    this.#beginMs = Math.max(this.#startMs, forkMs);
-    this.#isDone = undefined;
+    if (forkMs >= this.#judgedMs) return;
+    this.#doneMs = this.#doneMs.filter((doneMs) => doneMs <= forkMs);
+    this.#judgedMs = this.#doneMs.at(-1) ?? this.#startMs;
   }
 }
 
 /** The nodes that a word such as `follower` means now. `undefined`: an action without a node. */
 function nodesFor(word: LessonAction["node"], now: Moment): readonly (string | undefined)[] {
   const { leader, followers, stopped } = now;
-  if (word === "leader") return [leader];
+  if (word === "leader") return leader === undefined ? [] : [leader];
   if (word === "followers") return followers;
   if (word === "follower") return followers.slice(0, 1);
   if (word === "stopped") return stopped.slice(0, 1);

@@ -32,18 +32,29 @@ export const WHO_LEADS: Lesson = {
     answer: 1,
     why:
       "Each node waits for a random time. The first one whose time is over asks for votes. It " +
-      "needs a majority: two of three, and its own vote counts. So there is at most one leader " +
-      "in a term.",
+      "needs a majority: two of three, and its own vote counts. Each node has one vote in a " +
+      "term, so a term has at most one leader.",
   },
+  raft:
+    "Terms, random election timeouts, one vote for each node in a term, and the majority " +
+    "(paper, section 5.2).",
+  balsa:
+    "A node first asks on trial, so that one that cannot win raises no term. This pre-vote is " +
+    "an option of the thesis (9.6), and not in the paper. A node waits for 500 to 1000 ms; " +
+    "the paper suggests 150 to 300.",
   steps: [
     {
       text: "Wait until one node leads.",
+      hint: "Press Play if time stands still. Watch whose ring runs out first.",
       solution: [],
       watch: () => (now) => now.leader !== undefined,
     },
     {
-      text: "Wait until five records are committed: their boxes are full, and they cannot be lost.",
+      text: "Wait until five records are committed: their boxes are full.",
       commands: ["seq 5 | balsa append"],
+      hint:
+        "A client appends by itself, as soon as there is a leader. Press Play if time stands " +
+        "still.",
       solution: [],
       watch: () => (now) => now.records >= 5,
     },
@@ -74,19 +85,30 @@ export const KILL_THE_LEADER: Lesson = {
     ],
     answer: 2,
     why:
-      "A committed entry is on two of three nodes. To win, a node needs two of three votes, and " +
-      "nobody votes for a node whose log is older than its own. So the winner has every " +
-      "committed entry.",
+      "A committed entry is on two of three nodes, and the winner needs two of three votes. So " +
+      "one of its voters has the entry. That node votes only for a log that is at least as up " +
+      "to date as its own: the last entry has a later term, or the same term and at least the " +
+      "same index.",
   },
+  raft:
+    "The leader of every later term has all committed entries (Leader Completeness, paper " +
+    "5.4.1 and 5.4.3). A new leader first commits an entry without records, the no-op (8).",
+  balsa:
+    "The followers campaign as soon as their connection to the leader closes. In the paper " +
+    "they wait until their election timeout is over.",
   steps: [
     {
       text: "Kill the leader.",
       commands: ["seq 5 | balsa append", "balsa cluster kill leader"],
+      hint:
+        "The leader's circle is filled. Click Kill in its row. If you killed a follower, start it " +
+        "first.",
       solution: [{ verb: "kill", node: "leader" }],
       watch: (begin) => (now) => now.hasLostLeader(begin),
     },
     {
       text: "Wait until another node leads a later term.",
+      hint: "Two nodes must run. Press Play if time stands still.",
       solution: [],
       watch: () => (now) =>
         hasSuccessor(
@@ -97,6 +119,7 @@ export const KILL_THE_LEADER: Lesson = {
     {
       text: "Start the dead node again. It follows, and receives what it missed.",
       commands: ["balsa cluster restart"],
+      hint: "Click Start in the row of the node that is down.",
       solution: [{ verb: "start", node: "stopped" }],
       watch: () => (now) => now.isLevel,
     },
@@ -118,9 +141,9 @@ export const TWO_OF_THREE: Lesson = {
   title: "Two of three",
   minutes: 4,
   text:
-    "An entry is committed when a majority has it: two nodes of three. A single node is no " +
-    "majority, however healthy it is. It cannot know whether the others are dead, or work on " +
-    "without it.",
+    "The leader commits a new entry when a majority has it: two nodes of three. A single node " +
+    "is no majority, however healthy it is. It cannot know whether the others are dead, or " +
+    "work on without it.",
   watchFor: [
     "New entries of the leader stay pale: they are on its disk, but not committed.",
     "The line above the nodes says whether anything can be appended.",
@@ -137,16 +160,29 @@ export const TWO_OF_THREE: Lesson = {
       "If one node could commit alone, two nodes that cannot reach each other could both do it, " +
       "with different records. Two majorities always share a node, so that cannot happen to them.",
   },
+  raft:
+    "Nothing is committed without a majority, and any two majorities share a node (paper, " +
+    "sections 2 and 5.3).",
+  balsa:
+    "A leader that hears from no majority for an election timeout steps down and refuses " +
+    "appends, as the thesis advises (6.2). In the paper it would go on waiting.",
   steps: [
     {
       text: "Kill both followers. The leader is alone.",
       commands: ["balsa cluster kill FOLLOWERS"],
+      hint:
+        "Click Kill in both rows whose circle is not filled. If you killed the leader, restart " +
+        "the lesson.",
       solution: [{ verb: "kill", node: "followers" }],
-      watch: () => (now) => now.running.length === 1 && now.stopped.length === 2,
+      watch: () => (now) =>
+        now.running.length === 1 &&
+        now.stopped.length === 2 &&
+        !now.stopped.some((node) => now.ledBefore(node)),
     },
     {
       text: "Wait for a second. Nothing is committed any more.",
       commands: ["balsa append --timeout 2s hello   # it fails"],
+      hint: "Leave both nodes down. Press Play if time stands still.",
       solution: [],
       watch: () => (now) => {
         const before = now.earlier(ALONE_MS);
@@ -157,6 +193,7 @@ export const TWO_OF_THREE: Lesson = {
     {
       text: "Start one of them. Two nodes are enough.",
       commands: ["balsa cluster restart STOPPED"],
+      hint: "Click Start in one of the two rows.",
       solution: [{ verb: "start", node: "stopped" }],
       watch: (begin) => (now) =>
         now.running.length > 1 &&
@@ -170,9 +207,6 @@ export const TWO_OF_THREE: Lesson = {
   sources: [{ file: "src/raft/commit.ts", section: "5.3" }],
 };
 
-/** So many entries without a majority are easy to see. */
-const UNCOMMITTED_MIN = 4;
-
 export const UNHEARD_LEADER: Lesson = {
   id: "partition",
   title: "A leader that nobody hears",
@@ -180,10 +214,10 @@ export const UNHEARD_LEADER: Lesson = {
   text:
     "Now the leader lives, but the network between it and the others fails. The leader does not " +
     "know that yet. It still accepts records, but it cannot commit them. Meanwhile the others " +
-    "elect a new leader. For a moment two nodes believe that they lead.",
+    "elect a new leader. For a moment two nodes may believe that they lead.",
   watchFor: [
     "The old leader's new entries stay pale: they are on one disk only.",
-    "The two leaders have different colours: they lead different terms.",
+    "The new leader has another colour: it leads another term.",
     "After the links work again, the pale entries disappear.",
   ],
   question: {
@@ -196,28 +230,39 @@ export const UNHEARD_LEADER: Lesson = {
     answer: 1,
     why:
       "The old leader reaches only itself, so it has no majority. The new one has. What the old " +
-      "leader added alone was never confirmed to any client. It is removed, and the logs are " +
-      "equal again.",
+      "leader added alone was never confirmed to any client. The entries of the new leader " +
+      "replace it, and the logs are equal again.",
   },
+  raft:
+    "Only a leader that reaches a majority commits. A follower replaces entries that conflict " +
+    "with its leader's (paper, 5.3).",
+  balsa:
+    "The old leader steps down after an election timeout without a majority (thesis 6.2). In " +
+    "the paper it leads until it hears of a higher term.",
   steps: [
     {
-      text: "Isolate the leader, then append.",
-      solution: [{ verb: "isolate", node: "leader" }, { verb: "append" }],
-      watch: () => (now) =>
-        now.running.some((node) => {
-          const { lastIndex = 0, commitIndex = 0 } = now.of(node);
-          return now.isCutOff(node) && lastIndex - commitIndex >= UNCOMMITTED_MIN;
-        }),
+      text: "Isolate the leader. The client goes on sending it records.",
+      hint: "Click Isolate in the row of the filled circle. Append makes it quicker.",
+      solution: [{ verb: "isolate", node: "leader" }],
+      watch: () => (now) => now.strandedLeader !== undefined,
     },
     {
       text: "Wait until the other two have a new leader.",
+      hint:
+        "Leave the old leader cut off until then. If you have reconnected it, isolate the leader " +
+        "again.",
       solution: [],
-      watch: () => (now) => now.readyLeader !== undefined && !now.isCutOff(now.readyLeader),
+      watch: () => (now) => {
+        const { strandedLeader: old } = now;
+        return old !== undefined && hasSuccessor(now, [old]);
+      },
     },
     {
       text: "Reconnect. The old leader removes what was never committed, and follows.",
+      hint: "Click Reconnect in the old leader's row.",
       solution: [{ verb: "reconnect" }],
-      watch: (begin) => (now) => now.happened("log.truncated", begin) && now.isLevel,
+      watch: (begin) => (now) =>
+        now.happened("log.truncated", begin, begin.strandedLeader) && now.isLevel,
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [] },
@@ -234,38 +279,54 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
   title: "Slow is not dead",
   minutes: 4,
   text:
-    "A program can stop for a while and then go on: a busy machine, a laptop that slept. To the " +
-    "others it looks dead. When it goes on, it believes that no time has passed, and that it " +
-    "still leads. Terms protect the log from it.",
+    "A program can stop for a while and then go on: a busy machine, a laptop that slept. To " +
+    "the others it looks dead. When it goes on, it may still believe that it leads. Terms " +
+    "protect the log from it.",
   watchFor: [
     "The rings of the other two run out, because they hear nothing.",
     "Every message carries a term. A node that sees a higher term than its own gives up leading.",
   ],
   question: {
-    text: "You kill one leader, and pause another. Which one is replaced sooner?",
-    choices: ["The paused one", "The killed one", "Both after the same time"],
+    text: "A paused leader goes on, after another node has won. What keeps it from doing harm?",
+    choices: [
+      "The others have removed it from the cluster",
+      "Its term is old, so the others refuse its entries",
+      "The clocks of all nodes are equal",
+    ],
     answer: 1,
     why:
-      "When a process ends, its connections close, and the others notice at once. A paused " +
-      "process keeps its connections open. So the others must wait until their time is over.",
+      "A majority is in a later term, and refuses every request of an earlier one. So the old " +
+      "leader can commit nothing new. The first message with the later term makes it a " +
+      "follower. No clock is needed for that.",
   },
+  raft:
+    "A node refuses requests of an earlier term, and follows when it sees a later one (paper, " +
+    "5.1). Raft cannot tell a dead leader from a slow one: both are replaced after an " +
+    "election timeout.",
+  balsa:
+    "A killed leader is replaced sooner than a paused one, because the followers take its " +
+    "closed connections as a sign.",
   steps: [
     {
       text: "Pause the leader. Wait until another node leads.",
       commands: ["balsa cluster pause leader"],
+      hint: "Click Pause, not Kill, in the row of the filled circle.",
       solution: [{ verb: "pause", node: "leader" }],
       watch: () => (now) =>
         hasSuccessor(
           now,
-          now.nodes.filter((node) => !now.running.includes(node) && now.ledBefore(node)),
+          now.nodes.filter((node) => now.of(node).process === "paused" && now.ledBefore(node)),
         ),
     },
     {
       text: "Resume it. It learns of the new term, and follows.",
       commands: ["balsa cluster resume all"],
+      hint: "Click Resume in its row. If you have killed it, restart the lesson.",
       solution: [{ verb: "resume", node: "paused" }],
-      watch: () => (now) =>
-        now.isLevel && now.nodes.filter((node) => now.of(node).role === "leader").length === 1,
+      watch: (begin) => (now) =>
+        now.happened("world.resumed", begin) &&
+        now.isLevel &&
+        now.nodes.filter((node) => now.of(node).role === "leader").length === 1,
     },
   ],
   scenario: { seed: 5, nodes: 3, actions: [] },
@@ -289,9 +350,9 @@ export const SPLIT_VOTE: Lesson = {
   text:
     "Here are five nodes, so a majority is three. At the beginning the leader is killed for you. " +
     "Two of the others notice it at nearly the same moment, and both ask for votes. Each node " +
-    "has one vote in each term. It gives it to the first that asks.",
+    "has one vote in each term: for the first that asks, if its log is up to date.",
   watchFor: [
-    "Play slowly, or step by step. Votes travel between the circles: ✓ is yes, ✗ is no.",
+    "Play slowly, or step by step. Votes travel between the circles: green is yes, red is no.",
     "Count the votes of the two candidates, drawn with a dashed circle. Each also votes for " +
       "itself.",
   ],
@@ -305,18 +366,26 @@ export const SPLIT_VOTE: Lesson = {
     answer: 2,
     why:
       "Neither has three votes, so this term has no leader. Each node waits for a random time " +
-      "before it tries again. So one of them is nearly always alone the next time. Here the " +
-      "nodes also make way for each other: of more than a hundred simulated clusters this was " +
-      "the first with a split vote.",
+      "before it tries again. So one of them is nearly always alone the next time.",
   },
+  raft:
+    "A term may end without a leader. Random election timeouts make a second split unlikely " +
+    "(paper, 5.2).",
+  balsa:
+    "A node that grants a pre-vote holds back for a moment, so splits are rare here. This run " +
+    "was chosen from more than a hundred.",
   steps: [
     {
       text: "Play slowly, until two nodes are candidates in the same term.",
+      hint:
+        "Do nothing to the nodes: press Play, or Next event. If you did something, restart the " +
+        "lesson.",
       solution: [],
       watch: () => (now) => splitTermOf(now) !== undefined,
     },
     {
       text: "Wait until a node leads. Which term is it?",
+      hint: "Press Play if time stands still.",
       solution: [],
       watch: (begin) => (now) =>
         now.readyLeader !== undefined && now.termOf(now.readyLeader) > (splitTermOf(begin) ?? 0),

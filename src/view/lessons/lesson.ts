@@ -14,6 +14,10 @@ export interface Lesson {
   readonly watchFor: readonly string[];
   /** To answer before the first step. */
   readonly question: Question;
+  /** What of this is Raft, by the paper or the thesis. Shown when the lesson is finished. */
+  readonly raft: string;
+  /** What of this is Balsa's own choice. */
+  readonly balsa: string;
   readonly steps: readonly LessonStep[];
   /** The simulated nodes that it begins with. */
   readonly scenario: Scenario;
@@ -44,6 +48,8 @@ export interface LessonSource {
 export interface LessonStep {
   /** What to do, or what to wait for. */
   readonly text: string;
+  /** Where to click on the page, and what to do if the step does not come true. */
+  readonly hint: string;
   /**
    * The same for real processes: shell commands for another terminal. `FOLLOWER`, `FOLLOWERS` and
    * `STOPPED` stand for names of nodes.
@@ -51,7 +57,10 @@ export interface LessonStep {
   readonly commands?: readonly string[] | undefined;
   /** What a learner does in the sandbox; empty: it is enough to wait. */
   readonly solution: readonly LessonAction[];
-  /** Called when the step begins. The result says whether the step is done at a later moment. */
+  /**
+   * Called when the step begins. The result says whether the step is done at a later moment. It
+   * keeps no state, so a recorded run is judged as it was while it ran.
+   */
   readonly watch: (begin: Moment) => (now: Moment) => boolean;
 }
 
@@ -62,4 +71,5 @@ export interface LessonAction {
    * name of a node.
    */
   readonly node?: string | undefined;
+  readonly value?: string | undefined;
 }

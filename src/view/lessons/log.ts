@@ -11,35 +11,44 @@ export const WAY_OF_AN_ENTRY: Lesson = {
   text:
     "A client is a program that uses the log. It sends its records to the leader. The leader " +
     "writes them into its log as entries, and sends the entries to the other nodes, the " +
-    "followers. Each of them writes them to its own disk, and answers.",
+    "followers. Each of them writes them to its own disk, and answers. An entry is committed " +
+    "once the leader that created it has it on a majority of the disks.",
   watchFor: [
     "Dashed outline: the node has received the entry.",
     "Pale: the entry is synced, so it is on this node's disk even after a power cut.",
-    "Full: the node knows that the entry is committed. A majority has it on disk.",
+    "Full: the node knows that the entry is committed. It stays.",
     "The first entries have no record: the nodes wrote them for themselves.",
   ],
   question: {
     text: "When does the client hear that its record is safe?",
     choices: [
       "When the leader has received it",
-      "When two of the three nodes have it on disk",
+      "When the leader that created the entry knows that two of three nodes have it on disk",
       "When all three nodes have it on disk",
     ],
     answer: 1,
     why:
-      "Two of three are a majority. If one node is lost now, another one still has the record. " +
-      "Waiting for the third would make every client wait for the slowest node, or for a dead " +
-      "one.",
+      "Two of three are a majority. Waiting for the third would make every client wait for the " +
+      "slowest node, or for a dead one. It matters who counts: an entry of an earlier leader " +
+      "can be on a majority and still be replaced, as the lesson on Figure 8 shows.",
   },
+  raft:
+    "An entry is committed once the leader that created it has replicated it on a majority. " +
+    "That commits all entries before it, too (paper, 5.3 and 5.4.2).",
+  balsa:
+    "The leader sends an entry while it still syncs its own copy (thesis 10.2.1). Records, " +
+    "batches and offsets are Balsa's: for Raft an entry holds a command.",
   steps: [
     {
       text: "Append twelve records. They go to the leader, and from there to the others.",
       commands: ["seq 12 | balsa append"],
+      hint: "Click Append, above the nodes.",
       solution: [{ verb: "append" }],
       watch: (begin) => (now) => now.records >= begin.records + RECORDS_AT_ONCE,
     },
     {
       text: "Wait until the entries are full on all three nodes.",
+      hint: "Followers learn of a commit with the next message. All three must run.",
       solution: [],
       watch: () => (now) => now.nodes.every((node) => now.of(node).commitIndex === now.commitIndex),
     },
@@ -63,24 +72,30 @@ export const POWER_CUT: Lesson = {
     "the process ends, that is harmless. If the power fails, everything that was not synced is " +
     "gone. To sync means to wait until the disk has it.",
   watchFor: [
-    "Pale and full entries are synced. Only entries with a dashed outline can be lost.",
+    "Pale and full entries are synced. A power cut takes only those with a dashed outline.",
     "After the start, each node reads its log from its disk. Then they elect a leader.",
   ],
   question: {
     text: "All three nodes lose power at the same moment. Which records can be lost?",
     choices: [
       "None",
-      "Only records whose client got no answer are safe",
-      "The last second of records, as always",
+      "Only records whose client has not been told that they are safe",
+      "Any record of the last second, confirmed or not",
     ],
     answer: 1,
     why:
-      "A client hears that a record is safe only after a majority has synced it. A record on its " +
-      "way may be lost. Its client has no answer, and knows that it must ask again.",
+      "A client hears that a record is safe only after a majority has synced it. A record on " +
+      "its way may be lost, or may be committed later. Its client has no answer, and must find " +
+      "out which.",
   },
+  raft:
+    "A node writes its term, its vote and its log to stable storage before it answers (paper, " +
+    "Figure 2; thesis 3.8).",
+  balsa: "How the files are synced, and that one sync serves many entries.",
   steps: [
     {
       text: "Cut the power of all three nodes.",
+      hint: "Click Cut power, not Kill, in each row. Start a killed node first.",
       solution: ["n1", "n2", "n3"].map((node) => ({ verb: "power-loss", node })),
       watch: (begin) => (now) =>
         now.running.length === 0 &&
@@ -88,6 +103,7 @@ export const POWER_CUT: Lesson = {
     },
     {
       text: "Start all three. Every committed entry is still there.",
+      hint: "Click Start in each row.",
       solution: ["n1", "n2", "n3"].map((node) => ({ verb: "start", node })),
       watch: (begin) => (now) => now.isLevel && now.commitIndex >= begin.commitIndex,
     },
@@ -95,7 +111,7 @@ export const POWER_CUT: Lesson = {
   scenario: { seed: 6, nodes: 3, actions: [] },
   startMs: 4000,
   onRealNodes: false,
-  sources: [{ file: "src/raft/outbox.ts", section: "5.6" }, { file: "src/storage/log/writer.ts" }],
+  sources: [{ file: "src/raft/outbox.ts" }, { file: "src/storage/log/writer.ts" }],
 };
 
 export const SEGMENTS: Lesson = {
@@ -104,15 +120,14 @@ export const SEGMENTS: Lesson = {
   minutes: 3,
   text:
     "A log that is one endless file would be hard to handle. So it is cut into files, the " +
-    "segments. The last one is open, and grows. When it is full, it is sealed: it never changes " +
-    "again.",
+    "segments. The last one is active, and grows. When it is full and committed, it is " +
+    "sealed: it never changes again.",
   watchFor: [
-    "A closed frame around entries is a sealed segment. The thin bar shows how full the open one " +
-      "is.",
-    "Click on a sealed segment on two nodes, and compare their checksums.",
+    "A closed frame around entries is a sealed segment. The thin bar shows how full the last one is.",
+    "Click on a sealed segment on two nodes, and compare the sha256 in their footers.",
   ],
   question: {
-    text: "Each node cuts its own log into files. Are the files equal on all nodes?",
+    text: "Each node writes its own files. Are the sealed ones equal on all nodes?",
     choices: [
       "No, only the records in them are",
       "Yes, byte for byte",
@@ -120,14 +135,21 @@ export const SEGMENTS: Lesson = {
     ],
     answer: 1,
     why:
-      "The same entries in the same order, cut by the same rule, give the same files. That is " +
-      "useful: a node can check its file against that of another one, and copy it if a disk has " +
-      "changed a bit.",
+      "The leader decides where a segment ends, and says it in the entries. The same entries " +
+      "then give the same files. So a node can check its file against that of another one. Only " +
+      "compression, which each node does for itself, changes how they are stored.",
   },
+  raft:
+    "Nothing of this: Raft says that the entries are equal on all nodes, not how they are " +
+    "stored.",
+  balsa:
+    "Segments, and that the leader chooses their ends. In Kafka, each replica rolls its " +
+    "segments by itself.",
   steps: [
     {
       text: "Append until a segment is sealed on all three nodes.",
       commands: ["balsa append hello", "balsa segments roll", "balsa append world"],
+      hint: "Click Append once or twice. All three nodes must run.",
       solution: [{ verb: "append" }],
       watch: (begin) => {
         const before = Math.max(0, ...begin.nodes.map((node) => lastSealedOf(begin, node)));
@@ -135,14 +157,22 @@ export const SEGMENTS: Lesson = {
       },
     },
     {
-      text: "Compare the newest sealed segment of the three nodes: same entries, same size.",
-      solution: [],
-      watch: () => (now) => {
-        const newest = now.nodes.map((node) => {
-          const { file, firstIndex, lastIndex, bytes } = now.sealedOf(node).at(-1) ?? {};
-          return [file, firstIndex, lastIndex, bytes].join();
-        });
-        return new Set(newest).size === 1;
+      text: "Make segments smaller, and append until one of the new size is sealed.",
+      commands: [
+        "balsa config set segment.bytes=1MiB",
+        "seq 300000 | balsa append",
+        "balsa config set segment.bytes=8MiB   # afterwards",
+      ],
+      hint: "Open Settings, give segment.bytes 600, and click Set. Then click Append.",
+      solution: [{ verb: "set", value: "segmentBytes:600" }, { verb: "append" }],
+      watch: (begin) => {
+        const sizeOf = (moment: Moment, node: string) => moment.of(node).segmentBytes ?? 0;
+        return (now) =>
+          begin.nodes.every(
+            (node) =>
+              sizeOf(now, node) < sizeOf(begin, node) &&
+              lastSealedOf(now, node) > (begin.of(node).lastIndex ?? 0),
+          );
       },
     },
   ],
@@ -169,15 +199,16 @@ export const RETENTION: Lesson = {
   title: "How a segment goes",
   minutes: 4,
   text:
-    "A log that only grows fills every disk. So there is a rule for what to keep, the retention: " +
-    "here, about five segments. The oldest segment is deleted as a whole. This is safe only if " +
-    "all nodes do it at the same place in the log.",
+    "A log that only grows fills every disk. So there is a rule for what to keep, the " +
+    "retention: here, about five segments. The oldest segment is deleted as a whole. Readers " +
+    "may ask any node, so Balsa wants the log to begin at the same record on all of them.",
   watchFor: [
     "The first frame at the left disappears, on one node after the other.",
     "The story says which segment was deleted, and by which rule.",
+    "Segments says why each one still exists. In Settings you can change retention.bytes.",
   ],
   question: {
-    text: "How do the nodes agree on what to delete?",
+    text: "How do Balsa's nodes agree on what to delete?",
     choices: [
       "Each node looks at its own disk and clock",
       "The leader writes an entry into the log that says it",
@@ -189,10 +220,19 @@ export const RETENTION: Lesson = {
       "starts here now” has the same effect everywhere, also on a node that was away and reads " +
       "it later.",
   },
+  raft:
+    "Each node discards the beginning of its log by itself, once a snapshot covers it. The " +
+    "nodes need not agree on the place (paper, section 7).",
+  balsa:
+    "Here the log is the data that readers want. So the leader decides where it starts, by an " +
+    "entry.",
   steps: [
     {
       text: "Append, again and again, until the oldest entries are gone from all three nodes.",
       commands: [KEEP_LITTLE, "seq 1000000 | balsa append", `${KEEP_ALL}   # afterwards`],
+      hint:
+        "Click Append about eight times. It is quicker with a smaller retention.bytes in " +
+        "Settings.",
       solution: [{ verb: "append" }],
       watch: (begin) => (now) =>
         now.nodes.every((node) => firstIndexOf(now, node) > firstIndexOf(begin, node)),
@@ -231,10 +271,20 @@ export const SNAPSHOT: Lesson = {
       "still counts. The node replaces its old log with it, and then receives the entries that " +
       "follow.",
   },
+  raft:
+    "A leader that has discarded entries which a follower needs sends it a snapshot, with " +
+    "InstallSnapshot (paper, section 7).",
+  balsa:
+    "A snapshot ends where a segment ends, and holds settings, members and compacted " +
+    "segments: records that retention deleted are gone. The leader keeps segments for an " +
+    "absent follower for a while.",
   steps: [
     {
       text: "Kill a follower.",
       commands: ["balsa cluster kill FOLLOWER"],
+      hint:
+        "Click Kill in a row whose circle is not filled. If you killed the leader, restart the " +
+        "lesson.",
       solution: [{ verb: "kill", node: "follower" }],
       watch: (begin) => (now) =>
         now.readyLeader !== undefined &&
@@ -245,6 +295,9 @@ export const SNAPSHOT: Lesson = {
         "Append until the leader has deleted entries that the stopped node lacks. At first the " +
         "leader keeps them for it, so this takes a while.",
       commands: [KEEP_LITTLE, "seq 3000000 | balsa append"],
+      hint:
+        "Leave the node down, and click Append about fifteen times. Choose a higher speed if you " +
+        "like.",
       solution: [{ verb: "append" }],
       watch: () => (now) => {
         const { readyLeader: leader } = now;
@@ -257,6 +310,7 @@ export const SNAPSHOT: Lesson = {
     {
       text: "Start the node again. It receives a snapshot, and then the entries after it.",
       commands: ["balsa cluster restart", `${KEEP_ALL}   # afterwards`],
+      hint: "Click Start in its row. If it caught up without a snapshot, restart the lesson.",
       solution: [{ verb: "start", node: "stopped" }],
       watch: (begin) => (now) => now.happened("snapshot.installed", begin) && now.isLevel,
     },
@@ -285,7 +339,8 @@ export const COMPACTION: Lesson = {
     "segments again, with only the newest record of each key.",
   watchFor: [
     "A compacted segment covers many entries, but is small.",
-    "Click on it. The offsets have holes: each record keeps its number when its neighbours go.",
+    "Open Records before it: most records have a newer one with their key.",
+    "Then click on the compacted segment. Each record that is left has kept its offset.",
   ],
   question: {
     text:
@@ -302,6 +357,12 @@ export const COMPACTION: Lesson = {
       "reads the log from its beginning learns the latest state of every customer, and reads " +
       "little.",
   },
+  raft:
+    "The paper calls snapshots “log compaction” (section 7), and leaves their contents to the " +
+    "application.",
+  balsa:
+    "To keep the newest record of each key, as Kafka does. The compacted segments are part of " +
+    "the snapshot.",
   steps: [
     {
       text: "Append until all three nodes have a compacted segment.",
@@ -310,6 +371,7 @@ export const COMPACTION: Lesson = {
         "seq 100000 | sed 's/^/customer-1:/' | balsa append -K :",
         "balsa snapshot trigger",
       ],
+      hint: "Click Append three or four times. All three nodes must run.",
       solution: [{ verb: "append" }],
       watch: (begin) => (now) => haveCompacted(begin, now),
     },
@@ -320,6 +382,7 @@ export const COMPACTION: Lesson = {
         "balsa snapshot trigger",
         "balsa config set cleanup.policy=delete segment.bytes=8MiB   # afterwards",
       ],
+      hint: "Click Append three or four more times.",
       solution: [{ verb: "append" }],
       watch: (begin) => (now) => haveCompacted(begin, now),
     },
@@ -332,6 +395,9 @@ export const COMPACTION: Lesson = {
     { file: "docs/internals/log-maintenance.md" },
   ],
 };
+
+/** An entry that is still in memory is repaired as soon as it is found. */
+const REPAIRED_WITHIN_MS = 10;
 
 export const ONE_BIT: Lesson = {
   id: "bit",
@@ -359,25 +425,35 @@ export const ONE_BIT: Lesson = {
       "was promised. A new checksum would hide the error. Until the entry is repaired, the node " +
       "gives it to nobody.",
   },
+  raft:
+    "Nothing of this: Raft assumes that stable storage keeps what was written (paper, section " +
+    "2).",
+  balsa: "Checksums, the search for corruption, and the repair from another node.",
   steps: [
     {
       text: "Flip a bit in the log of a follower.",
+      hint: "Click More in the row of a follower, then Flip a bit.",
       solution: [{ verb: "flip-bit", node: "follower" }],
-      watch: (begin) => (now) => now.happened("world.bit flipped", begin),
+      watch: (begin) => (now) =>
+        now.followers.some((node) => now.happened("world.bit flipped", begin, node)),
     },
     {
       text: "Wait until the node finds it.",
+      hint: "The node must run. It reads its sealed segments within a few seconds.",
       solution: [],
       watch: (begin) => (now) => now.happened("entry.damaged", begin),
     },
     {
-      text: "Wait until no node has a corrupt entry.",
+      text: "Wait until it has repaired its file.",
+      hint: "The node must reach another one. Press Play if time stands still.",
       solution: [],
-      watch: () => (now) => now.nodes.every((node) => now.of(node).firstFaulty === undefined),
+      watch: (begin) => (now) =>
+        now.happened("segment.rebuilt", begin.earlier(REPAIRED_WITHIN_MS)) &&
+        now.nodes.every((node) => now.of(node).firstFaulty === undefined),
     },
   ],
-  scenario: { seed: 3, nodes: 3, actions: [] },
-  startMs: 9000,
+  scenario: { seed: 1, nodes: 3, actions: [], variant: "scrubbed" },
+  startMs: 3600,
   onRealNodes: false,
   sources: [{ file: "src/runtime/replica/entry-repair.ts" }, { file: "docs/internals/repair.md" }],
 };

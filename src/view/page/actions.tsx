@@ -1,5 +1,6 @@
 import type { SandboxVerb } from "../../sim/scenario.ts";
 import type { NodeView } from "../history.ts";
+import { Moment } from "../moment.ts";
 import { isDown } from "./layout.ts";
 import type { Viewer } from "./viewer.ts";
 
@@ -60,47 +61,105 @@ const FAST_DISK: Action = {
   title: "The disk is as fast as before.",
 };
 
-/** What can be done to a node now, most useful first. */
-function actionsFor(view: NodeView, isCutOff: boolean): readonly Action[] {
-  if (view.isElsewhere) return [];
-  if (isDown(view)) return [START];
-  const pause = view.process === "paused" ? RESUME : PAUSE;
-  return [KILL, POWER_LOSS, pause, isCutOff ? RECONNECT : ISOLATE, FLIP_BIT];
-}
+const TIME_OUT: Action = {
+  verb: "time-out",
+  label: "Time out",
+  title: "Its clock jumps to the end of its election timeout, so it asks for votes now.",
+};
+const DROP: Action = {
+  verb: "drop",
+  label: "Drop the next entries",
+  title: "The network loses the next message that brings this node entries.",
+};
+const REMOVE: Action = {
+  verb: "remove",
+  label: "Remove",
+  title: "The leader takes the node out of the cluster.",
+};
+const TEAR_WRITE: Action = {
+  verb: "tear-write",
+  label: "Tear a write",
+  title: "A client appends a large batch, and this node loses power in the middle of a write.",
+};
+const DELETE_INDEX: Action = {
+  verb: "delete-index",
+  label: "Delete an index",
+  title: "The node is killed, and the index of its newest sealed segment is deleted.",
+};
 
 interface Props {
   readonly viewer: Viewer;
   readonly node: string;
-  readonly view: NodeView;
-  readonly isCutOff: boolean;
+}
+
+/** What can be done to a node now, most useful first. */
+function actionsFor(moment: Moment, node: string): readonly Action[] {
+  const view = moment.of(node);
+  const link = moment.isCutOff(node) ? RECONNECT : ISOLATE;
+  if (view.isElsewhere) return [];
+  if (isDown(view)) return link === RECONNECT ? [START, RECONNECT] : [START];
+  if (view.process === "paused") return [KILL, POWER_LOSS, RESUME, link];
+  // At the left, so that the others keep their places when it comes and goes.
+  return [...(view.electionDeadline ? [TIME_OUT] : []), KILL, POWER_LOSS, PAUSE, link];
+}
+
+function diskActionsFor(view: NodeView): readonly Action[] {
+  return isDown(view) ? [DELETE_INDEX] : [TEAR_WRITE, DELETE_INDEX];
 }
 
 /** The buttons of a lane. */
-export function NodeActions({ viewer, node, view, isCutOff }: Props) {
-  const actions = actionsFor(view, isCutOff);
-  return <Buttons viewer={viewer} node={node} actions={actions} />;
+export function NodeActions({ viewer, node }: Props) {
+  const actions = actionsFor(new Moment(viewer.history, viewer.nowMs), node);
+  return (
+    <span class="buttons">
+      <Buttons viewer={viewer} node={node} actions={actions} />
+      <button
+        type="button"
+        aria-label={`More: ${node}`}
+        onClick={() => viewer.select({ kind: "node", node })}
+      >
+        More
+      </button>
+    </span>
+  );
 }
 
-/** All that can be done to a node and its links. */
-export function AllActions({ viewer, node, view, isCutOff }: Props) {
-  const others = viewer.history.nodes.filter((other) => other !== node);
-  const cut = viewer.history.cutLinksAt(viewer.nowMs);
-  const disks = isDown(view) ? [] : [SLOW_DISK, FAST_DISK];
-  const canCut = viewer.head?.verbs.includes("cut") === true;
+/** What gives the next start of a node something to recover from. */
+export function DiskActions({ viewer, node }: Props) {
+  const view = viewer.history.at(node, viewer.nowMs) ?? {};
   return (
     <div class="actions">
-      <Buttons viewer={viewer} node={node} actions={[...actionsFor(view, isCutOff), ...disks]} />
-      {canCut &&
-        others.map((to) => (
-          <button
-            type="button"
-            title={`Messages from ${node} to ${to} are lost; those of ${to} still arrive.`}
-            disabled={cut.has(`${node}>${to}`)}
-            onClick={() => viewer.act("cut", node, to)}
-          >
-            Cut {node} → {to}
-          </button>
-        ))}
+      <Buttons viewer={viewer} node={node} actions={diskActionsFor(view)} />
+    </div>
+  );
+}
+
+/** What else can be done to a node, its disk and its links. */
+export function MoreActions({ viewer, node }: Props) {
+  const moment = new Moment(viewer.history, viewer.nowMs);
+  const view = moment.of(node);
+  const cut = viewer.history.cutLinksAt(viewer.nowMs);
+  const actions = [
+    ...(isDown(view) ? [] : [DROP, SLOW_DISK, FAST_DISK]),
+    FLIP_BIT,
+    ...diskActionsFor(view),
+    ...(moment.membershipOf(node) === undefined ? [] : [REMOVE]),
+  ];
+  const others = viewer.can("cut") ? moment.known.filter((other) => other !== node) : [];
+  return (
+    <div class="actions">
+      <Buttons viewer={viewer} node={node} actions={actions} />
+      {others.map((to) => (
+        <button
+          type="button"
+          key={to}
+          title={`Messages from ${node} to ${to} are lost; those of ${to} still arrive.`}
+          disabled={cut.has(`${node}>${to}`)}
+          onClick={() => viewer.act({ verb: "cut", node, to })}
+        >
+          Cut {node} to {to}
+        </button>
+      ))}
     </div>
   );
 }
@@ -112,11 +171,10 @@ interface ButtonsProps {
 }
 
 function Buttons({ viewer, node, actions }: ButtonsProps) {
-  const { verbs = [] } = viewer.head ?? {};
   return (
     <>
       {actions
-        .filter(({ verb }) => verbs.includes(verb))
+        .filter(({ verb }) => viewer.can(verb))
         .map(({ verb, label, title }) => (
           <button
             type="button"
@@ -124,7 +182,7 @@ function Buttons({ viewer, node, actions }: ButtonsProps) {
             class={verb === "start" || verb === "resume" ? "primary" : ""}
             title={title}
             aria-label={`${label}: ${node}`}
-            onClick={() => viewer.act(verb, node)}
+            onClick={() => viewer.act({ verb, node })}
           >
             {label}
           </button>

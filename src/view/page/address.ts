@@ -59,12 +59,12 @@ export function parseAddress(hash: string): Shown {
   return { source: "sandbox", scenario: { seed, nodes, actions, variant }, ...common };
 }
 
-/** `5000.kill.n3`, `5100.cut.n1.n2`, `5200.append`; what is none of these is left out. */
+/** `5000.kill.n3`, `5100.cut.n1.n2`, `5200.find.n1..17`; what is none of these is left out. */
 function parseAction(text: string): readonly SandboxAction[] {
-  const [time = "", name, node, to] = text.split(".");
+  const [time = "", name, node, to, value] = text.split(".");
   const verb = SANDBOX_VERBS.find((known) => known === name);
   if (verb === undefined || !/^\d{1,9}$/.test(time)) return [];
-  return [{ atMs: Number(time), verb, node, to }];
+  return [{ atMs: Number(time), verb, node: node || undefined, to: to || undefined, value }];
 }
 
 /** The address of what is shown, to be shared: it never has a token. */
@@ -92,6 +92,6 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
   return `#${fields.join("&")}`;
 }
 
-function actionText({ atMs, verb, node, to }: SandboxAction): string {
-  return [atMs, verb, node, to].filter((part) => part !== undefined).join(".");
+function actionText({ atMs, verb, node, to, value }: SandboxAction): string {
+  return [atMs, verb, node, to, value].join(".").replace(/\.+$/, "");
 }

@@ -1,8 +1,14 @@
+import { Moment } from "../moment.ts";
 import { headlineOf, type StoryItem, wordsOf } from "../story.ts";
 import { NodeActions } from "./actions.tsx";
 import { Details } from "./details.tsx";
+import { Icon } from "./icon.tsx";
+import { isDown, type Lane, stateText } from "./layout.ts";
 import { LessonPanel } from "./lesson-panel.tsx";
+import { Part, shortNames } from "./panel.tsx";
+import { TOOLS } from "./selection.ts";
 import type { Stage } from "./stage.ts";
+import { TOOL_VIEWS } from "./tools.tsx";
 import { SPEEDS, type Viewer } from "./viewer.ts";
 
 /** What the page keeps for itself, whatever it shows. */
@@ -10,7 +16,6 @@ export interface PageState {
   isDark: boolean;
   /** 0 to 100: how much time the timeline shows. */
   zoom: number;
-  wasCopied: boolean;
 }
 
 interface AppProps {
@@ -21,37 +26,61 @@ interface AppProps {
 
 /** The whole page. It is drawn again whenever something has changed. */
 export function App({ viewer, state, stage }: AppProps) {
-  const actionsY = stage?.layout?.actionsY;
+  const { banner, selected } = viewer;
+  const lanes = stage?.lanes ?? [];
   return (
     <>
-      <Header viewer={viewer} state={state} />
-      {viewer.banner !== undefined && (
-        <p role="alert" class={viewer.banner.isBroken ? "banner broken" : "banner"}>
-          {viewer.banner.text}
+      <Part name="its first line">
+        <Header viewer={viewer} state={state} />
+      </Part>
+      {banner !== undefined && (
+        <p role="alert" class={banner.isBroken ? "banner broken" : "banner"}>
+          {banner.text}
         </p>
       )}
       <main>
+        <Part name="its buttons">
+          <Toolbar viewer={viewer} />
+        </Part>
         <section id="stage" aria-label="The log of each node">
-          <canvas
-            id="lanes"
-            tabIndex={0}
-            aria-label="The nodes, their logs and messages. The story tells the same in words."
-          />
-          {actionsY !== undefined &&
-            stage?.lanes.map(({ node, view, isCutOff, top }) => (
-              <div class="lane-actions" style={{ top: `${top + actionsY}px` }} key={node}>
-                <NodeActions viewer={viewer} node={node} view={view} isCutOff={isCutOff} />
-              </div>
-            ))}
-          <div id="tip" hidden />
+          <div style={{ "--lanes": lanes.length }}>
+            <canvas
+              id="lanes"
+              tabIndex={0}
+              aria-label="The nodes, their logs and messages. The story tells the same in words."
+            />
+            <Part name="the buttons of the nodes">
+              {lanes.map((lane) => (
+                <LaneHead
+                  key={lane.node}
+                  viewer={viewer}
+                  lane={lane}
+                  left={stage?.layout?.logLeft}
+                />
+              ))}
+            </Part>
+            <div id="tip" hidden />
+          </div>
         </section>
+        {selected !== undefined && (
+          <div id="inspector" key={JSON.stringify(selected)} ref={bringIntoView}>
+            <Part name="these details">
+              <Details viewer={viewer} selected={selected} />
+            </Part>
+          </div>
+        )}
         <aside>
-          <Details viewer={viewer} />
-          <LessonPanel viewer={viewer} />
-          <Story viewer={viewer} />
+          <Part name="the lesson">
+            <LessonPanel viewer={viewer} />
+          </Part>
+          <Part name="what happened">
+            <Story viewer={viewer} />
+          </Part>
         </aside>
         <section id="time" aria-label="Time">
-          <Controls viewer={viewer} state={state} />
+          <Part name="the controls">
+            <Controls viewer={viewer} state={state} />
+          </Part>
           <canvas id="timeline" aria-hidden="true" />
         </section>
       </main>
@@ -60,18 +89,72 @@ export function App({ viewer, state, stage }: AppProps) {
   );
 }
 
+/** On a phone the details are below the nodes. */
+function bringIntoView(element: HTMLElement | null): void {
+  element?.scrollIntoView({ block: "nearest" });
+}
+
+interface LaneProps {
+  readonly viewer: Viewer;
+  readonly lane: Lane;
+  readonly left: number | undefined;
+}
+
+function LaneHead({ viewer, lane, left }: LaneProps) {
+  const { node, view, isCutOff, membership, top } = lane;
+  const isMissed = membership !== undefined && (isDown(view) || view.process === "paused");
+  const title = `${node} ${stateText(lane)}`;
+  return (
+    <div class="lane-head" style={{ top: `${top}px`, left: `${left}px` }}>
+      <b class={isCutOff || isMissed ? "failure" : ""} title={title}>
+        {title}
+      </b>
+      <NodeActions viewer={viewer} node={node} />
+    </div>
+  );
+}
+
+/** The tables and forms, and what can be done to the whole cluster. */
+function Toolbar({ viewer }: { readonly viewer: Viewer }) {
+  const { history, nowMs, selected } = viewer;
+  const { running, known } = new Moment(history, nowMs);
+  const node = selected && "node" in selected ? selected.node : (running[0] ?? known[0]);
+  const action = (verb: "append" | "add" | "reconnect", label: string, title: string) =>
+    viewer.can(verb) && (
+      <button type="button" title={title} onClick={() => viewer.act({ verb })}>
+        {label}
+      </button>
+    );
+  return (
+    <nav id="tools" aria-label="Tools">
+      {action("append", "Append", "Several appends at once (A)")}
+      {action("add", "Add a node", "A new node gets the log, and then a vote")}
+      {history.cutLinksAt(nowMs).size > 0 &&
+        action("reconnect", "Reconnect all", "All links work again (M)")}
+      <span class="gap" />
+      {TOOLS.map((kind) => (
+        <button
+          type="button"
+          key={kind}
+          disabled={node === undefined}
+          aria-pressed={selected?.kind === kind}
+          onClick={() =>
+            viewer.select(selected?.kind === kind ? undefined : { kind, node: node ?? "" })
+          }
+        >
+          {TOOL_VIEWS[kind].title}
+        </button>
+      ))}
+    </nav>
+  );
+}
+
 function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: PageState }) {
   const { failure, head, shown, hasServer } = viewer;
   const headline = viewer.isWaiting
     ? "The simulation is on its way to this moment …"
     : headlineOf(viewer.history, viewer.nowMs);
-  const copy = (): void => {
-    const url = new URL(viewer.address(), location.href).href;
-    history.replaceState(null, "", url);
-    void navigator.clipboard?.writeText(url).catch(() => undefined);
-    state.wasCopied = true;
-    viewer.isDirty = true;
-  };
+  const wasCopied = viewer.copied === location.href && viewer.copied.endsWith(viewer.address());
   return (
     <header class="top">
       <strong>Balsa</strong>
@@ -81,13 +164,17 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
         )}
         <Mode viewer={viewer} address="#seed=1" isOn={viewer.isSandbox} text="Sandbox" />
       </nav>
-      <p role="status" class={failure === undefined ? "" : "failure"}>
+      <p role="status" class={failure === undefined ? "" : "failure"} title={failure ?? headline}>
         {failure ?? headline}
       </p>
       <span class="title">{head?.title}</span>
       {!(head?.isLive ?? false) && (
-        <button type="button" title="The link shows exactly this moment" onClick={copy}>
-          {state.wasCopied ? "Copied" : "Copy link"}
+        <button
+          type="button"
+          title="The link shows exactly this moment"
+          onClick={() => viewer.copyLink(viewer.nowMs)}
+        >
+          {wasCopied ? "Copied" : "Copy link"}
         </button>
       )}
       <button
@@ -99,7 +186,7 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
           viewer.isDirty = true;
         }}
       >
-        ◐
+        <Icon name="theme" />
       </button>
       <button type="button" aria-label="Help" title="Keys (?)" onClick={showHelp}>
         ?
@@ -151,7 +238,7 @@ function StoryLine({ viewer, item }: { readonly viewer: Viewer; readonly item: S
         <time>{clockText(viewer, timeMs, viewer.head?.originMs === undefined ? 2 : 0)}</time>
         <span>
           {colour !== undefined && <i style={{ background: colour }} />}
-          {names !== "" && <b>{names}</b>} {text}
+          {names !== "" && <b>{names}</b>} {shortNames(text)}
         </span>
       </button>
     </li>
@@ -172,11 +259,10 @@ export function clockText(viewer: Viewer, timeMs: number, digits: number): strin
 function Controls({ viewer, state }: { readonly viewer: Viewer; readonly state: PageState }) {
   const { isPlaying, head, speed } = viewer;
   const isLive = head?.isLive ?? false;
-  const hasCutLinks = viewer.history.cutLinksAt(viewer.nowMs).size > 0;
   return (
     <div class="controls">
-      <button type="button" title="Previous event (←)" onClick={() => viewer.step(-1)}>
-        <span aria-hidden="true">⏮</span>
+      <button type="button" title="Previous event (left arrow)" onClick={() => viewer.step(-1)}>
+        <Icon name="previous" />
         <span class="hidden">Previous event</span>
       </button>
       <button
@@ -185,11 +271,11 @@ function Controls({ viewer, state }: { readonly viewer: Viewer; readonly state: 
         title="Play or pause (space)"
         onClick={() => viewer.play()}
       >
-        <span aria-hidden="true">{isPlaying ? "⏸" : "▶"}</span>
+        <Icon name={isPlaying ? "pause" : "play"} />
         <span class="hidden">{isPlaying ? "Pause" : "Play"}</span>
       </button>
-      <button type="button" title="Next event (→)" onClick={() => viewer.step(1)}>
-        <span aria-hidden="true">⏭</span>
+      <button type="button" title="Next event (right arrow)" onClick={() => viewer.step(1)}>
+        <Icon name="next" />
         <span class="hidden">Next event</span>
       </button>
       <output>{clockText(viewer, viewer.nowMs, 3)}</output>
@@ -211,24 +297,6 @@ function Controls({ viewer, state }: { readonly viewer: Viewer; readonly state: 
         </label>
       )}
       <span class="gap" />
-      {head?.verbs.includes("append") === true && (
-        <button
-          type="button"
-          title="Several appends at once (A)"
-          onClick={() => viewer.act("append")}
-        >
-          Append
-        </button>
-      )}
-      {hasCutLinks && head?.verbs.includes("reconnect") === true && (
-        <button
-          type="button"
-          title="All links work again (M)"
-          onClick={() => viewer.act("reconnect")}
-        >
-          Reconnect all
-        </button>
-      )}
       <label class="zoom">
         Zoom{" "}
         <input
@@ -253,12 +321,13 @@ export function showHelp(): void {
 
 const KEYS: readonly (readonly [keys: readonly string[], meaning: string])[] = [
   [["space"], "play or pause"],
-  [["←", "→"], "previous or next event; with shift 5 ms"],
+  [["left", "right"], "previous or next event; with shift 5 ms"],
   [["1", "2", "3"], "choose a node; then:"],
   [["K"], "kill it, or start it"],
   [["W"], "cut its power"],
   [["P"], "pause or resume it"],
   [["I"], "isolate it, or reconnect it"],
+  [["T"], "end its election timeout"],
   [["B"], "flip a bit on its disk"],
   [["A"], "append"],
   [["M"], "reconnect all"],

@@ -1,78 +1,46 @@
-import type { ComponentChildren } from "preact";
 import { listed } from "../../common/event-text.ts";
+import { ENCRYPTED_FLAG } from "../../common/frame.ts";
 import type {
   FieldPicture,
   MessageRecord,
   NodePicture,
+  SegmentPicture,
   StructurePicture,
 } from "../../common/scene.ts";
+import { messageName } from "../../sim/scenario.ts";
 import { decodeRecordBatch } from "../../wire/record-batch.ts";
+import { bytesText } from "../../wire/scene-calls.ts";
 import type { NodeView } from "../history.ts";
 import { Moment } from "../moment.ts";
 import { type Question, why } from "../why.ts";
-import { AllActions } from "./actions.tsx";
+import { MoreActions } from "./actions.tsx";
+import type { Answer } from "./answers.ts";
 import { stateText, termOf } from "./layout.ts";
 import { messageText } from "./message-drawing.ts";
+import { Facts, Panel, Pending, type Row } from "./panel.tsx";
+import type { Selection } from "./selection.ts";
+import { offsetsText, RecordRows } from "./tables.tsx";
+import { ToolPanel } from "./tools.tsx";
 import type { Viewer } from "./viewer.ts";
 
 /** What is selected, down to its bytes, and the source file that decides it. */
-export function Details({ viewer }: { readonly viewer: Viewer }) {
-  const { selected, history, nowMs } = viewer;
-  if (selected === undefined) return null;
+export function Details({
+  viewer,
+  selected,
+}: {
+  readonly viewer: Viewer;
+  readonly selected: Selection;
+}) {
   if (selected.kind === "message")
     return <MessageDetails viewer={viewer} message={selected.message} />;
-  const view = history.at(selected.node, nowMs) ?? {};
-  if (selected.kind === "node")
-    return <NodeDetails viewer={viewer} node={selected.node} view={view} />;
+  const { node } = selected;
+  const view = viewer.history.at(node, viewer.nowMs) ?? {};
+  if (selected.kind === "node") return <NodeDetails viewer={viewer} node={node} view={view} />;
   if (selected.kind === "entry")
-    return <EntryDetails viewer={viewer} node={selected.node} index={selected.index} view={view} />;
-  return <SegmentDetails viewer={viewer} node={selected.node} file={selected.file} view={view} />;
-}
-
-interface PanelProps {
-  readonly viewer: Viewer;
-  readonly title: string;
-  readonly source: string;
-  readonly children: ComponentChildren;
-}
-
-function Panel({ viewer, title, source, children }: PanelProps) {
-  return (
-    <section class="details" aria-label={title}>
-      <header>
-        <h2>{title}</h2>
-        <button
-          type="button"
-          aria-label="Close the details"
-          onClick={() => viewer.select(undefined)}
-        >
-          ✕
-        </button>
-      </header>
-      {children}
-      <p class="source">
-        Decided by <code>{source}</code>
-      </p>
-    </section>
-  );
-}
-
-type Row = readonly [name: string, value: ComponentChildren];
-
-/** A list of names and values; what is not known is left out. */
-function Facts({ rows }: { readonly rows: readonly Row[] }) {
-  return (
-    <dl class="facts">
-      {rows
-        .filter(([, value]) => value !== undefined)
-        .map(([name, value]) => (
-          <div key={name}>
-            <dt>{name}</dt>
-            <dd>{value}</dd>
-          </div>
-        ))}
-    </dl>
-  );
+    return <EntryDetails viewer={viewer} node={node} index={selected.index} view={view} />;
+  if (selected.kind === "segment")
+    return <SegmentDetails viewer={viewer} node={node} clicked={selected.segment} view={view} />;
+  return <ToolPanel viewer={viewer} tool={selected} />;
 }
 
 interface WhyProps {
@@ -135,7 +103,7 @@ function NodeDetails({ viewer, node, view }: NodeProps) {
       title={`${node} ${stateText({ view, isCutOff, membership })}`}
       source="src/raft/raft.ts"
     >
-      <AllActions viewer={viewer} node={node} view={view} isCutOff={isCutOff} />
+      <MoreActions viewer={viewer} node={node} />
       <Why
         viewer={viewer}
         ask={view.role === "leader" ? "Why does it lead?" : "Why does it not lead?"}
@@ -188,13 +156,23 @@ interface EntryProps extends NodeProps {
 }
 
 function EntryDetails({ viewer, node, index, view }: EntryProps) {
-  const { structures } = viewer;
-  const frame = structures?.find(({ kind }) => kind === "frame");
+  const { firstIndex = 1, lastIndex = 0, durableIndex = 0 } = view;
+  const isHeld = index >= firstIndex && index <= lastIndex;
+  const segment = view.segments?.findLast((one) => one.firstIndex <= index);
+  // A synced entry moves from the journal into its segment a little later.
+  const stamp = [
+    termOf(view, index),
+    index <= durableIndex,
+    view.firstFaulty,
+    segment?.bytes,
+  ].join();
+  const bytes =
+    isHeld && segment ? viewer.bytes({ node, file: segment.file, index }, stamp) : { value: [] };
+  const frame = bytes.value?.find(({ kind }) => kind === "frame");
   const field = (name: string) => frame?.fields.find((each) => each.name === name)?.value;
   const recordCount = Number(field("recordCount") ?? 0);
   const baseOffset = Number(field("baseOffset") ?? 0);
   const offsets = recordCount > 1 ? `${baseOffset} to ${baseOffset + recordCount - 1}` : baseOffset;
-  const { firstIndex = 1, lastIndex = 0 } = view;
   const go = (to: number) => viewer.select({ kind: "entry", node, index: to });
   const rows: readonly Row[] = [
     ["index", `${index}: its place in the Raft log`],
@@ -202,9 +180,9 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
       "offset",
       frame && (recordCount > 0 ? `${offsets}: its place for readers` : "none: it has no records"),
     ],
-    ["term", termOf(view, index)],
+    ["term", isHeld ? termOf(view, index) : undefined],
     ["type", field("type")],
-    ["records", recordCount > 0 ? recordsOf(frame) : undefined],
+    ["records", frame && recordCount > 0 ? recordsOf(frame) : undefined],
     ["members", field("type") === "config" ? textOf(frame?.payload) : undefined],
     ["file", frame && `${frame.file.replace(/^.*\/log\//, "")}, byte ${frame.position}`],
     ["corrupt", frame?.fault],
@@ -213,15 +191,23 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
     <Panel viewer={viewer} title={`Entry ${index} on ${node}`} source="src/raft/commit.ts">
       <nav>
         <button type="button" disabled={index <= firstIndex} onClick={() => go(index - 1)}>
-          ← {index - 1}
+          Entry {index - 1}
         </button>
         <button type="button" disabled={index >= lastIndex} onClick={() => go(index + 1)}>
-          {index + 1} →
+          Entry {index + 1}
         </button>
+        {recordCount > 0 && (
+          <button
+            type="button"
+            onClick={() => viewer.select({ kind: "records", node, from: baseOffset })}
+          >
+            Its records as a table
+          </button>
+        )}
       </nav>
       <Why viewer={viewer} ask="Is it committed?" question={{ kind: "entry", node, index }} />
       <Facts rows={rows} />
-      <Bytes structures={structures} missing="No file has its bytes here." />
+      <Bytes answer={bytes} missing="No file has its bytes here." />
     </Panel>
   );
 }
@@ -236,49 +222,95 @@ function bytesOf(payload: string): Uint8Array {
   return Uint8Array.from(payload.split(" "), (pair) => Number.parseInt(pair, 16));
 }
 
-/** The texts of the records in a frame. */
-function recordsOf(frame: StructurePicture | undefined): string | undefined {
-  const payload = frame?.payload;
-  if (payload === undefined || frame?.fault !== undefined) return undefined;
-  // The only flag that an entry in the log can have.
-  if (frame?.fields.some(({ name, value }) => name === "flags" && Number(value) > 0) === true)
-    return "encrypted";
-  const text = (part: Uint8Array | undefined) => (part === undefined ? "" : decoder.decode(part));
-  return decodeRecordBatch(bytesOf(payload))
-    .map(({ key, value }) => `${key === undefined ? "" : `${text(key)}: `}${text(value)}`)
-    .join("\n");
+/** The table of records has the others. */
+const SHOWN_RECORDS = 5;
+
+/** The texts of the first records in a frame. */
+function recordsOf(frame: StructurePicture): string | undefined {
+  const { payload, payloadBytes, fault, fields } = frame;
+  if (payload === undefined || fault !== undefined) return undefined;
+  const flags = Number(fields.find(({ name }) => name === "flags")?.value);
+  if ((flags & ENCRYPTED_FLAG) !== 0) return "encrypted";
+  const bytes = bytesOf(payload);
+  if (bytes.length < payloadBytes) return `${payloadBytes} bytes: see the table`;
+  const records = decodeRecordBatch(bytes);
+  const lines = records.slice(0, SHOWN_RECORDS).map(({ key, value }) => {
+    const text = value === undefined ? "(a tombstone)" : bytesText(value);
+    return key === undefined ? text : `${bytesText(key)}: ${text}`;
+  });
+  const more = records.length - lines.length;
+  return [...lines, ...(more > 0 ? [`and ${more} more`] : [])].join("\n");
 }
 
 interface SegmentProps extends NodeProps {
-  readonly file: string;
+  readonly clicked: SegmentPicture;
 }
 
-function SegmentDetails({ viewer, node, file, view }: SegmentProps) {
-  const segment = view.segments?.find((each) => each.file === file);
-  const { structures } = viewer;
+function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
+  const { file } = clicked;
+  const held = view.segments?.find((each) => each.file === file);
+  // The scene of running nodes has only their newest segments.
+  const isOld = viewer.head?.isLive === true && clicked.nextOffset > (view.logStartOffset ?? 0);
+  const segment = held ?? (isOld && clicked.state !== "compacted" ? clicked : undefined);
+  const source = "src/runtime/replica/maintenance/retention.ts";
+  if (segment === undefined)
+    return (
+      <Panel viewer={viewer} title={`Segment ${file}`} source={source}>
+        <p>At this moment {node} has no such file.</p>
+      </Panel>
+    );
+  const { state, bytes, storedBytes } = segment;
   const rows: readonly Row[] = [
-    ["state", segment?.state],
-    ["entries", segment && `${segment.firstIndex} to ${segment.lastIndex}`],
-    ["offsets", segment && `${segment.baseOffset} to ${segment.nextOffset - 1}`],
-    ["bytes", segment?.bytes],
-    ["compressed to", segment?.storedBytes],
+    ["state", state],
+    ["entries", `${segment.firstIndex} to ${segment.lastIndex}`],
+    ["offsets", offsetsText(segment)],
+    ["bytes", bytes],
+    ["compressed to", storedBytes],
   ];
+  const ends = state === "remote" ? { value: [] } : viewer.bytes({ node, file }, state);
   return (
-    <Panel
-      viewer={viewer}
-      title={`Segment ${file}`}
-      source="src/runtime/replica/maintenance/retention.ts"
-    >
-      <Why
-        viewer={viewer}
-        ask="Why does it still exist?"
-        question={{ kind: "segment", node, file }}
-      />
+    <Panel viewer={viewer} title={`Segment ${file}`} source={source}>
+      {held !== undefined && (
+        <Why
+          viewer={viewer}
+          ask="Why does it still exist?"
+          question={{ kind: "segment", node, file }}
+        />
+      )}
       <Facts rows={rows} />
-      <Bytes structures={structures} missing="It is not sealed, so it has no footer yet." />
+      <Bytes answer={ends} missing="This disk has no such file." />
+      {segment.nextOffset > segment.baseOffset && (
+        <SegmentRecords viewer={viewer} node={node} segment={segment} />
+      )}
     </Panel>
   );
 }
+
+function SegmentRecords({
+  viewer,
+  node,
+  segment,
+}: Omit<NodeProps, "view"> & { readonly segment: SegmentPicture }) {
+  const { baseOffset, nextOffset } = segment;
+  const answer = viewer.table({ table: "records", node, from: baseOffset });
+  if (answer.value === undefined) return <Pending answer={answer} />;
+  const to = Math.min(nextOffset, answer.value.nextOffset);
+  const records = answer.value.records.filter(({ offset }) => offset < to);
+  return (
+    <>
+      <h3>Its committed records</h3>
+      <RecordRows viewer={viewer} node={node} from={answer.value.from} to={to} records={records} />
+      {to < nextOffset && (
+        <button type="button" onClick={() => viewer.select({ kind: "records", node, from: to })}>
+          More records
+        </button>
+      )}
+    </>
+  );
+}
+
+/** An action takes effect up to this much later. */
+const DROPPED_BEFORE_MS = 2;
 
 interface MessageProps {
   readonly viewer: Viewer;
@@ -297,9 +329,20 @@ function MessageDetails({ viewer, message }: MessageProps) {
     ),
     [lost === undefined ? "arrives after" : "lost after", `${(timeMs - sentMs).toFixed(1)} ms`],
   ];
+  const drop = (): void => {
+    // If it has arrived meanwhile, the run continues from before that.
+    viewer.seek(Math.min(viewer.nowMs, timeMs - DROPPED_BEFORE_MS));
+    viewer.select(undefined);
+    viewer.act({ verb: "drop", node: to, value: messageName(message) });
+  };
   return (
     <Panel viewer={viewer} title={type} source="src/raft/messages.ts">
       <p class="lines">{messageText(message)}</p>
+      {viewer.can("drop") && lost === undefined && (
+        <button type="button" onClick={drop}>
+          Drop this message
+        </button>
+      )}
       {implied === true && (
         <p>Running nodes do not record messages. This one follows from what both nodes know.</p>
       )}
@@ -309,13 +352,14 @@ function MessageDetails({ viewer, message }: MessageProps) {
 }
 
 interface BytesProps {
-  readonly structures: readonly StructurePicture[] | undefined;
+  readonly answer: Answer<readonly StructurePicture[]>;
   readonly missing: string;
 }
 
 /** Every field with its bytes, as `balsa dump --hexdump` prints them. */
-function Bytes({ structures, missing }: BytesProps) {
-  if (structures === undefined) return null;
+function Bytes({ answer, missing }: BytesProps) {
+  const structures = answer.value;
+  if (structures === undefined) return <Pending answer={answer} />;
   if (structures.length === 0) return <p>{missing}</p>;
   return (
     <>
@@ -331,23 +375,29 @@ function Bytes({ structures, missing }: BytesProps) {
               ))}
             </tbody>
           </table>
-          {structure.payload !== undefined && <pre>{structure.payload}</pre>}
+          {structure.payload !== undefined && (
+            <pre>
+              {structure.payload.slice(0, 3 * SHOWN_PAYLOAD_BYTES)}
+              {structure.payloadBytes > SHOWN_PAYLOAD_BYTES && "…"}
+            </pre>
+          )}
         </details>
       ))}
     </>
   );
 }
 
+const SHOWN_PAYLOAD_BYTES = 1024;
+
 const STRUCTURE_NAMES: Readonly<Record<string, string>> = {
   frame: "Frame in the .log file",
   row: "Entry in the .index file",
-  footer: "Footer of the .log file",
+  footer: "Footer of the file",
   "index header": "Header of the .index file",
 };
 
-function lengthOf({ fields, payload = "" }: StructurePicture): number {
-  const count = (hex: string) => (hex === "" ? 0 : hex.split(" ").length);
-  return fields.reduce((sum, { bytes }) => sum + count(bytes), count(payload));
+function lengthOf({ fields, payloadBytes }: StructurePicture): number {
+  return fields.reduce((sum, { bytes }) => sum + Math.ceil(bytes.length / 3), payloadBytes);
 }
 
 function Field({ field: { name, position, bytes, value } }: { readonly field: FieldPicture }) {

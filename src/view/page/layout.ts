@@ -4,7 +4,9 @@ import type { Moment } from "../moment.ts";
 import type { Pen } from "./pen.ts";
 
 /** Below this width the page is that of a phone. */
-const SMALL_PX = 620;
+const SMALL_PX = 560;
+/** Beside the details, the circles leave more room to the logs. */
+const NARROW_PX = 800;
 /** Five lanes on a laptop are lower than this, and everything moves together. */
 const LOW_PX = 130;
 
@@ -19,10 +21,7 @@ export interface Layout {
   readonly logRight: number;
   readonly cellWidth: number;
   readonly cellHeight: number;
-  /** Distances from the top of a lane to its title and to its cells. */
-  readonly titleY: number;
-  /** To its buttons; undefined: there is no room for them. */
-  readonly actionsY: number | undefined;
+  /** From the top of a lane to its cells. */
   readonly cellY: number;
   /** From the cells up to the labels of segments, and down to the first and second cursor. */
   readonly labelGap: number;
@@ -48,15 +47,14 @@ export function layoutOf({ width, height }: Pen, nodes: number): Layout {
   return {
     isSmall,
     laneHeight,
-    badgeX: isSmall ? 50 : 72,
-    badgeRadius: isSmall || isLow ? 21 : 29,
-    logLeft: isSmall ? 90 : 148,
+    badgeX: width < NARROW_PX ? 52 : 72,
+    badgeRadius: isSmall || isLow ? 21 : width < NARROW_PX ? 26 : 29,
+    logLeft: width < NARROW_PX ? 94 : 148,
     logRight: width - 16,
     cellWidth: isSmall ? 13 : 23,
     cellHeight,
-    titleY: isLow ? 12 : 18,
-    actionsY: !isSmall ? 6 : isLow ? undefined : 27,
-    cellY: isLow ? laneHeight / 2 - 8 : laneHeight / 2 - (isSmall ? 6 : 8),
+    // On a phone the title and the buttons of a lane take two lines.
+    cellY: laneHeight / 2 - (isSmall && !isLow ? 2 : 6),
     labelGap: isLow ? 11 : 15,
     cursorGaps: isLow ? [14, 27] : isSmall ? [17, 32] : [19, 36],
   };
@@ -120,8 +118,8 @@ export function stageText(view: NodeView, index: number): string {
   if (view.firstFaulty === index) return "Corrupt here: its checksum does not match.";
   if (index > (view.durableIndex ?? 0)) return "Received, not yet synced.";
   if (index > (view.commitIndex ?? 0))
-    return "Synced on this disk. This node does not know yet whether a majority has it.";
-  return "Committed: a majority has it, and it stays.";
+    return "Synced on this disk. This node does not know that it is committed.";
+  return "Committed: it stays.";
 }
 
 export function isDown({ process }: NodeView): boolean {

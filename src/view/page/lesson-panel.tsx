@@ -1,29 +1,49 @@
-import type { Question } from "../lessons/lesson.ts";
+import type { LessonRun } from "../lessons/course.ts";
+import type { LessonStep } from "../lessons/lesson.ts";
+import { Icon } from "./icon.tsx";
 import type { Viewer } from "./viewer.ts";
+
+interface Props {
+  readonly viewer: Viewer;
+  readonly run: LessonRun;
+}
 
 /** The course: choose a lesson, answer its question, do its steps. */
 export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
-  const { course, lesson, head } = viewer;
-  if (course === undefined || head === undefined || viewer.shown.source === "run") return null;
-  const lessons = head.isLive ? course.filter(({ onRealNodes }) => onRealNodes) : course;
+  const { course, lesson: run, head, shown } = viewer;
+  if (course === undefined || head === undefined) return null;
+  if (shown.source === "run" || shown.source === "recording") return null;
   return (
     <section class="lesson" aria-label="Lesson">
-      <select
-        aria-label="Choose a lesson"
-        value={lesson?.lesson.id ?? ""}
-        onChange={({ currentTarget }) => {
-          viewer.teach(currentTarget.value);
-          currentTarget.blur();
-        }}
-      >
-        <option value="">Choose a lesson</option>
-        {lessons.map(({ id, title, minutes }) => (
-          <option key={id} value={id}>
-            {course.findIndex((each) => each.id === id) + 1}. {title} ({minutes} min)
-          </option>
-        ))}
-      </select>
-      {lesson === undefined ? <Welcome viewer={viewer} /> : <CurrentLesson viewer={viewer} />}
+      <header>
+        <select
+          aria-label="Choose a lesson"
+          value={run?.lesson.id ?? ""}
+          onChange={({ currentTarget }) => viewer.teach(currentTarget.value)}
+        >
+          <option value="">Choose a lesson</option>
+          {course.map(({ id, title, minutes }, at) => (
+            <option key={id} value={id}>
+              {at + 1}. {title} ({minutes} min)
+            </option>
+          ))}
+        </select>
+        {run !== undefined && (
+          <button type="button" title="Begin this lesson again" onClick={() => viewer.restart()}>
+            Restart
+          </button>
+        )}
+      </header>
+      {run === undefined && <Welcome viewer={viewer} />}
+      {run !== undefined && !viewer.hasBegun && (
+        <Opening key={run.lesson.id} viewer={viewer} run={run} />
+      )}
+      {run !== undefined && viewer.hasBegun && !run.isFinished && (
+        <Doing viewer={viewer} run={run} />
+      )}
+      {run !== undefined && viewer.hasBegun && run.isFinished && (
+        <Result viewer={viewer} run={run} />
+      )}
     </section>
   );
 }
@@ -31,83 +51,164 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
 /** For somebody who has just opened the page. */
 function Welcome({ viewer }: { readonly viewer: Viewer }) {
   const [first] = viewer.course ?? [];
-  if (first === undefined || viewer.head?.verbs.includes("kill") !== true) return null;
+  if (first === undefined) return null;
   return (
-    <>
+    <div>
       <p>
-        You see a cluster. Each row is a node: a program that keeps its own copy of the same log.
-        Kill one, and watch the others. Is all this new to you?
+        You see a cluster. Each row is a node: a program that keeps its own copy of the same log. Is
+        all this new to you? The lessons have simulated nodes of their own.
       </p>
       <button type="button" class="primary" onClick={() => viewer.teach(first.id)}>
         Begin with lesson 1
       </button>
-    </>
+    </div>
   );
 }
 
-function CurrentLesson({ viewer }: { readonly viewer: Viewer }) {
-  const { lesson: run, course = [], head, nowMs, answer } = viewer;
-  if (run === undefined) return null;
-  const { text, watchFor, question, steps, sources, id } = run.lesson;
-  const next = course[course.findIndex((each) => each.id === id) + 1];
-  const isLive = head?.isLive === true;
+/** The learner decides before the first step, and learns at the end whether it was right. */
+function Opening({ viewer, run: { lesson } }: Props) {
+  const { id, text, question, onRealNodes } = lesson;
   return (
-    <>
-      <div class={answer === undefined ? "" : "known"} key={id} ref={bringIntoView}>
+    <form
+      onSubmit={(event) => {
+        event.preventDefault();
+        viewer.begin(Number(new FormData(event.currentTarget).get("answer")));
+      }}
+    >
+      <p>{text}</p>
+      <fieldset>
+        <legend>{question.text}</legend>
+        {question.choices.map((choice, at) => (
+          <label key={choice}>
+            <input type="radio" name="answer" value={at} required />
+            {choice}
+          </label>
+        ))}
+      </fieldset>
+      <nav>
+        <button type="submit" class="primary">
+          Begin
+        </button>
+        {onRealNodes && viewer.hasServer && viewer.isSandbox && (
+          <button type="button" onClick={() => viewer.go(`#lesson=${id}&live`)}>
+            Use the running nodes instead
+          </button>
+        )}
+      </nav>
+    </form>
+  );
+}
+
+function Doing({ viewer, run }: Props) {
+  const { text, watchFor, steps } = run.lesson;
+  return (
+    <div>
+      <ol class="steps">
+        {steps.map((step, at) => (
+          <li
+            key={step.text}
+            class={stepClass(at, run.stepsDone)}
+            ref={at === run.stepsDone ? bringIntoView : null}
+          >
+            <span class="tick">{at < run.stepsDone && <Icon name="check" />}</span>
+            {step.text}
+            {at === run.stepsDone && <Help viewer={viewer} run={run} step={step} />}
+          </li>
+        ))}
+      </ol>
+      <h3>What to look at</h3>
+      <WatchFor lines={watchFor} />
+      <details>
+        <summary>Read the introduction again</summary>
         <p>{text}</p>
-        <h3>What to look at</h3>
-        <ul>
-          {watchFor.map((line) => (
-            <li key={line}>{line}</li>
-          ))}
-        </ul>
-        <QuestionBox viewer={viewer} question={question} />
+      </details>
+    </div>
+  );
+}
+
+function WatchFor({ lines }: { readonly lines: readonly string[] }) {
+  return (
+    <ul class="watch">
+      {lines.map((line) => (
+        <li key={line}>{line}</li>
+      ))}
+    </ul>
+  );
+}
+
+function Help({ viewer, run, step }: Props & { readonly step: LessonStep }) {
+  const commands = run.commandsAt(viewer.nowMs);
+  if (!viewer.isSandbox && commands.length > 0)
+    return (
+      <div class="source">
+        In a terminal:
+        <pre>{commands.join("\n")}</pre>
       </div>
-      {answer !== undefined && (
-        <>
-          <h3>Now do it</h3>
-          <ol class="steps">
-            {steps.map((step, at) => (
-              <li
-                key={step.text}
-                class={stepClass(at, run.stepsDone)}
-                ref={at === run.stepsDone ? bringIntoView : null}
-              >
-                {step.text}
-                {at === run.stepsDone && isLive && <Commands lines={run.commandsAt(nowMs)} />}
-                {at === run.stepsDone && !isLive && step.solution.length > 0 && (
-                  <button type="button" onClick={() => viewer.solveStep()}>
-                    Do it for me
-                  </button>
-                )}
-              </li>
-            ))}
-          </ol>
-        </>
+    );
+  return (
+    <details>
+      <summary>Hint</summary>
+      <p>{step.hint}</p>
+      {viewer.isSandbox && step.solution.length > 0 && (
+        <button type="button" disabled={viewer.isWaiting} onClick={() => viewer.solveStep()}>
+          Do it for me
+        </button>
       )}
-      {run.isFinished && (
-        <div class="finished" ref={bringIntoView}>
-          <h3>{answer === question.answer ? "Your answer was right" : "The answer"}</h3>
-          <p>
-            {question.choices[question.answer]}. {question.why}
-          </p>
-          <p class="source">
-            Decided by{" "}
-            {sources.map(({ file, section }) => (
-              <span key={file}>
-                <code>{file}</code>
-                {section !== undefined && ` (Raft paper, section ${section})`}{" "}
-              </span>
-            ))}
-          </p>
-          {next !== undefined && (
-            <button type="button" class="primary" onClick={() => viewer.teach(next.id)}>
-              Next: {next.title}
-            </button>
-          )}
-        </div>
-      )}
-    </>
+    </details>
+  );
+}
+
+function Result({ viewer, run }: Props) {
+  const { course = [], shown } = viewer;
+  const { question, sources, raft, balsa, watchFor } = run.lesson;
+  const next = course[course.indexOf(run.lesson) + 1];
+  const given = question.choices[shown.answer ?? -1];
+  const isRight = shown.answer === question.answer;
+  return (
+    <div class="finished">
+      <h3>
+        <span class="tick">
+          <Icon name="check" />
+        </span>
+        All steps are done. {isRight && "Your answer was right."}
+      </h3>
+      <p>
+        {question.text} {!isRight && given !== undefined && `Not: “${given}”. `}
+        <b>{question.choices[question.answer]}.</b> {question.why}
+      </p>
+      <p>
+        <b>Raft.</b> {raft}
+      </p>
+      <p>
+        <b>Balsa's choice.</b> {balsa}
+      </p>
+      <details>
+        <summary>What to look at</summary>
+        <WatchFor lines={watchFor} />
+      </details>
+      <p class="source">
+        Decided by{" "}
+        {sources.map(({ file }) => (
+          <code key={file}>{file} </code>
+        ))}
+      </p>
+      <nav>
+        {next !== undefined && (
+          <button type="button" class="primary" onClick={() => viewer.teach(next.id)}>
+            Next: {next.title}
+          </button>
+        )}
+        {viewer.isSandbox && (
+          <button
+            type="button"
+            title="The link shows this run, and is judged again"
+            onClick={() => viewer.copyLink(viewer.knownUntilMs)}
+          >
+            Copy hand-in link
+          </button>
+        )}
+      </nav>
+    </div>
   );
 }
 
@@ -118,41 +219,4 @@ function bringIntoView(element: HTMLElement | null): void {
 function stepClass(at: number, done: number): string {
   if (at < done) return "done";
   return at === done ? "now" : "";
-}
-
-/** The learner decides before the first step, and learns at the end whether it was right. */
-function QuestionBox({
-  viewer,
-  question,
-}: {
-  readonly viewer: Viewer;
-  readonly question: Question;
-}) {
-  return (
-    <fieldset>
-      <legend>{question.text}</legend>
-      {viewer.answer === undefined && <p>Choose an answer to begin.</p>}
-      {question.choices.map((choice, at) => (
-        <label key={choice}>
-          <input
-            type="radio"
-            name="answer"
-            checked={viewer.answer === at}
-            onChange={() => viewer.giveAnswer(at)}
-          />
-          {choice}
-        </label>
-      ))}
-    </fieldset>
-  );
-}
-
-function Commands({ lines }: { readonly lines: readonly string[] }) {
-  if (lines.length === 0) return null;
-  return (
-    <div class="source">
-      In a terminal:
-      <pre>{lines.join("\n")}</pre>
-    </div>
-  );
 }

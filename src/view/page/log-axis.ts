@@ -19,7 +19,7 @@ interface Moment {
 /** Part of the width for older entries. */
 const PRESSED_SHARE = 0.24;
 /** When many entries arrive, they get thinner, so that about this much time fits. */
-const SHOWN_MS = 2000;
+const SHOWN_MS = 1200;
 
 /** Places the entries, and lets them glide when the newest needs room. */
 export class LogAxis {

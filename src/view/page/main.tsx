@@ -1,6 +1,7 @@
 import { render } from "preact";
 import type { SandboxVerb } from "../../sim/scenario.ts";
 import { App, clockText, type PageState, showHelp } from "./app.tsx";
+import { messageOf } from "./answers.ts";
 import { isDown } from "./layout.ts";
 import { readTheme, type Theme, zoomOfPage } from "./pen.ts";
 import type { Spot } from "./selection.ts";
@@ -12,7 +13,6 @@ const viewer = new Viewer();
 const state: PageState = {
   isDark: matchMedia("(prefers-color-scheme: dark)").matches,
   zoom: 35,
-  wasCopied: false,
 };
 
 let theme: Theme | undefined;
@@ -43,23 +43,36 @@ const [lanes, strip, tip] = [canvas("lanes"), canvas("timeline"), document.query
 const stage = new Stage(lanes);
 const timeline = new Timeline(strip);
 
+/** An error in one part is shown, and stops no other part. */
+function attempt(what: string, work: () => void): void {
+  try {
+    work();
+  } catch (thrown) {
+    viewer.fail(`The page cannot ${what}: ${messageOf(thrown)}`);
+  }
+}
+
 function draw(): void {
-  const { history, story, nowMs, isPlaying, selected } = viewer;
-  viewer.isDirty = stage.draw(currentTheme(), { history, nowMs, isPlaying, selected });
-  const clock = (timeMs: number, digits: number) => clockText(viewer, timeMs, digits);
-  const { knownUntilMs } = viewer;
-  const time = { nowMs, knownUntilMs, spanMs: spanMs(), clock };
-  timeline.draw(currentTheme(), { history, story, ...time });
+  const { history, nowMs, isPlaying, selected, knownUntilMs } = viewer;
+  viewer.isDirty = false;
+  attempt("draw the nodes", () => {
+    if (stage.draw(currentTheme(), { history, nowMs, isPlaying, selected })) viewer.isDirty = true;
+  });
+  attempt("draw the timeline", () => {
+    const clock = (timeMs: number, digits: number) => clockText(viewer, timeMs, digits);
+    const time = { nowMs, knownUntilMs, spanMs: spanMs(), clock };
+    timeline.draw(currentTheme(), { history, story: viewer.story, ...time });
+  });
   render(<App viewer={viewer} state={state} stage={stage} />, document.body);
 }
 
 let lastFrameMs = performance.now();
 
 function frame(frameMs: number): void {
-  viewer.advance(frameMs - lastFrameMs);
+  requestAnimationFrame(frame);
+  attempt("go on", () => viewer.advance(frameMs - lastFrameMs));
   lastFrameMs = frameMs;
   if (viewer.isDirty) draw();
-  requestAnimationFrame(frame);
 }
 
 function seekTo(event: PointerEvent): void {
@@ -111,13 +124,14 @@ function actOnChosen(verb: SandboxVerb, other?: SandboxVerb, useOther?: "down" |
   if (selected?.kind !== "node") return;
   const view = viewer.history.at(selected.node, viewer.nowMs) ?? {};
   const isOther = useOther === "down" ? isDown(view) : view.process === useOther;
-  viewer.act(isOther && other !== undefined ? other : verb, selected.node);
+  viewer.act({ verb: isOther && other !== undefined ? other : verb, node: selected.node });
 }
 
 function isolateOrReconnect(): void {
   const { selected } = viewer;
   const lane = stage.lanes.find(({ node }) => selected?.kind === "node" && node === selected.node);
-  if (lane !== undefined) viewer.act(lane.isCutOff ? "reconnect" : "isolate", lane.node);
+  if (lane !== undefined)
+    viewer.act({ verb: lane.isCutOff ? "reconnect" : "isolate", node: lane.node });
 }
 
 const KEYS: Readonly<Record<string, (isShift: boolean) => void>> = {
@@ -131,11 +145,12 @@ const KEYS: Readonly<Record<string, (isShift: boolean) => void>> = {
   },
   "?": showHelp,
   escape: () => viewer.select(undefined),
-  a: () => viewer.act("append"),
-  m: () => viewer.act("reconnect"),
+  a: () => viewer.act({ verb: "append" }),
+  m: () => viewer.act({ verb: "reconnect" }),
   k: () => actOnChosen("kill", "start", "down"),
   w: () => actOnChosen("power-loss"),
   p: () => actOnChosen("pause", "resume", "paused"),
+  t: () => actOnChosen("time-out"),
   b: () => actOnChosen("flip-bit"),
   i: isolateOrReconnect,
 };
@@ -144,9 +159,10 @@ addEventListener("keydown", (event) => {
   const { target, ctrlKey, metaKey, altKey, shiftKey } = event;
   const isTyping = target instanceof Element && target.closest("input, select, dialog") !== null;
   // The space bar presses a focused button.
-  const presses = event.key === " " && target instanceof HTMLButtonElement;
+  const presses =
+    event.key === " " && target instanceof Element && target.matches("button, summary");
   if (isTyping || presses || ctrlKey || metaKey || altKey) return;
-  const node = viewer.history.nodes[Number(event.key) - 1];
+  const node = stage.lanes[Number(event.key) - 1]?.node;
   const run = KEYS[event.key.toLowerCase()];
   if (node !== undefined) viewer.select({ kind: "node", node });
   else if (run !== undefined) run(shiftKey);
@@ -154,6 +170,10 @@ addEventListener("keydown", (event) => {
   event.preventDefault();
 });
 
+addEventListener("error", ({ message }) => viewer.fail(`An error in the page: ${message}`));
+addEventListener("unhandledrejection", ({ reason }) => {
+  viewer.fail(`An error in the page: ${messageOf(reason)}`);
+});
 addEventListener("popstate", () => viewer.open());
 addEventListener("dragover", (event) => event.preventDefault());
 addEventListener("drop", (event) => {
@@ -168,4 +188,4 @@ viewer.open();
 void viewer.loadCourse();
 requestAnimationFrame(frame);
 // For tests, and for the curious.
-Object.assign(globalThis, { viewer });
+Object.assign(globalThis, { viewer, stage });

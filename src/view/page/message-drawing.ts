@@ -86,9 +86,10 @@ function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
       .box(x - 10, y - 8, 20, 16, 3)
       .fill(theme.panel)
       .stroke(ink, { width: 2, dash });
-    const mark = isVote ? "?" : isGranted ? "✓" : "✗";
-    const fill = isVote ? theme.ink : ink;
-    pen.text(mark, x, y + 0.5, { size: 12, weight: 700, align: "center", fill });
+    if (isVote) pen.text("?", x, y + 0.5, { size: 12, weight: 700, align: "center" });
+    else if (isGranted)
+      pen.line([x - 4, y], [x - 1, y + 3.5], [x + 4.5, y - 3.5]).stroke(ink, { width: 2 });
+    else pen.cross(x, y, 3.5, ink);
   } else if (type.endsWith("Result")) {
     const isRejected = fields["conflict.conflictIndex"] !== undefined;
     pen.circle(x, y, 3.5).fill(theme.panel);
@@ -100,7 +101,7 @@ function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
 const LOST_WORDS: Readonly<Record<string, string>> = {
   cut: "the link is cut",
   gone: "the receiver is down",
-  lost: "the network lost it",
+  lost: "the network loses it",
   overflow: "the receiver reads too slowly",
 };
 
@@ -117,13 +118,17 @@ export function messageText({
   const isPreVote = fields["preVote"] === true;
   const end = lost === undefined ? "" : `\nIt never arrives: ${LOST_WORDS[lost] ?? lost}.`;
   const { leaderCommit: commit = "?", matchIndex = "?" } = fields;
+  const refusedAt = fields["conflict.prevLogIndex"];
   const ask = isPreVote ? "would you vote" : "vote";
   const texts: Readonly<Record<string, string>> = {
     AppendEntries:
       entries === undefined
         ? `${from} to ${to}: I lead term ${term}. Entries up to ${commit} are committed.`
         : `${from} to ${to}: store entries ${entries[0]} to ${entries[1]}.`,
-    AppendEntriesResult: `${from} to ${to}: I have synced all entries up to ${matchIndex}.`,
+    AppendEntriesResult:
+      refusedAt === undefined
+        ? `${from} to ${to}: I have synced all entries up to ${matchIndex}.`
+        : `${from} to ${to}: no, my log does not match yours at entry ${refusedAt}.`,
     RequestVote: `${from} to ${to}: ${ask} for me in term ${term}?`,
     TimeoutNow: `${from} to ${to}: you have all my entries. Take over.`,
     RequestVoteResult: `${from} to ${to}: ${fields["voteGranted"] === true ? "yes" : "no"}.`,

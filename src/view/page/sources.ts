@@ -1,7 +1,8 @@
-import type { SceneHead, SceneRecord, StructurePicture, Subject } from "../../common/scene.ts";
+import type { SceneHead, SceneRecord } from "../../common/scene.ts";
 import { SANDBOX_VERBS, type SandboxAction, type Scenario } from "../../sim/scenario.ts";
 import type { SceneHistory } from "../history.ts";
-import type { BrokenRule, FromWorker, ToWorker } from "../sandbox/messages.ts";
+import type { BrokenRule, FromWorker, Request, ToWorker } from "../sandbox/messages.ts";
+import { type Deferred, deferred } from "../../common/promises.ts";
 import type { Shown } from "./address.ts";
 
 /** Where the page has its scene from: simulated nodes, running ones, or a file. */
@@ -9,8 +10,8 @@ export interface Source {
   readonly head: SceneHead;
   /** Does something to the nodes at `atMs`, which is now. */
   act(action: SandboxAction): void;
-  /** Bytes of an entry or a segment; empty where nobody has them. */
-  inspect(subject: Subject): Promise<readonly StructurePicture[]>;
+  /** Bytes or a table, as they are at `atMs`; of running nodes, as they are now. */
+  ask(request: Request, atMs: number): Promise<unknown>;
   /** The page is about to show `timeMs`. */
   reach(timeMs: number): void;
   close(): void;
@@ -39,7 +40,7 @@ export class SimulatedSource implements Source {
   readonly #worker = new Worker("worker.js", { type: "module" });
   readonly #history: SceneHistory;
   readonly #listener: Listener;
-  readonly #inspections = new Map<number, (structures: readonly StructurePicture[]) => void>();
+  readonly #asked = new Map<number, Deferred<unknown>>();
   #scenario: Scenario | undefined;
   #run = 0;
   #requests = 0;
@@ -80,10 +81,12 @@ export class SimulatedSource implements Source {
     this.#listener.forked(scenario);
   }
 
-  inspect(subject: Subject): Promise<readonly StructurePicture[]> {
-    const request = ++this.#requests;
-    this.#send({ type: "inspect", request, subject });
-    return new Promise((resolve) => this.#inspections.set(request, resolve));
+  ask(request: Request, atMs: number): Promise<unknown> {
+    const id = ++this.#requests;
+    const answer = deferred<unknown>();
+    this.#asked.set(id, answer);
+    this.#send({ type: "ask", id, request, atMs });
+    return answer.promise;
   }
 
   reach(timeMs: number): void {
@@ -108,16 +111,22 @@ export class SimulatedSource implements Source {
   }
 
   #received(message: FromWorker): void {
-    if (message.type === "inspected") {
-      this.#inspections.get(message.request)?.(message.structures);
-      this.#inspections.delete(message.request);
+    if (message.type === "answered") {
+      const { id, value, error } = message;
+      if (error === undefined) this.#asked.get(id)?.resolve(value);
+      else this.#asked.get(id)?.reject(new Error(error));
+      this.#asked.delete(id);
       return;
     }
     if (message.run !== this.#run) return;
     if (message.type === "records") {
       for (const record of message.records) this.#history.add(record);
       this.#history.add({ kind: "time", timeMs: message.nowMs });
-    } else this.#listener.judged(message.violation);
+    } else if (message.type === "failed")
+      this.#listener.failed(
+        `The simulation stopped: ${message.error}. Go back, and do something else.`,
+      );
+    else this.#listener.judged(message.violation);
     this.#listener.changed();
   }
 }
@@ -140,13 +149,12 @@ export class ServedSource implements Source {
     void this.#follow();
   }
 
-  act({ verb, node }: SandboxAction): void {
-    void this.#post("act", { verb, node }).catch((thrown: unknown) => this.#fail(thrown));
+  act({ verb, node, value }: SandboxAction): void {
+    void this.#post("act", { verb, node, value }).catch((thrown: unknown) => this.#fail(thrown));
   }
 
-  async inspect(subject: Subject): Promise<readonly StructurePicture[]> {
-    const response = await this.#post("inspect", subject);
-    return (await response.json()) as readonly StructurePicture[];
+  async ask(request: Request): Promise<unknown> {
+    return (await this.#post("table" in request ? "table" : "inspect", request)).json();
   }
 
   reach(): void {}
@@ -246,8 +254,8 @@ export class FileSource implements Source {
 
   act(): void {}
 
-  inspect(): Promise<readonly StructurePicture[]> {
-    return Promise.resolve([]);
+  ask(): Promise<never> {
+    return Promise.reject(new Error("a recording has neither the files nor the records"));
   }
 
   reach(): void {}

@@ -59,7 +59,8 @@ interface Scene {
 export class Stage {
   readonly #canvas: HTMLCanvasElement;
   readonly #axis = new LogAxis();
-  #spots: Spot[] = [];
+  /** What can be pointed at; the last one lies on top. */
+  spots: Spot[] = [];
   lanes: readonly Lane[] = [];
   layout: Layout | undefined;
 
@@ -71,7 +72,7 @@ export class Stage {
   draw(theme: Theme, scene: Scene): boolean {
     const pen = new Pen(this.#canvas, theme);
     const { history, nowMs } = scene;
-    this.#spots = [];
+    this.spots = [];
     const moment = new Moment(history, nowMs);
     const nodes = moment.known;
     const layout = layoutOf(pen, nodes.length);
@@ -87,13 +88,13 @@ export class Stage {
       const to = lanes.find(({ node }) => node === message.to);
       if (from === undefined || to === undefined) continue;
       const spot = drawMessage(pen, { layout, axis, from, to, message, nowMs });
-      if (spot !== undefined) this.#spots.push(spot);
+      if (spot !== undefined) this.spots.push(spot);
     }
     return axis.isMoving;
   }
 
   spotAt(x: number, y: number): Spot | undefined {
-    return this.#spots.findLast(
+    return this.spots.findLast(
       (spot) => x >= spot.x && x <= spot.x + spot.width && y >= spot.y && y <= spot.y + spot.height,
     );
   }
@@ -101,16 +102,10 @@ export class Stage {
   #drawLane(pen: Pen, axis: LogSpan, lane: Lane, scene: Scene): void {
     const { layout } = this;
     if (layout === undefined) return;
-    const { node, view, isCutOff, membership, top } = lane;
+    const { view, top } = lane;
     const { theme } = pen;
     if (top > 0) pen.line([layout.logLeft, top], [pen.width, top]).stroke(theme.line);
     this.#drawBadge(pen, layout, lane, scene);
-    const isMissed = membership !== undefined && (isDown(view) || view.process === "paused");
-    pen.text(`${node} ${stateText(lane)}`, layout.logLeft, top + layout.titleY, {
-      weight: 600,
-      size: layout.isSmall ? 12.5 : 14,
-      fill: isCutOff || isMissed ? theme.bad : theme.ink,
-    });
     pen.faded(isDown(view) ? 0.45 : 1, () => {
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
       this.#drawEntries(pen, axis, lane, scene);
@@ -150,7 +145,7 @@ export class Stage {
     }
     const side = 2 * radius;
     const place = { x: x - radius, y: y - radius, width: side, height: side };
-    this.#spots.push({ ...place, text, selection: { kind: "node", node } });
+    this.spots.push({ ...place, text, selection: { kind: "node", node } });
   }
 
   /** Sealed segments have a closed frame. A thin bar tells how full the active one is. */
@@ -167,10 +162,13 @@ export class Stage {
     const isClosed = state !== "active";
     const share = Math.min(1, bytes / (view.segmentBytes ?? Infinity));
     pen.box(left - 0.5, cellY - 5, width + 0.5, layout.cellHeight + 10, 5);
-    pen.fill(isClosed ? theme.soft : theme.panel).stroke(isClosed ? theme.quiet : theme.line);
+    const dash = state === "remote" ? [3, 3] : [];
+    pen.fill(isClosed ? theme.soft : theme.panel);
+    pen.stroke(isClosed ? theme.quiet : theme.line, { dash });
     const range = `${firstIndex}–${lastIndex}`;
     const full = `${Math.round(100 * share)} % full`;
-    const label = width > SEGMENT_LABEL_PX ? `${range}, ${isClosed ? state : full}` : range;
+    const word = segment.storedBytes === undefined ? state : "compressed";
+    const label = width > SEGMENT_LABEL_PX ? `${range}, ${isClosed ? word : full}` : range;
     if (width > 40 && lastIndex >= firstIndex)
       pen.text(label, left + 1, cellY - layout.labelGap, { size: 11.5, fill: theme.quiet });
     if (!isClosed)
@@ -181,13 +179,13 @@ export class Stage {
     if (state === "compacted")
       pen.box(left + 3, cellY, (width - 6) * share, layout.cellHeight, 3).fill(theme.noTerm, 0.5);
     const size = `entries ${range}, ${bytes} bytes`;
-    this.#spots.push({
+    this.spots.push({
       x: left,
       y: cellY - layout.labelGap - 9,
       width,
-      height: 18,
+      height: layout.cellHeight + layout.labelGap + 14,
       text: `${file} on ${node}: ${size}, ${state}.\n${SEGMENT_TEXTS[state]}`,
-      selection: { kind: "segment", node, file },
+      selection: { kind: "segment", node, segment },
     });
   }
 
@@ -205,7 +203,7 @@ export class Stage {
       const isSelected =
         selected?.kind === "entry" && selected.index === index && selected.node === node;
       drawCell(pen, layout, { view, index, x, y: cellY, width: axis.cellWidth - 3, isSelected });
-      this.#spots.push({
+      this.spots.push({
         x,
         y: cellY,
         width: axis.cellWidth,
@@ -221,8 +219,10 @@ export class Stage {
     const { layout } = this;
     const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0, durableIndex = 0 } = view;
     if (layout === undefined) return;
+    const segments = segmentsOf(view);
     const bar = (from: number, to: number, colour: string, opacity: number): void => {
-      for (const segment of segmentsOf(view)) {
+      if (to <= from) return;
+      for (const segment of segments) {
         const first = Math.max(from, segment.firstIndex);
         const after = Math.min(to, segment.lastIndex + 1);
         if (after <= first) continue;
@@ -251,7 +251,7 @@ export class Stage {
       const last = highWatermark - 1;
       const label = `committed: ${commitIndex}`;
       const text =
-        `${node} knows that a majority has all entries up to index ${commitIndex}.\n` +
+        `${node} knows that all entries up to index ${commitIndex} are committed.\n` +
         `Their records have the offsets 0 to ${last}. Entries without records have none.`;
       this.#drawCursor(pen, axis, lane, { index: commitIndex, row: 0, label, fill: ink, text });
     }
@@ -285,7 +285,7 @@ export class Stage {
     }
   }
 
-  #drawCursor(pen: Pen, axis: LogSpan, { cellY }: Lane, cursor: Cursor): void {
+  #drawCursor(pen: Pen, axis: LogSpan, { cellY, node }: Lane, cursor: Cursor): void {
     const { layout } = this;
     if (layout === undefined) return;
     const { index, row, label, fill, text } = cursor;
@@ -297,8 +297,9 @@ export class Stage {
     const at = isLeft ? x - 9 : x + 9;
     const size = layout.isSmall ? 11 : 12;
     const width = pen.text(label, at, y, { size, fill, align: isLeft ? "right" : "left" });
+    const selection = { kind: "node", node } as const;
     const left = isLeft ? at - width : x - 5;
-    this.#spots.push({ x: left, y: y - 8, width: width + 14, height: 16, text });
+    this.spots.push({ x: left, y: y - 8, width: width + 14, height: 16, text, selection });
   }
 }
 

@@ -1,12 +1,13 @@
-import type { SceneHead, StructurePicture } from "../../common/scene.ts";
-import type { SandboxVerb, Scenario } from "../../sim/scenario.ts";
+import type { Query, SceneHead, StructurePicture, Subject, Tables } from "../../common/scene.ts";
+import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/scenario.ts";
 import { SceneHistory } from "../history.ts";
 import type { LessonRun } from "../lessons/course.ts";
 import type { Lesson } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
-import type { BrokenRule } from "../sandbox/messages.ts";
+import type { BrokenRule, Request } from "../sandbox/messages.ts";
 import { type StoryItem, storyOf } from "../story.ts";
 import { addressOf, parseAddress, type Shown } from "./address.ts";
+import { type Answer, Answers, messageOf } from "./answers.ts";
 import type { Selection } from "./selection.ts";
 import {
   FileSource,
@@ -16,7 +17,7 @@ import {
   type Source,
 } from "./sources.ts";
 
-export const SPEEDS = ["auto", "1/50", "1/20", "1/10", "1/4", "1"] as const;
+export const SPEEDS = ["auto", "1/50", "1/20", "1/10", "1/4", "1", "4"] as const;
 type Speed = (typeof SPEEDS)[number];
 
 const SPEED_FACTORS: Readonly<Record<Exclude<Speed, "auto">, number>> = {
@@ -25,6 +26,7 @@ const SPEED_FACTORS: Readonly<Record<Exclude<Speed, "auto">, number>> = {
   "1/10": 0.1,
   "1/4": 0.25,
   1: 1,
+  4: 4,
 };
 
 /** A new sandbox begins here: shortly before the first election. */
@@ -48,8 +50,8 @@ export class Viewer {
   #seenMs = 0;
   speed: Speed = "auto";
   selected: Selection | undefined;
-  /** Bytes of what is selected, once they are there. */
-  structures: readonly StructurePicture[] | undefined;
+  /** The moment at which that was selected. */
+  openedMs = 0;
   /** One line about what failed. */
   failure: string | undefined;
   /** Of a replay: the rule that is broken, or that all were kept. */
@@ -59,9 +61,12 @@ export class Viewer {
   /** All lessons, once they are loaded: the page appears without them. */
   course: readonly Lesson[] | undefined;
   lesson: LessonRun | undefined;
-  /** The learner's answer to the question of the lesson. */
-  answer: number | undefined;
-  #startLesson: ((lesson: Lesson) => LessonRun) | undefined;
+  /** The learner has answered the question, or the link is of a run that is under way. */
+  hasBegun = false;
+  /** The link that was copied last. */
+  copied: string | undefined;
+  #LessonRun: typeof LessonRun | undefined;
+  readonly #answers = new Answers(() => (this.isDirty = true));
   #story: readonly StoryItem[] = [];
   #storyVersion = -1;
   #pace = 0.1;
@@ -98,27 +103,22 @@ export class Viewer {
 
   /** Shows what the address says. The token moves out of it, so that no copied link has it. */
   open(): void {
-    const fields = new URLSearchParams(location.hash.slice(1));
-    const token = fields.get("token");
-    if (token !== null) {
-      sessionStorage.setItem(TOKEN_KEY, token);
-      const shown = parseAddress(location.hash);
-      history.replaceState(null, "", addressOf(shown, shown.atMs));
+    const token = new URLSearchParams(location.hash.slice(1)).get("token");
+    if (token !== null) sessionStorage.setItem(TOKEN_KEY, token);
+    const before = this.shown;
+    try {
+      this.shown = parseAddress(location.hash);
+    } catch (thrown) {
+      return this.fail(`This address cannot be shown: ${messageOf(thrown)}`);
     }
-    this.source?.close();
-    this.history.clear();
-    this.shown = parseAddress(location.hash);
-    this.head = undefined;
-    this.failure = undefined;
-    this.#liveOffsetMs = undefined;
-    this.select(undefined);
-    this.#beginLesson();
     const { shown } = this;
-    this.nowMs = shown.atMs ?? (shown.source === "sandbox" ? SANDBOX_START_MS : 0);
+    if (token !== null) history.replaceState(null, "", addressOf(shown, shown.atMs));
+    this.#forget();
     const { rule, entry } = shown;
     this.banner = rule === undefined ? undefined : { text: rule, isBroken: true };
-    this.selected = entry && selectionOf(entry.node, entry.index);
+    this.nowMs = shown.atMs ?? (shown.source === "sandbox" ? SANDBOX_START_MS : 0);
     this.#seenMs = this.nowMs;
+    this.select(entry && selectionOf(entry.node, entry.index));
     this.isPlaying = shown.atMs === undefined && !prefersStill();
     if (shown.source === "sandbox" || shown.source === "run") {
       this.source = new SimulatedSource(shown, this.nowMs, this.history, this.#listener());
@@ -127,6 +127,19 @@ export class Viewer {
       const kept = sessionStorage.getItem(TOKEN_KEY) ?? "";
       this.source = new ServedSource(kept, this.history, this.#listener());
     }
+    this.#openLesson(shown.lesson !== before.lesson);
+  }
+
+  #forget(): void {
+    this.source?.close();
+    this.history.clear();
+    this.#answers.clear();
+    this.head = undefined;
+    this.failure = undefined;
+    this.banner = undefined;
+    this.lesson = undefined;
+    this.#liveOffsetMs = undefined;
+    this.select(undefined);
   }
 
   /** Goes to another address, which the browser's Back undoes. */
@@ -137,98 +150,125 @@ export class Viewer {
 
   async loadCourse(): Promise<void> {
     const { COURSE, LessonRun } = await import("../lessons/course.ts");
-    this.#startLesson = (lesson) => {
-      const startMs = this.isSandbox ? lesson.startMs : undefined;
-      return new LessonRun(lesson, this.history, startMs);
-    };
+    this.#LessonRun = LessonRun;
     this.course = COURSE;
-    this.isDirty = true;
-    const id = this.shown.source === "sandbox" ? this.shown.lesson : undefined;
-    // `#lesson=kill` says nothing of the nodes: the lesson does.
-    if (id !== undefined && !location.hash.includes("seed=")) this.teach(id);
-    else this.#beginLesson();
+    this.#openLesson(true);
   }
 
-  /** Begins a lesson: in the sandbox with nodes of its own, otherwise with those that run. */
+  #openLesson(isAnother: boolean): void {
+    const lesson = this.course?.find(({ id }) => id === this.shown.lesson);
+    this.isDirty = true;
+    if (isAnother) this.speed = lesson?.speed ?? "auto";
+    if (lesson === undefined || this.#LessonRun === undefined) return;
+    // `#lesson=kill` says nothing of the nodes: the lesson does.
+    if (this.isSandbox && !location.hash.includes("seed=")) {
+      history.replaceState(null, "", addressOfLesson(lesson));
+      return this.open();
+    }
+    // On running nodes nothing counts before the learner has answered.
+    if (!this.isSandbox) this.shown = { ...this.shown, answer: undefined };
+    const { answer, atMs = 0 } = this.shown;
+    this.hasBegun = this.isSandbox && (answer !== undefined || atMs > lesson.startMs);
+    this.lesson = new this.#LessonRun(lesson, this.history, this.isSandbox ? undefined : Infinity);
+  }
+
+  /** Opens a lesson in a sandbox of its own. */
   teach(id: string): void {
     const lesson = this.course?.find((each) => each.id === id);
-    if (this.head?.isLive === true) {
-      this.answer = undefined;
-      this.lesson = lesson && this.#startLesson?.(lesson);
-      this.isDirty = true;
-    } else if (lesson === undefined) this.go("#seed=1");
-    else {
-      const { scenario, startMs: atMs } = lesson;
-      this.go(addressOf({ source: "sandbox", scenario, atMs, lesson: id }, atMs));
-    }
+    this.go(lesson === undefined ? "#seed=1" : addressOfLesson(lesson));
   }
 
-  giveAnswer(choice: number): void {
-    this.answer = choice;
+  restart(): void {
+    const id = this.shown.lesson ?? "";
+    if (this.isSandbox) this.teach(id);
+    else this.go(`#lesson=${id}&live`);
+  }
+
+  /** The learner has answered the question, and does the steps from now on. */
+  begin(answer: number): void {
+    this.shown = { ...this.shown, answer };
+    this.hasBegun = true;
+    if (this.isSandbox) history.replaceState(null, "", this.address());
+    else if (this.lesson !== undefined && this.#LessonRun !== undefined)
+      this.lesson = new this.#LessonRun(this.lesson.lesson, this.history, this.nowMs);
     this.play(true);
   }
 
   /** Does what the current step of the lesson asks for. */
   solveStep(): void {
-    for (const { verb, node } of this.lesson?.solutionAt(this.nowMs) ?? []) this.act(verb, node);
-  }
-
-  #beginLesson(): void {
-    const id = this.shown.source === "sandbox" ? this.shown.lesson : undefined;
-    const lesson = this.course?.find((each) => each.id === id);
-    if (this.lesson?.lesson.id !== id) {
-      this.answer = undefined;
-      this.speed = lesson?.speed ?? "auto";
+    for (const action of this.lesson?.solutionAt(this.nowMs) ?? []) {
+      if (action.verb === "find") this.select({ kind: "find", node: action.node ?? "" });
+      this.act(action);
     }
-    this.lesson = lesson && this.#startLesson?.(lesson);
   }
 
   openFile(text: string): void {
-    this.source?.close();
-    this.history.clear();
-    this.select(undefined);
+    this.#forget();
+    this.shown = { source: "recording", atMs: undefined };
     try {
       this.source = new FileSource(text, this.history, this.#listener());
     } catch (thrown) {
-      this.failure = `This file is no recording: ${(thrown as Error).message}`;
+      this.fail(`This file is no recording: ${messageOf(thrown)}`);
     }
-    this.isDirty = true;
+  }
+
+  fail(message: string): void {
+    this.isDirty ||= message !== this.failure;
+    this.failure = message;
+  }
+
+  can(verb: SandboxVerb): boolean {
+    return this.head?.verbs.includes(verb) === true;
   }
 
   /** An action in the past leaves what came after it. */
-  act(verb: SandboxVerb, node?: string, to?: string): void {
-    if (this.head?.verbs.includes(verb) !== true) return;
+  act(action: Omit<SandboxAction, "atMs">): void {
+    if (!this.can(action.verb)) return;
     this.failure = undefined;
-    this.source?.act({ atMs: Math.floor(this.nowMs) + 1, verb, node, to });
+    this.source?.act({ ...action, atMs: Math.floor(this.nowMs) + 1 });
     this.play(true);
+  }
+
+  /** Lets a node look for a record, and shows how it does that. */
+  find(node: string, target: string): void {
+    if (this.selected?.kind !== "find") this.select({ kind: "find", node });
+    this.act({ verb: "find", node, value: target });
   }
 
   select(selected: Selection | undefined): void {
     this.selected = selected;
-    this.structures = undefined;
+    this.openedMs = this.nowMs;
     this.isDirty = true;
-    const file = this.#fileOf(selected);
-    if (selected === undefined || file === undefined) return;
-    const { node } = file;
-    const subject =
-      selected.kind === "entry" ? { ...file, index: selected.index } : { node, file: file.file };
-    void this.source?.inspect(subject).then(
-      (structures) => {
-        if (this.selected !== selected) return;
-        this.structures = structures;
-        this.isDirty = true;
-      },
-      () => undefined,
-    );
+    // It would be gone before anybody has read about it.
+    if (selected?.kind === "message" && this.isSandbox) this.play(false);
   }
 
-  #fileOf(selected: Selection | undefined): { node: string; file: string } | undefined {
-    if (selected?.kind === "segment") return { node: selected.node, file: selected.file };
-    if (selected?.kind !== "entry") return undefined;
-    const { node, index } = selected;
-    const { segments = [] } = this.history.at(node, this.nowMs) ?? {};
-    const segment = segments.findLast(({ firstIndex }) => firstIndex <= index);
-    return segment && { node, file: segment.file };
+  /** The bytes of an entry or of a segment's ends. `stamp` changes when they may have. */
+  bytes(subject: Subject, stamp: string): Answer<readonly StructurePicture[]> {
+    return this.#ask("bytes", subject, stamp);
+  }
+
+  table<Name extends Query["table"]>(query: Query & { table: Name }): Answer<Tables[Name]> {
+    const view = this.history.at(query.node, this.nowMs) ?? {};
+    const { process, appliedIndex, firstIndex, segments = [] } = view;
+    const stamp = [process, appliedIndex, firstIndex, JSON.stringify(segments[0])].join();
+    return this.#ask(query.table, query, stamp);
+  }
+
+  #ask<T>(kind: string, request: Request, stamp: string): Answer<T> {
+    const { source, nowMs } = this;
+    if (source === undefined || this.isWaiting) return {};
+    const forked = `${this.history.forksMs.length} ${stamp}`;
+    return this.#answers.get(kind, request, forked, () => source.ask(request, nowMs) as Promise<T>);
+  }
+
+  /** Puts the link to a moment into the address bar and the clipboard. */
+  copyLink(atMs: number): void {
+    const url = new URL(addressOf(this.shown, atMs), location.href).href;
+    history.replaceState(null, "", url);
+    void navigator.clipboard?.writeText(url).catch(() => undefined);
+    this.copied = url;
+    this.isDirty = true;
   }
 
   play(on = !this.isPlaying): void {
@@ -265,11 +305,17 @@ export class Viewer {
       if (this.head?.isLive === true) this.#followLive();
       else this.#advanceBy(Math.min(LONGEST_FRAME_MS, frameMs));
       this.isDirty = true;
-      const isThere = this.history.nodes.length > 0 && !this.isWaiting;
-      if (isThere && this.answer !== undefined) this.lesson?.look(this.nowMs);
     }
     this.#seenMs = Math.max(this.#seenMs, this.nowMs);
+    if (this.lesson?.judge(this.isSandbox ? this.#seenMs : this.nowMs) === true) this.#stepDone();
     this.source?.reach(this.nowMs);
+  }
+
+  /** From the last step on, the address is a hand-in. */
+  #stepDone(): void {
+    this.isDirty = true;
+    if (this.isSandbox && this.lesson?.isFinished === true)
+      history.replaceState(null, "", addressOf(this.shown, this.#seenMs));
   }
 
   address(): string {
@@ -279,7 +325,7 @@ export class Viewer {
   #advanceBy(frameMs: number): void {
     const wanted = this.speed === "auto" ? this.#autoPace() : SPEED_FACTORS[this.speed];
     this.#pace += (wanted - this.#pace) * 0.15;
-    const next = this.nowMs + frameMs * this.#pace;
+    const next = this.nowMs + frameMs * (this.speed === "auto" ? this.#pace : wanted);
     this.nowMs = Math.max(this.nowMs, Math.min(next, this.history.endMs));
   }
 
@@ -311,10 +357,7 @@ export class Viewer {
         else if (head.isLive) this.play(true);
         this.isDirty = true;
       },
-      failed: (message) => {
-        this.failure = message;
-        this.isDirty = true;
-      },
+      failed: (message) => this.fail(message),
       judged: (violation) => this.#judged(violation),
       forked: (scenario) => this.#forked(scenario),
     };
@@ -337,6 +380,10 @@ export class Viewer {
     this.#seenMs = this.nowMs;
     history.pushState(null, "", this.address());
   }
+}
+
+function addressOfLesson({ id, scenario, startMs }: Lesson): string {
+  return addressOf({ source: "sandbox", scenario, atMs: startMs, lesson: id }, startMs);
 }
 
 function selectionOf(node: string, index: number | undefined): Selection {

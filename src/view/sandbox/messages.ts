@@ -1,6 +1,9 @@
-import type { SceneRecord, StructurePicture, Subject } from "../../common/scene.ts";
+import type { Query, SceneRecord, Subject } from "../../common/scene.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import type { Scenario } from "../../sim/scenario.ts";
+
+/** What the page asks about a moment: bytes, or a table. */
+export type Request = Subject | Query;
 
 /** What the page tells the worker that runs the simulated nodes. */
 export type ToWorker =
@@ -19,7 +22,7 @@ export type ToWorker =
   | { readonly type: "replay"; readonly run: number; readonly options: RunOptions }
   /** Run on to `untilMs`. */
   | { readonly type: "continue"; readonly untilMs: number }
-  | { readonly type: "inspect"; readonly request: number; readonly subject: Subject };
+  | { readonly type: "ask"; readonly id: number; readonly request: Request; readonly atMs: number };
 
 /** What the worker answers. */
 export type FromWorker =
@@ -33,10 +36,13 @@ export type FromWorker =
   /** The replay has ended. Without `violation` every checked promise was kept. */
   | { readonly type: "judged"; readonly run: number; readonly violation: BrokenRule | undefined }
   | {
-      readonly type: "inspected";
-      readonly request: number;
-      readonly structures: readonly StructurePicture[];
-    };
+      readonly type: "answered";
+      readonly id: number;
+      readonly value?: unknown;
+      readonly error?: string;
+    }
+  /** The sandbox cannot go on. */
+  | { readonly type: "failed"; readonly run: number; readonly error: string };
 
 /** The first violation of a replay, and where to look. */
 export interface BrokenRule {

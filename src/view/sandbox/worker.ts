@@ -5,6 +5,7 @@ import { Sandbox } from "../../sim/sandbox.ts";
 import { SceneObserver } from "../../sim/scene-observer.ts";
 import type { Simulation } from "../../sim/simulation.ts";
 import type { BrokenRule, FromWorker, ToWorker } from "./messages.ts";
+import { Probe } from "./probe.ts";
 import { Spares } from "./spares.ts";
 
 // Runs the simulated nodes beside the page, so that the page stays quick.
@@ -20,6 +21,7 @@ const SLICE_MS = 200;
 let run = 0;
 let sandbox: Sandbox | undefined;
 let spares: Spares | undefined;
+let probe: Probe | undefined;
 let untilMs = 0;
 let isWorking = false;
 let records: SceneRecord[] = [];
@@ -37,13 +39,18 @@ function flush(nowMs: number): void {
 async function work(): Promise<void> {
   if (isWorking) return;
   isWorking = true;
-  for (let isBusy = true; isBusy; ) {
-    const current = sandbox;
-    if (current === undefined) break;
-    if (current.nowMs < untilMs) {
-      await current.runTo(Math.min(untilMs, current.nowMs + SLICE_MS));
-      if (current === sandbox) flush(current.nowMs);
-    } else isBusy = (await spares?.prepare(current.nowMs)) ?? false;
+  try {
+    for (let isBusy = true; isBusy; ) {
+      const current = sandbox;
+      if (current === undefined) break;
+      if (current.nowMs < untilMs) {
+        await current.runTo(Math.min(untilMs, current.nowMs + SLICE_MS));
+        if (current === sandbox) flush(current.nowMs);
+      } else isBusy = (await spares?.prepare(current.nowMs)) ?? false;
+    }
+  } catch (thrown) {
+    sandbox = undefined;
+    answer({ type: "failed", run, error: String(thrown) });
   }
   isWorking = false;
 }
@@ -53,6 +60,7 @@ function open(message: ToWorker & { readonly type: "open" }): void {
   run = message.run;
   untilMs = message.untilMs;
   records = [];
+  probe = new Probe(scenario);
   spares = new Spares(scenario, spares);
   const spare = afterMs < 0 ? undefined : spares.take(afterMs);
   const emit = (record: SceneRecord): void => {
@@ -66,6 +74,7 @@ function open(message: ToWorker & { readonly type: "open" }): void {
 async function replay(options: RunOptions): Promise<void> {
   sandbox = undefined;
   spares = undefined;
+  probe = new Probe(options);
   records = [];
   const mine = run;
   // Faults and checkers are not needed in the sandbox.
@@ -105,7 +114,8 @@ self.onmessage = ({ data }: MessageEvent<ToWorker>): void => {
     untilMs = Math.max(untilMs, data.untilMs);
     void work();
   } else
-    void sandbox?.inspect(data.subject).then((structures) => {
-      answer({ type: "inspected", request: data.request, structures });
-    });
+    probe?.answer(data.request, data.atMs).then(
+      (value) => answer({ type: "answered", id: data.id, value }),
+      (thrown: Error) => answer({ type: "answered", id: data.id, error: thrown.message }),
+    );
 };

@@ -52,9 +52,21 @@ export async function serveFolder(folder: string): Promise<{ url: string; server
 
 /** Opens a tab; `errors` collects what goes wrong in it. */
 export async function openPage(browser: Browser, errors: string[]): Promise<Page> {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
+  const page = await browser.newPage({ viewport: { width: 1366, height: 768 } });
   // The limits of the tests end a hang, also on a slow machine.
   page.setDefaultTimeout(0);
   page.on("pageerror", (error) => errors.push(error.stack ?? error.message));
   return page;
+}
+
+/**
+ * Waits until `expression` has a value in the page. Playwright's own way needs `eval`, which the
+ * policy of a served page forbids.
+ */
+export async function valueWhenThere<T>(page: Page, expression: string): Promise<T> {
+  for (;;) {
+    const value = await page.evaluate<T>(expression);
+    if (value) return value;
+    await page.evaluate("new Promise((resolve) => setTimeout(resolve, 30))");
+  }
 }

@@ -87,9 +87,14 @@ export class LogReader {
 
   /** As `NodeApi.explain`. */
   async explain(target: LookupTarget): Promise<ExplainedLookup> {
+    await this.#pass("local", {});
     const trail = new LookupTrail();
     const wanted =
       "offset" in target ? target.offset : await this.#recordAtTime(target.timestamp, trail);
+    if (wanted >= this.#context.state.highWatermark)
+      throw new LogError("OFFSET_BEYOND_END", `there is no record at offset ${wanted} yet`, {
+        hint: `the next record will get offset ${this.#context.state.highWatermark}`,
+      });
     const location = await this.locate(wanted, trail);
     const { index, baseOffset, recordCount } = location;
     await this.#source.readLocated(index, trail);

@@ -1,0 +1,146 @@
+import type { LookupRecord } from "../../common/scene.ts";
+import { EPOCH_MS } from "../../sim/virtual-time.ts";
+import type { Moment } from "../moment.ts";
+import type { Lesson } from "./lesson.ts";
+
+const OFFSET = "137";
+const NEWEST = "574";
+/** While the log was filled. */
+const A_TIME = `@${EPOCH_MS + 2000}`;
+
+function hasFound(begin: Moment, now: Moment, isIt: (lookup: LookupRecord) => boolean): boolean {
+  return now.lookupsSince(begin).some((lookup) => lookup.found !== undefined && isIt(lookup));
+}
+
+export const LOOKUP: Lesson = {
+  id: "lookup",
+  title: "From an offset to a byte",
+  minutes: 6,
+  text:
+    "Readers ask for a record by its number, the offset. Here each entry is a batch of five " +
+    "records. A segment is named after its first offset. Beside it lies its index, a small " +
+    "file that says for each entry: its first offset, its time, and the byte where it begins.",
+  watchFor: [
+    "Find lists each step of the node: which segment, which entry, which bytes.",
+    "Steps that read a file are marked. Count them.",
+  ],
+  question: {
+    text: "The index has one entry for each batch, not for each record. Why is that enough?",
+    choices: [
+      "Readers may only ask for the first record of a batch",
+      "The node reads the whole batch anyway, and counts the records in it",
+      "A second index has the other records",
+    ],
+    answer: 1,
+    why:
+      "One checksum covers a batch, so the node reads all of it. Its offsets have no gaps: 137 " +
+      "is the third record of the batch that begins at 135. The search only needs the last " +
+      "batch that begins at or before the offset.",
+  },
+  raft: "Nothing of this: Raft knows the index of an entry, and neither offsets nor files.",
+  balsa:
+    "One index entry for each batch. Compacted segments have only one for every few " +
+    "kilobytes, as all of Kafka's do, and a read walks on from there.",
+  steps: [
+    {
+      text: `Find offset ${OFFSET}. It lies in a sealed segment.`,
+      hint: `Open Find, above the nodes. Type ${OFFSET} as the offset, and click Find offset.`,
+      solution: [{ verb: "find", node: "n1", value: OFFSET }],
+      watch: (begin) => (now) => hasFound(begin, now, ({ target }) => target === OFFSET),
+    },
+    {
+      text: `Find the newest record, offset ${NEWEST}. How many reads does that take?`,
+      hint: `Type ${NEWEST} as the offset. If you have appended, take the last offset in Records.`,
+      solution: [{ verb: "find", node: "n1", value: NEWEST }],
+      watch: (begin) => (now) =>
+        hasFound(begin, now, ({ steps }) => steps.every(({ readBytes }) => readBytes === 0)),
+    },
+    {
+      text: "Find a time. The same index answers, because times grow with the offsets.",
+      hint: "Click Find time, or open Records and click on the time of a record.",
+      solution: [{ verb: "find", node: "n1", value: A_TIME }],
+      watch: (begin) => (now) => hasFound(begin, now, ({ target }) => target.startsWith("@")),
+    },
+  ],
+  scenario: { seed: 1, nodes: 3, actions: [], variant: "batches" },
+  startMs: 3600,
+  onRealNodes: false,
+  sources: [{ file: "src/storage/log/lookup.ts" }, { file: "src/storage/log/search.ts" }],
+};
+
+/** Whether a node has done this to a file with this ending while it started. */
+function hasUsed(begin: Moment, now: Moment, operation: string, ending: string): boolean {
+  return now
+    .eventsSince(begin, "disk.used")
+    .some(
+      ({ facts }) => facts["operation"] === operation && String(facts["file"]).includes(ending),
+    );
+}
+
+export const RECOVERY: Lesson = {
+  id: "recovery",
+  title: "After a crash",
+  minutes: 6,
+  text:
+    "The power can fail in the middle of a write. Then the file ends with half an entry: a " +
+    "torn write. A node that starts must find out where its log really ends. It writes an " +
+    "index entry only after the entry itself is synced, and it acknowledges a large batch " +
+    "only after both are.",
+  watchFor: [
+    "Recovery lists what a starting node reads, cuts and writes.",
+    "Of a sealed segment it reads only the end, the footer. It reads the last segment whole.",
+  ],
+  question: {
+    text: "The last entry of a file is incomplete, and has no index entry. What does the node do?",
+    choices: [
+      "It cuts it off: it has never told anybody that it has this entry",
+      "It stops, because a promised record may be lost",
+      "It fills in the missing bytes with zeros",
+    ],
+    answer: 0,
+    why:
+      "Without an index entry the write was never finished, so no leader has counted it. If the " +
+      "others have committed the entry, the leader sends it again. A bad entry that has an " +
+      "index entry was synced once: the node repairs it, and does not cut it.",
+  },
+  raft:
+    "A node acknowledges only what is on stable storage, and the leader sends it what it " +
+    "lacks (paper, Figure 2 and 5.3). How to read a file after a crash is not part of Raft.",
+  balsa:
+    "The index entry as the proof that an entry was synced, and that a lost index is rebuilt. " +
+    "Small writes are acknowledged earlier, once two copies are in a journal: a start gets " +
+    "them from there.",
+  steps: [
+    {
+      text: "Tear a write: a client appends a large batch, and one node loses power half way.",
+      hint: "Open Recovery, above the nodes, and click Tear a write.",
+      solution: [{ verb: "tear-write", node: "n1" }],
+      watch: (begin) => (now) => now.happened("world.write torn", begin),
+    },
+    {
+      text: "Start the node. It cuts the torn bytes off, and gets the entry from the leader.",
+      hint: "Click Start in its row, and look at Recovery.",
+      solution: [{ verb: "start", node: "stopped" }],
+      watch: (begin) => (now) => hasUsed(begin, now, "truncate", ".log") && now.isLevel,
+    },
+    {
+      text: "Delete the index of a sealed segment. The node is killed for that.",
+      hint: "In Recovery, click Delete an index.",
+      solution: [{ verb: "delete-index", node: "n1" }],
+      watch: (begin) => (now) => now.happened("world.index deleted", begin),
+    },
+    {
+      text: "Start the node. It reads that segment whole, and writes its index again.",
+      hint: "Click Start in its row, and look at Recovery.",
+      solution: [{ verb: "start", node: "stopped" }],
+      watch: (begin) => (now) => hasUsed(begin, now, "write", ".index") && now.isLevel,
+    },
+  ],
+  scenario: { seed: 1, nodes: 3, actions: [], variant: "batches" },
+  startMs: 3600,
+  onRealNodes: false,
+  sources: [
+    { file: "src/storage/recovery/recover-log.ts" },
+    { file: "src/storage/recovery/segment-rules.ts" },
+  ],
+};

@@ -1,0 +1,254 @@
+import type { Moment } from "../moment.ts";
+import type { Lesson } from "./lesson.ts";
+
+export const LOG_MATCHING: Lesson = {
+  id: "matching",
+  title: "How logs become equal",
+  minutes: 6,
+  text:
+    "With new entries, the leader sends the index and the term of the entry before them. A " +
+    "follower accepts them only if its own entry at that index has that term. Otherwise it " +
+    "refuses, and the leader tries an earlier place.",
+  watchFor: [
+    "The story says when a follower refuses, and why.",
+    "Pause, and click on a message: prevLogIndex and prevLogTerm name the entry before.",
+  ],
+  question: {
+    text: "Two logs have an entry with the same index and the same term. What else is equal?",
+    choices: ["Only that entry", "That entry and all before it", "That entry and all after it"],
+    answer: 1,
+    why:
+      "A term has one leader, which creates one entry for an index. And a follower accepts an " +
+      "entry only if the one before it matches, which it accepted only if the one before that " +
+      "matched. So one comparison covers the whole log up to there.",
+  },
+  raft:
+    "The consistency check of AppendEntries, and the Log Matching Property that follows from " +
+    "it (paper, 5.3).",
+  balsa:
+    "A refusal names the follower's term and where it begins, so the leader goes back by " +
+    "whole terms. The paper describes that as an option.",
+  steps: [
+    {
+      text: "Drop entries on their way to a follower. It refuses the next message: there is a gap.",
+      hint: "Click More in the row of a follower, then Drop the next entries.",
+      solution: [{ verb: "drop", node: "follower" }],
+      watch: (begin) => (now) =>
+        now
+          .eventsSince(begin, "world.message dropped")
+          .some(({ facts }) => now.happened("entries.refused", begin, String(facts["to"]))),
+    },
+    {
+      text: "Isolate the leader. Wait until a new one has committed other entries at those indexes.",
+      hint: "Click Isolate in the row of the filled circle, and leave it cut off.",
+      solution: [{ verb: "isolate", node: "leader" }],
+      watch: () => (now) => {
+        const { strandedLeader: old, readyLeader: leader } = now;
+        if (old === undefined || leader === undefined) return false;
+        return now.termOf(leader) > now.termOf(old);
+      },
+    },
+    {
+      text:
+        "Kill the new leader, and then reconnect the old one. The third node wins. The old leader " +
+        "refuses its first message: the terms differ.",
+      hint:
+        "First Kill in the row of the filled circle, then Reconnect. If the old leader's pale " +
+        "entries are gone already, restart the lesson.",
+      solution: [{ verb: "kill", node: "leader" }, { verb: "reconnect" }],
+      watch: (begin) => (now) =>
+        now.hasLostLeader(begin) &&
+        now.happened("log.truncated", begin, begin.strandedLeader) &&
+        now.eventsSince(begin, "entries.refused").some(({ node }) => node === begin.strandedLeader),
+    },
+    {
+      text: "Start the dead node. All three logs have the same colours again.",
+      hint: "Click Start in the row of the node that is down.",
+      solution: [{ verb: "start", node: "stopped" }],
+      watch: () => (now) => now.isLevel,
+    },
+  ],
+  scenario: { seed: 1, nodes: 3, actions: [] },
+  startMs: 3000,
+  onRealNodes: false,
+  sources: [
+    { file: "src/raft/append-entries.ts", section: "5.3" },
+    { file: "src/raft/replication.ts", section: "5.3" },
+  ],
+};
+
+/** An entry of an earlier term than the leader's, on a majority of the disks, and not committed. */
+function oldEntryOnMajority(now: Moment): { index: number; term: number } | undefined {
+  const { leader } = now;
+  if (leader === undefined) return undefined;
+  const index = now.commitIndex + 1;
+  const term = now.termAt(leader, index);
+  if (term === undefined || term === now.termOf(leader)) return undefined;
+  const having = now.nodes.filter(
+    (node) => now.termAt(node, index) === term && (now.of(node).durableIndex ?? 0) >= index,
+  );
+  const hasRival = now.nodes.some((node) => (now.termAt(node, index) ?? 0) > term);
+  return hasRival && now.isMajority(having) ? { index, term } : undefined;
+}
+
+/** Whether a node that is down has synced an entry of its own term as the leader. */
+function hasDeadRival(now: Moment): boolean {
+  return now.stopped.some(
+    (node) =>
+      now.ledBefore(node) && now.termAt(node, now.of(node).durableIndex ?? 0) === now.termOf(node),
+  );
+}
+
+export const FIGURE_8: Lesson = {
+  id: "figure8",
+  title: "A majority is not enough",
+  minutes: 8,
+  text:
+    "This is Figure 8 of the Raft paper, with three nodes. Each new leader begins with an " +
+    "entry of its own term. To give you time, this network loses that entry when the second " +
+    "and the third leader send theirs. Older entries still arrive.",
+  watchFor: [
+    "The first pale entry of the first leader. Click on it: is it committed, and why not?",
+    "The second leader has an entry of another colour at the same index.",
+  ],
+  question: {
+    text: "A leader has copied an entry of an earlier term to a majority. Is it committed?",
+    choices: [
+      "Yes, a majority has it",
+      "No, and it never can be",
+      "Not until an entry of the leader's own term after it is on a majority",
+    ],
+    answer: 2,
+    why:
+      "A node whose last entry has a later term can still win the votes of those that have the " +
+      "old entry, and replace it. Once an entry of the present term is on a majority, no such " +
+      "node can win. No client had been told that these records were safe.",
+  },
+  raft:
+    "A leader never commits entries of earlier terms by counting their copies. It commits an " +
+    "entry of its own term, and with it all before (paper, 5.4.2 and Figure 8).",
+  balsa:
+    "The leader appends its no-op at once (paper, section 8), and accepts no records until " +
+    "that is committed. So this state usually lasts for one round trip at most.",
+  steps: [
+    {
+      text: "Isolate the leader. Wait until it has pale entries, and another node leads.",
+      hint: "Click Isolate in the row of the filled circle, and leave it cut off.",
+      solution: [{ verb: "isolate", node: "leader" }],
+      watch: () => (now) => {
+        const { strandedLeader: old, leader } = now;
+        if (old === undefined || leader === undefined || leader === old) return false;
+        return now.of(leader).durableIndex === now.of(leader).lastIndex;
+      },
+    },
+    {
+      text: "Kill the second leader. Only its disk has its entry.",
+      hint: "Click Kill in the row that leads the later term. Do not reconnect yet.",
+      solution: [{ verb: "kill", node: "leader" }],
+      watch: () => (now) => now.strandedLeader !== undefined && hasDeadRival(now),
+    },
+    {
+      text:
+        "Reconnect the first leader. It wins again, and copies its old entries. Two of three have " +
+        "them, and they stay pale.",
+      hint: "Click Reconnect, and leave the second leader down.",
+      solution: [{ verb: "reconnect" }],
+      watch: () => (now) => oldEntryOnMajority(now) !== undefined,
+    },
+    {
+      text: "Kill the leader, then start the second one. It wins, and replaces those entries.",
+      hint: "First Kill in the row of the filled circle. Then Start in the other row that is down.",
+      solution: [
+        { verb: "kill", node: "leader" },
+        { verb: "start", node: "stopped" },
+      ],
+      watch: (begin) => {
+        const { index = 0, term = 0 } = oldEntryOnMajority(begin) ?? {};
+        return (now) =>
+          now.commitIndex >= index &&
+          now.running.every((node) => (now.termAt(node, index) ?? 0) > term) &&
+          now.isMajority(now.running);
+      },
+    },
+  ],
+  scenario: { seed: 1, nodes: 3, actions: [], variant: "figure8" },
+  startMs: 3000,
+  onRealNodes: false,
+  sources: [{ file: "src/raft/commit.ts", section: "5.4.2" }],
+};
+
+/** Whether the voters are so many, and that is committed. */
+function hasVoters(now: Moment, count: number): boolean {
+  const { voters, outgoing, index } = now.members;
+  return voters.length === count && outgoing === undefined && now.commitIndex >= index;
+}
+
+/** For this long nothing must be committed. */
+const STILL_MS = 500;
+
+export const MEMBERSHIP: Lesson = {
+  id: "membership",
+  title: "Who belongs to the cluster?",
+  minutes: 6,
+  text:
+    "Machines are added and replaced while the cluster runs. The list of voters is an entry " +
+    "in the log, and it reaches the nodes at different times. So there is a step in between, " +
+    "in which every decision needs a majority of the old voters and a majority of the new " +
+    "ones.",
+  watchFor: [
+    "The new node begins as a learner, with a small circle: it gets the log, and has no vote.",
+    "The story names the voters after each change.",
+  ],
+  question: {
+    text: "Three voters can do without one. How many can four voters do without?",
+    choices: ["None", "One", "Two"],
+    answer: 1,
+    why:
+      "A majority of four is three. Two of four are not enough, because the other two could " +
+      "decide something else. So a fourth voter adds no safety against failures; a fifth does.",
+  },
+  raft:
+    "Joint consensus, and new nodes that do not vote until they have caught up. A node uses " +
+    "the newest list in its log, committed or not (paper, section 6).",
+  balsa:
+    "Every change of the voters is a joint one. The thesis recommends changing one voter at a " +
+    "time instead, without that step (chapter 4).",
+  steps: [
+    {
+      text: "Add a node. Wait until it votes.",
+      hint: "Click Add a node, above the nodes, once.",
+      solution: [{ verb: "add" }],
+      watch: () => (now) => hasVoters(now, 4) && now.isLevel,
+    },
+    {
+      text: "Kill two followers. Half of the voters run, and nothing is committed.",
+      hint: "Click Kill in two rows whose circle is not filled, and wait for half a second.",
+      solution: [
+        { verb: "kill", node: "n1" },
+        { verb: "kill", node: "n4" },
+      ],
+      watch: () => (now) => {
+        const before = now.earlier(STILL_MS);
+        const isHalf = [before, now].every(({ running }) => running.length === 2);
+        return isHalf && hasVoters(now, 4) && now.commitIndex === before.commitIndex;
+      },
+    },
+    {
+      text: "Start one of them. Three of four are a majority.",
+      hint: "Click Start in one of the two rows.",
+      solution: [{ verb: "start", node: "n4" }],
+      watch: (begin) => (now) =>
+        now.readyLeader !== undefined && now.commitIndex > begin.commitIndex,
+    },
+    {
+      text: "Remove the node that is still down. You have replaced a machine.",
+      hint: "Click More in the row of the node that is down, then Remove.",
+      solution: [{ verb: "remove", node: "stopped" }],
+      watch: () => (now) => hasVoters(now, 3) && now.isLevel,
+    },
+  ],
+  scenario: { seed: 1, nodes: 3, actions: [] },
+  startMs: 3000,
+  onRealNodes: false,
+  sources: [{ file: "src/raft/reconfiguration.ts", section: "6" }],
+};

@@ -1,0 +1,237 @@
+import { megabytes, timeText } from "../../common/event-text.ts";
+import type { RecordPicture, SegmentPicture } from "../../common/scene.ts";
+import { GROUP } from "../../sim/scenario.ts";
+import { PAGE_ROWS } from "../../wire/scene-calls.ts";
+import { FieldForm, Pending, type ToolProps } from "./panel.tsx";
+import type { Viewer } from "./viewer.ts";
+
+interface PagerProps {
+  readonly viewer: Viewer;
+  /** The offsets at which the other pages begin; absent: there is no such page. */
+  readonly pages: Readonly<Record<string, number | undefined>>;
+  readonly go: (offset: number) => void;
+}
+
+function Pager({ viewer, pages, go }: PagerProps) {
+  const goTo = (text: string): void => {
+    if (/^\d{1,15}$/.test(text)) go(Number(text));
+    else viewer.fail(`"${text}" is no offset: give a whole number`);
+  };
+  return (
+    <>
+      <nav aria-label="Pages">
+        {Object.entries(pages).map(([label, offset]) => (
+          <button
+            type="button"
+            key={label}
+            disabled={offset === undefined}
+            onClick={() => go(offset ?? 0)}
+          >
+            {label}
+          </button>
+        ))}
+      </nav>
+      <FieldForm label="From offset" button="Go" initial="" onSubmit={goTo} />
+    </>
+  );
+}
+
+export function Records({ viewer, node, from = 0 }: ToolProps) {
+  const answer = viewer.table({ table: "records", node, from });
+  if (answer.value === undefined) return <Pending answer={answer} />;
+  const { logStartOffset, highWatermark, nextOffset, from: first, records } = answer.value;
+  if (highWatermark === logStartOffset) return <p>The log has no committed record.</p>;
+  const [hasEarlier, hasLater] = [first > logStartOffset, nextOffset < highWatermark];
+  const pages = {
+    First: hasEarlier ? logStartOffset : undefined,
+    Earlier: hasEarlier ? Math.max(0, first - PAGE_ROWS) : undefined,
+    Later: hasLater ? nextOffset : undefined,
+    Last: hasLater ? highWatermark - PAGE_ROWS : undefined,
+  };
+  const go = (offset: number) => viewer.select({ kind: "records", node, from: offset });
+  return (
+    <>
+      <p>
+        Committed: offsets {logStartOffset} to {highWatermark - 1}. Click on an offset or a time to
+        see how the node finds it.
+      </p>
+      <Pager viewer={viewer} pages={pages} go={go} />
+      <RecordRows viewer={viewer} node={node} from={first} to={nextOffset} records={records} />
+    </>
+  );
+}
+
+interface RowsProps extends ToolProps {
+  readonly from: number;
+  /** The offset after the last one that is shown. */
+  readonly to: number;
+  readonly records: readonly RecordPicture[];
+}
+
+/** Records, and the holes that compaction has left between them. */
+export function RecordRows({ viewer, node, from, to, records }: RowsProps) {
+  const hasKeys = records.some(({ key }) => key !== undefined);
+  const hole = (first: number, after: number) =>
+    after > first && (
+      <tr class="hole">
+        <td colSpan={4}>
+          {after - first === 1 ? first : `${first} to ${after - 1}`}: removed by compaction
+        </td>
+      </tr>
+    );
+  const finder = (text: string, target: string) => (
+    <button type="button" class="link" onClick={() => viewer.find(node, target)}>
+      {text}
+    </button>
+  );
+  const endOf = (at: number): number => (records[at]?.offset ?? from - 1) + 1;
+  return (
+    <table class="records">
+      <thead>
+        <tr>
+          <th>offset</th>
+          <th>time (UTC)</th>
+          {hasKeys && <th>key</th>}
+          <th>value</th>
+        </tr>
+      </thead>
+      {records.map(({ offset, timestamp, key, value, supersededBy }, at) => (
+        <tbody key={offset}>
+          {hole(endOf(at - 1), offset)}
+          <tr class={supersededBy === undefined ? "" : "superseded"}>
+            <td>{finder(String(offset), String(offset))}</td>
+            <td>{finder(timeText(timestamp).slice(11, -1), `@${timestamp}`)}</td>
+            {hasKeys && (
+              <td class="key" title={key}>
+                {key}
+                {supersededBy !== undefined && <small>newer: {supersededBy}</small>}
+              </td>
+            )}
+            <td class="value" title={value}>
+              {value ?? "(a tombstone)"}
+            </td>
+          </tr>
+        </tbody>
+      ))}
+      <tbody>{hole(endOf(records.length - 1), to)}</tbody>
+    </table>
+  );
+}
+
+export function Segments({ viewer, node, from = 0 }: ToolProps) {
+  // The scene of running nodes has only their newest segments.
+  const answer =
+    viewer.head?.isLive === true
+      ? viewer.table({ table: "segments", node })
+      : { value: viewer.history.at(node, viewer.nowMs)?.segments ?? [] };
+  const segments = answer.value;
+  if (segments === undefined) return <Pending answer={answer} />;
+  // Segments without records share their offset with the next one.
+  const reaching = segments.findIndex((one) => one.nextOffset > from || one.baseOffset >= from);
+  const first = reaching < 0 ? Math.max(0, segments.length - 1) : reaching;
+  const offsetAt = (at: number) => segments[Math.max(0, at)]?.baseOffset;
+  const hasLater = first + PAGE_ROWS < segments.length;
+  const pages = {
+    First: first > 0 ? 0 : undefined,
+    Earlier: first > 0 ? offsetAt(first - PAGE_ROWS) : undefined,
+    Later: offsetAt(first + PAGE_ROWS),
+    Last: hasLater ? offsetAt(segments.length - PAGE_ROWS) : undefined,
+  };
+  const go = (offset: number) => viewer.select({ kind: "segments", node, from: offset });
+  const local = segments.filter(({ state }) => state !== "remote");
+  const stored = local.reduce((sum, one) => sum + (one.storedBytes ?? one.bytes), 0);
+  return (
+    <>
+      <p>
+        {segments.length} in all, with {megabytes(stored)} on this disk.
+      </p>
+      <Pager viewer={viewer} pages={pages} go={go} />
+      <table>
+        <thead>
+          <tr>
+            <th>offsets</th>
+            <th>bytes</th>
+            <th>state</th>
+            <th>stays because</th>
+          </tr>
+        </thead>
+        <tbody>
+          {segments.slice(first, first + PAGE_ROWS).map((segment) => (
+            <SegmentRow key={segment.file} viewer={viewer} node={node} segment={segment} />
+          ))}
+        </tbody>
+      </table>
+    </>
+  );
+}
+
+/** `3 to 17`; of a segment without records: `none`. */
+export function offsetsText({ baseOffset, nextOffset }: SegmentPicture): string {
+  return nextOffset > baseOffset ? `${baseOffset} to ${nextOffset - 1}` : "none";
+}
+
+function SegmentRow({ viewer, node, segment }: ToolProps & { readonly segment: SegmentPicture }) {
+  const { file, bytes, storedBytes, state, reason } = segment;
+  const select = () => viewer.select({ kind: "segment", node, segment });
+  return (
+    <tr>
+      <td>
+        <button type="button" class="link" title={file} onClick={select}>
+          {offsetsText(segment)}
+        </button>
+      </td>
+      <td>
+        {bytes}
+        {storedBytes !== undefined && <small>compressed: {storedBytes}</small>}
+      </td>
+      <td>{state}</td>
+      <td>{reason}</td>
+    </tr>
+  );
+}
+
+export function Groups({ viewer, node }: ToolProps) {
+  const answer = viewer.table({ table: "groups", node });
+  const { readers = [], highWatermark = 0 } = viewer.history.at(node, viewer.nowMs) ?? {};
+  const tails = readers.map((one) => ({
+    ...one,
+    lag: Math.max(0, highWatermark - one.nextOffset),
+  }));
+  const table = (what: string, rows: typeof tails | undefined) => (
+    <table>
+      <thead>
+        <tr>
+          <th>{what}</th>
+          <th>reads next</th>
+          <th>lag</th>
+        </tr>
+      </thead>
+      <tbody>
+        {rows?.map(({ name, nextOffset, lag }) => (
+          <tr key={name}>
+            <td>{name}</td>
+            <td>{nextOffset}</td>
+            <td>{lag}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+  return (
+    <>
+      <p>
+        A group is a reader with a name, whose position is kept in the log. Its lag is how many
+        committed records it has not finished.
+      </p>
+      {viewer.can("consume") && (
+        <button type="button" onClick={() => viewer.act({ verb: "consume" })}>
+          Read some records as the group {GROUP}
+        </button>
+      )}
+      {answer.value === undefined && <Pending answer={answer} />}
+      {answer.value?.length === 0 && <p>This log has no group yet.</p>}
+      {answer.value !== undefined && answer.value.length > 0 && table("group", [...answer.value])}
+      {tails.length > 0 && table(`reader at ${node}`, tails)}
+    </>
+  );
+}

@@ -1,0 +1,238 @@
+import type { ComponentType } from "preact";
+import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/event-text.ts";
+import type { EventRecord, LookupRecord } from "../../common/scene.ts";
+import type { Variant } from "../../sim/scenario.ts";
+import { EPOCH_MS } from "../../sim/virtual-time.ts";
+import { readFromIn } from "../../wire/read-from.ts";
+import { Moment } from "../moment.ts";
+import { DiskActions } from "./actions.tsx";
+import { Facts, FieldForm, Panel, Pending, shortNames, type ToolProps } from "./panel.tsx";
+import type { Tool, ToolSelection } from "./selection.ts";
+import { Groups, Records, Segments } from "./tables.tsx";
+import type { Viewer } from "./viewer.ts";
+
+interface ToolView {
+  readonly title: string;
+  readonly source: string;
+  readonly Body: ComponentType<ToolProps>;
+}
+
+/** What the buttons above the nodes open. */
+export const TOOL_VIEWS: Readonly<Record<Tool, ToolView>> = {
+  records: { title: "Records", source: "src/runtime/replica/reads/log-reader.ts", Body: Records },
+  segments: {
+    title: "Segments",
+    source: "src/runtime/replica/maintenance/retention.ts",
+    Body: Segments,
+  },
+  groups: { title: "Groups", source: "src/statemachine/names.ts", Body: Groups },
+  find: { title: "Find", source: "src/storage/log/lookup.ts", Body: Find },
+  recovery: { title: "Recovery", source: "src/storage/recovery/recover-log.ts", Body: Recovery },
+  settings: { title: "Settings", source: "src/statemachine/settings.ts", Body: Settings },
+};
+
+export function ToolPanel({
+  viewer,
+  tool,
+}: {
+  readonly viewer: Viewer;
+  readonly tool: ToolSelection;
+}) {
+  const { title, source, Body } = TOOL_VIEWS[tool.kind];
+  return (
+    <Panel viewer={viewer} title={`${title} on ${tool.node}`} source={source}>
+      <nav aria-label="Node">
+        {new Moment(viewer.history, viewer.nowMs).known.map((node) => (
+          <button
+            type="button"
+            key={node}
+            aria-pressed={node === tool.node}
+            onClick={() => viewer.select({ ...tool, node })}
+          >
+            {node}
+          </button>
+        ))}
+      </nav>
+      <Body viewer={viewer} node={tool.node} from={tool.from} />
+    </Panel>
+  );
+}
+
+/** The time that the form suggests lies so far back, where there are records. */
+const SUGGESTED_AGO_MS = 2000;
+
+function Find({ viewer, node }: ToolProps) {
+  const { history, nowMs, head } = viewer;
+  if (!viewer.can("find")) return <p>Only running nodes and the sandbox can look for a record.</p>;
+  const lookup = history.lookups.findLast((one) => one.node === node && one.timeMs <= nowMs);
+  const { logStartOffset = 0, highWatermark = 0 } = history.at(node, nowMs) ?? {};
+  const suggestedMs =
+    (head?.originMs ?? EPOCH_MS) + Math.min(nowMs, viewer.openedMs) - SUGGESTED_AGO_MS;
+  const findOffset = (text: string): void => {
+    if (/^\d{1,15}$/.test(text)) viewer.find(node, text);
+    else viewer.fail(`"${text}" is no offset: give a whole number`);
+  };
+  const findTime = (text: string): void => {
+    const from = readFromIn(`@${text}`);
+    if (typeof from === "object" && "timestamp" in from) viewer.find(node, `@${from.timestamp}`);
+    else viewer.fail(`"${text}" is no time: write it as ${timeText(suggestedMs)}`);
+  };
+  return (
+    <>
+      <FieldForm label="Offset" button="Find offset" initial="" onSubmit={findOffset} />
+      <FieldForm
+        label="Time"
+        button="Find time"
+        initial={timeText(suggestedMs)}
+        onSubmit={findTime}
+      />
+      {lookup !== undefined && <Lookup viewer={viewer} node={node} lookup={lookup} />}
+      {lookup === undefined && highWatermark > logStartOffset && (
+        <p>
+          This node has the offsets {logStartOffset} to {highWatermark - 1}.
+        </p>
+      )}
+    </>
+  );
+}
+
+const STAGES: Readonly<Record<string, string>> = {
+  segment: "Which segment?",
+  index: "Which entry, and where?",
+  frame: "Its bytes",
+  record: "Which record?",
+};
+
+function Lookup({ viewer, node, lookup }: ToolProps & { readonly lookup: LookupRecord }) {
+  const { found, steps, error } = lookup;
+  if (found === undefined) return <p class="failure">{error}</p>;
+  const { firstIndex = 1 } = viewer.history.at(node, viewer.nowMs) ?? {};
+  const { offset, index } = found;
+  return (
+    <>
+      <p>
+        <b>
+          Found offset {offset}, {readsText(steps)}.
+        </b>
+      </p>
+      <ol class="trail">
+        {steps.map(({ stage, text, readBytes }, at) => (
+          <li key={at}>
+            {stage !== steps[at - 1]?.stage && <h3>{STAGES[stage] ?? stage}</h3>}
+            {readBytes > 0 ? <mark>{shortNames(text)}</mark> : shortNames(text)}
+          </li>
+        ))}
+      </ol>
+      {index >= firstIndex && (
+        <button type="button" onClick={() => viewer.select({ kind: "entry", node, index })}>
+          Look at entry {index}
+        </button>
+      )}
+      <p>{WHY_ONE_INDEX_ENTRY}</p>
+    </>
+  );
+}
+
+/** More are not read: a long log has a footer for each of its segments. */
+const SHOWN_OPERATIONS = 200;
+
+function Recovery({ viewer, node }: ToolProps) {
+  const events = viewer.history.eventsBetween(-1, viewer.nowMs).filter((one) => one.node === node);
+  const isStart = ({ event }: EventRecord): boolean => event === "node.started";
+  const since = events.slice(Math.max(0, events.findLastIndex(isStart)));
+  const operations = since.filter(({ event }) => event === "disk.used");
+  const opened = since.filter(({ event }) => event === "log.opened");
+  const notes = opened.flatMap(({ facts }) =>
+    facts["note"] === undefined ? [] : String(facts["note"]),
+  );
+  const lastIndex = opened.at(-1)?.facts["lastIndex"];
+  return (
+    <>
+      <DiskActions viewer={viewer} node={node} />
+      <h3>What it says about its latest start</h3>
+      {opened.length === 0 && <p>The page has not seen it open its log.</p>}
+      <ul class="trail">
+        {notes.map((note) => (
+          <li key={note}>
+            <mark>{shortNames(note)}</mark>
+          </li>
+        ))}
+        {lastIndex !== undefined && (
+          <li>
+            {notes.length === 0 && "Nothing needed repair. "}Its log ended with entry {lastIndex}.
+          </li>
+        )}
+      </ul>
+      {operations.length === 0 ? (
+        <p>The sandbox also shows each read and write of a start.</p>
+      ) : (
+        <h3>What it did with its log files</h3>
+      )}
+      <ol class="trail">
+        {operations.slice(-SHOWN_OPERATIONS).map(({ facts }, at) => (
+          <li key={at} class={facts["operation"] === "read" ? "" : "changes"}>
+            {shortNames(operationText(facts))}
+          </li>
+        ))}
+      </ol>
+    </>
+  );
+}
+
+function operationText({ operation, file, detail = "" }: EventRecord["facts"]): string {
+  const [, position, bytes] = /^(\d+)\+(\d+)$/.exec(String(detail)) ?? [];
+  if (bytes !== undefined) return `${operation} ${bytes} bytes of ${file}, from byte ${position}`;
+  return operation === "truncate"
+    ? `cut ${file} ${detail} bytes`
+    : `${operation} ${file} ${detail}`;
+}
+
+const OTHER_LOGS: readonly (readonly [variant: Variant, text: string])[] = [
+  ["batches", "batches in several segments"],
+  ["compact", "keys, compacted"],
+  ["compressed", "compressed segments"],
+  ["remote", "remote storage"],
+  ["encrypted", "encrypted records"],
+];
+
+function Settings({ viewer, node }: ToolProps) {
+  const answer = viewer.table({ table: "settings", node });
+  const settings = answer.value;
+  const size = (key: "segmentBytes" | "retentionBytes" | "localRetentionBytes", label: string) => {
+    const now = String(settings?.[key] ?? "unlimited");
+    const set = (text: string): void => {
+      if (/^(\d{1,15}|unlimited)$/.test(text)) viewer.act({ verb: "set", value: `${key}:${text}` });
+      else viewer.fail(`"${text}" is no size: give a number of bytes, or unlimited`);
+    };
+    if (!viewer.can("set")) return <Facts rows={[[label, now]]} />;
+    return <FieldForm key={now} label={label} button="Set" initial={now} onSubmit={set} />;
+  };
+  return (
+    <>
+      <p>Settings are entries in the log, so all nodes change them at the same place.</p>
+      {settings === undefined ? (
+        <Pending answer={answer} />
+      ) : (
+        <>
+          {size("segmentBytes", "segment.bytes")}
+          {size("retentionBytes", "retention.bytes")}
+          {settings.remoteStorageEnable === true &&
+            size("localRetentionBytes", "local.retention.bytes")}
+          <Facts rows={[["cleanup.policy", settings.cleanupPolicy]]} />
+        </>
+      )}
+      <h3>A new sandbox with …</h3>
+      <nav>
+        {OTHER_LOGS.map(([variant, text]) => (
+          <button
+            type="button"
+            key={variant}
+            onClick={() => viewer.go(`#seed=1&variant=${variant}`)}
+          >
+            {text}
+          </button>
+        ))}
+      </nav>
+    </>
+  );
+}

@@ -1,0 +1,37 @@
+import { afterAll, describe, expect, it } from "vitest";
+import { COURSE } from "../../src/view/lessons/course.ts";
+import { findChromium, openPage, PAGE_FOLDER, serveFolder } from "./support/chromium.ts";
+import { SOLUTIONS } from "./support/solutions.ts";
+import { Student } from "./support/student.ts";
+
+const browser = await findChromium();
+/** With a folder, a picture of each finished lesson is kept there. */
+const SCREENSHOTS = process.env["SCREENSHOTS"];
+
+describe.skipIf(browser === undefined)("a student in Chromium", async () => {
+  const { url, server } = await serveFolder(PAGE_FOLDER);
+  const errors: string[] = [];
+  const student = browser && new Student(await openPage(browser, errors));
+
+  afterAll(async () => {
+    await browser?.close();
+    server.close();
+  });
+
+  it.each(COURSE)("finishes the lesson $id by clicking", async ({ id, question }) => {
+    if (student === undefined) return;
+    const { page, lesson } = student;
+    if (page.url() === "about:blank") await page.goto(url);
+    if (!page.url().includes(`lesson=${id}&`))
+      await page.getByLabel("Choose a lesson").selectOption(id);
+    // Time nearly stands still between the clicks, however slow the machine is.
+    await page.getByLabel("Speed").selectOption("1/50");
+    await lesson.getByRole("radio").nth(question.answer).check();
+    await student.click("Begin");
+    await SOLUTIONS[id]?.(student);
+    expect(await lesson.innerText()).toContain("Your answer was right.");
+    if (SCREENSHOTS !== undefined) await page.screenshot({ path: `${SCREENSHOTS}/${id}.png` });
+    if (id !== COURSE.at(-1)?.id) await student.click(/^Next: /);
+    expect(errors.splice(0)).toEqual([]);
+  });
+});

@@ -1,0 +1,33 @@
+import type { Page } from "playwright-core";
+import { expect } from "vitest";
+import { type Random, randomInteger } from "../../../src/common/ports.ts";
+import type { Spot } from "../../../src/view/page/selection.ts";
+import { valueWhenThere } from "./chromium.ts";
+
+/** All that only looks: what breaks nodes has its own tests. */
+const BUTTONS =
+  "#tools [aria-pressed], #inspector button:enabled:not(.actions *), #inspector summary";
+const PAGE_ERROR = /The page cannot|An error in the page|The simulation stopped/;
+
+/** Clicks on what the canvas shows and on what that opens. No part of the page may fail. */
+export async function clickAtRandom(page: Page, random: Random, clicks: number): Promise<void> {
+  await valueWhenThere(page, "stage.spots.length > 0");
+  for (let click = 0; click < clicks; click++) {
+    if (click % 2 === 0) {
+      const spots = await page.evaluate<Spot[]>("stage.spots");
+      const { x, y, width, height } = spots[randomInteger(random, 0, spots.length - 1)] as Spot;
+      const canvas = (await page.locator("#lanes").boundingBox()) as Spot;
+      await page.mouse.click(canvas.x + x + width / 2, canvas.y + y + height / 2);
+    } else {
+      const buttons = `[...document.querySelectorAll(${JSON.stringify(BUTTONS)})]`;
+      // Not those that leave this log. A table may be drawn again at any moment, so in one go.
+      await page.evaluate(`{
+        const all = ${buttons}.filter((one) => !one.matches("h3 + nav *"));
+        all[Math.floor(${random.next()} * all.length)].click();
+      }`);
+    }
+    await page.evaluate("new Promise(requestAnimationFrame)");
+    await valueWhenThere(page, `document.querySelector("[aria-busy]") === null`);
+    expect(await page.locator("body").innerText()).not.toMatch(PAGE_ERROR);
+  }
+}

@@ -1,0 +1,62 @@
+import type { Locator, Page } from "playwright-core";
+import type { Spot } from "../../../src/view/page/selection.ts";
+import { valueWhenThere } from "./chromium.ts";
+
+/** A person in front of the page, who clicks and types, and reads what the page shows. */
+export class Student {
+  readonly page: Page;
+  readonly lesson: Locator;
+  readonly details: Locator;
+
+  constructor(page: Page) {
+    this.page = page;
+    this.lesson = page.getByRole("region", { name: "Lesson" });
+    this.details = page.locator("#inspector");
+  }
+
+  async click(name: string | RegExp, clickCount = 1): Promise<void> {
+    await this.page.getByRole("button", { name, exact: true }).first().click({ clickCount });
+  }
+
+  /** Clicks the button of a node, such as `Kill: n2`. `who` is a name, or words of its title. */
+  async on(who: string, label: string): Promise<string> {
+    const title = await this.page.locator(".lane-head b", { hasText: who }).first().innerText();
+    const [node = ""] = title.split(" ");
+    await this.click(`${label}: ${node}`);
+    return node;
+  }
+
+  /** Types into a field of the details, and presses Enter. */
+  async type(label: string, text: string): Promise<void> {
+    const field = this.details.getByLabel(label, { exact: true });
+    await field.fill(text);
+    await field.press("Enter");
+  }
+
+  /** Clicks on the canvas where the last thing is drawn whose tip has these words. */
+  async point(words: string): Promise<void> {
+    const spot = `stage.spots.findLast(({ text }) => text.includes(${JSON.stringify(words)}))`;
+    const { x, y, width } = await valueWhenThere<Spot>(this.page, spot);
+    await this.page.locator("#lanes").click({ position: { x: x + width / 2, y: y + 5 } });
+  }
+
+  /** Pauses, and jumps as far ahead as the simulation has got: no check may need the page to play. */
+  async skip(): Promise<void> {
+    await valueWhenThere(this.page, "viewer.history.endMs > viewer.nowMs + 200");
+    await this.page.evaluate("document.activeElement.blur()");
+    await this.page.keyboard.press("End");
+    await this.page.evaluate("new Promise(requestAnimationFrame)");
+  }
+
+  /** Lets time pass until the lesson shows so many steps as done. */
+  async until(steps: number, again?: () => Promise<void>): Promise<void> {
+    const done = this.lesson.locator(`.finished, .steps li:nth-child(${steps}).done`);
+    const limitMs = Number(await this.page.evaluate("viewer.nowMs")) + 60_000;
+    while ((await done.count()) === 0) {
+      if (Number(await this.page.evaluate("viewer.nowMs")) > limitMs)
+        throw new Error(`step ${steps} does not come true: ${this.page.url()}`);
+      await again?.();
+      await this.skip();
+    }
+  }
+}

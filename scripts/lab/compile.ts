@@ -14,6 +14,9 @@ const TYPE_CHECK = [
 /** @returns the code, or the errors of its syntax or types, each with its place. */
 export async function compile(path: string, text: string): Promise<Compiled | string[]> {
   const file = basename(path);
+  // Editors add imports unasked, and tsc would advise to install a package.
+  const imports = text.split("\n").findIndex((line) => /^import\b/.test(line));
+  if (imports >= 0) return [`${file}:${imports + 1}: a lab imports nothing; delete this line`];
   try {
     const { code, map } = await transform(text, {
       loader: "ts",

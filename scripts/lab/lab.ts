@@ -52,7 +52,7 @@ export function task<Production extends (...args: never[]) => unknown>(
   production: Production,
   rest: Omit<Task<Parameters<Production>, ReturnType<Production>>, "production">,
 ): Task {
-  return { production, ...rest } as Task;
+  return { production, ...rest };
 }
 
 interface ResultType {

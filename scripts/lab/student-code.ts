@@ -50,9 +50,6 @@ export class StudentCode {
       // Every method prints its arguments, also `table` and `dir`.
       console: new Proxy({}, { get: () => print }),
       structuredClone,
-      require(name: string): never {
-        throw new Error(`a lab imports nothing, and this one imports "${name}"`);
-      },
     });
   }
 

@@ -103,6 +103,11 @@ describe("a careless student", () => {
   it.each([
     ["syntax", "return (;", /^vote\.ts:\d+: Unexpected ";"/],
     ["type", "return 1;", /^vote\.ts:\d+: Type 'number' is not assignable to type 'boolean'/],
+    [
+      "missing module",
+      '}\nimport { log } from "console";\n{',
+      /^vote\.ts:\d+: a lab imports nothing/,
+    ],
   ])("gets the line of a %s error", async (_, isUpToDate, message) => {
     const report = await check("vote", solvedBut("vote", { isUpToDate }));
     expect(statusesOf(report)).toEqual(["failed", "skipped", "skipped"]);

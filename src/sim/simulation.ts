@@ -107,7 +107,7 @@ export class Simulation {
     return this.#hosts;
   }
 
-  /** A new machine, whose node asks the members for their cluster. `options.founders` must be set. */
+  /** A new machine, whose node asks the members for their cluster. Needs `options.founders`. */
   addHost(nodeId: NodeId): SimHost {
     const host = this.#createHost(nodeId);
     host.joins = true;

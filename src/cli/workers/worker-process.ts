@@ -40,6 +40,14 @@ export async function withWorkers<Q, A>(
   return seconds.reduce((sum, one) => sum + one, (user + system) / 1e6);
 }
 
+/** Those of this process, unless they hold its script: each worker would run that again. */
+function inheritedOptions(): readonly string[] {
+  const hasScript = process.execArgv.some((option) =>
+    /^(-p?e|-p|--eval|--print)(=|$)/.test(option),
+  );
+  return hasScript ? [] : process.execArgv;
+}
+
 /** A process that answers questions one by one. */
 class WorkerProcess<Q, A> {
   readonly #process: ChildProcess;
@@ -48,7 +56,7 @@ class WorkerProcess<Q, A> {
 
   constructor(file: string) {
     this.#process = fork(file, {
-      execArgv: [...process.execArgv, ...ENGINE_OPTIONS],
+      execArgv: [...inheritedOptions(), ...ENGINE_OPTIONS],
       serialization: "advanced",
     });
     this.#process.once("error", (error) => this.#gone.abort(error));

@@ -72,6 +72,14 @@ export const STORAGE_BUGS: readonly Mutant[] = [
         find: 'return "a later index entry knows that it was committed";',
         replace: "return undefined;",
       },
+      {
+        file: "storage/recovery/segment-rules.ts",
+        find: "  if (previousIsSealed && index === firstIndex)\n",
+        replace: `  if (index < firstIndex + indexEntries.proven) return undefined;
+  if (index <= indexEntries.knownCommit) return undefined;
+  if (previousIsSealed && index === firstIndex)
+`,
+      },
     ],
     simulation: { faults: "damage" },
   },

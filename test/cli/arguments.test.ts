@@ -15,7 +15,7 @@ describe("the arguments of a command", () => {
     ["append --print-acks --no-print-acks x", { printAcks: false }],
     ["--json --timeout 2s append x", { writeOut: "json", timeout: 2000, value: ["x"] }],
   ])("are what was typed: %s", async (line, args) => {
-    using run = vi.spyOn(append, "run").mockResolvedValue();
+    using run = vi.spyOn(append, "run").mockResolvedValue(undefined);
     expect(await runCommandLine(line.split(" "))).toBe(0);
     expect(run).toHaveBeenCalledExactlyOnceWith(expect.objectContaining(args));
   });

@@ -104,7 +104,7 @@ export interface LookupRecord {
   readonly target: string;
   readonly steps: readonly LookupStep[];
   /** Absent: `error` says why. */
-  readonly found?: { readonly offset: number; readonly index: number; readonly file: string };
+  readonly found?: { readonly offset: number; readonly index: number; readonly timestamp: number };
   readonly error?: string;
 }
 

@@ -91,8 +91,10 @@ function reachable(address: string, clientAddress: string): string {
   return `${clientAddress.slice(0, clientAddress.lastIndexOf(":"))}:${portOf(address)}`;
 }
 
-/** A page that shows a node is never more than this behind. */
+/** A page that shows a node is about this far behind. */
 const WATCH_EVERY_MS = 100;
+/** A picture with many segments costs the node more, so it sends fewer. */
+const WATCH_MS_A_SEGMENT = 0.2;
 /** A page cannot draw more, and the node would do little else than send them. */
 const MAX_WATCHED_SEGMENTS = 1000;
 
@@ -109,9 +111,10 @@ export function watch(
   if (request instanceof LogError) return end(request);
   let { afterSeq } = request;
   let isWriting = false;
+  let toldSegments = 0;
   let cancel: Cancel = () => undefined;
   const tell = () => {
-    cancel = context.scheduler.after(WATCH_EVERY_MS, tell);
+    cancel = context.scheduler.after(WATCH_EVERY_MS + toldSegments * WATCH_MS_A_SEGMENT, tell);
     // A slow reader gets fewer pictures, and costs no memory.
     if (isWriting) return;
     isWriting = true;
@@ -121,6 +124,7 @@ export function watch(
     const maintenance = context.node.recoveredLog?.maintenance;
     const newest = maintenance?.retentionStatus((all) => all.slice(-MAX_WATCHED_SEGMENTS)) ?? [];
     const segments = newest.map(({ segment, reason }) => ({ ...segment, reason }));
+    toldSegments = segments.length;
     call.write({ ...ownStatus(context, status, segments), view }, () => (isWriting = false));
   };
   signal.addEventListener("abort", () => {

@@ -96,9 +96,9 @@ export async function findRecord(
 ): Promise<Pick<LookupRecord, "target" | "steps" | "found" | "error">> {
   try {
     const request = { ...locateRequestFor(target), explain: true };
-    const { steps, offset, index, file } = await channel.unary("Locate", request, signal);
+    const { steps, offset, index, timestamp } = await channel.unary("Locate", request, signal);
     if (offset === undefined) throw cannotExplain();
-    return { target, steps, found: { offset, index, file } };
+    return { target, steps, found: { offset, index, timestamp } };
   } catch (thrown) {
     return { target, steps: [], error: LogError.from(thrown).message };
   }

@@ -311,7 +311,8 @@ describe("get", () => {
     const from = await end();
     await single.balsa(["append", "one", "two"]);
     const { stdout } = await single.balsa(["get", `${from}`, "--explain"]);
-    const stages = /\n  segment +binary search.*\n  index .*\n  frame .*\n  record +the checksum/s;
+    const stages =
+      /\n  segment +binary search.*\n  index .*\n  frame .*\n  record +offset \d+ is record/s;
     expect(stdout.toString()).toMatch(stages);
     const first = await single.balsa(["get", "@2000-01-01T00:00:00Z", "--explain", "--json"]);
     expect(JSON.parse(first.stdout.toString())).toMatchObject({

@@ -51,7 +51,7 @@ export const LOG_MATCHING: Lesson = {
     {
       text:
         "Kill the new leader, and then reconnect the old one. The third node wins. The old leader " +
-        "refuses its first message: the terms differ.",
+        "refuses its messages until they begin where both logs match.",
       hint:
         "First Kill in the row of the filled circle, then Reconnect. If the old leader's pale " +
         "entries are gone already, restart the lesson.",
@@ -77,18 +77,21 @@ export const LOG_MATCHING: Lesson = {
   ],
 };
 
-/** An entry of an earlier term than the leader's, on a majority of the disks, and not committed. */
+/**
+ * An entry of the leader that a majority has synced, while another node has one of a later term at
+ * its index.
+ */
 function oldEntryOnMajority(now: Moment): { index: number; term: number } | undefined {
   const { leader } = now;
   if (leader === undefined) return undefined;
-  const index = now.commitIndex + 1;
-  const term = now.termAt(leader, index);
-  if (term === undefined || term === now.termOf(leader)) return undefined;
-  const having = now.nodes.filter(
-    (node) => now.termAt(node, index) === term && (now.of(node).durableIndex ?? 0) >= index,
-  );
-  const hasRival = now.nodes.some((node) => (now.termAt(node, index) ?? 0) > term);
-  return hasRival && now.isMajority(having) ? { index, term } : undefined;
+  for (const [index, rivalTerm] of now.nodes.flatMap((node) => now.of(node).terms ?? [])) {
+    const term = now.termAt(leader, index) ?? Infinity;
+    const having = now.nodes.filter(
+      (node) => now.termAt(node, index) === term && (now.of(node).durableIndex ?? 0) >= index,
+    );
+    if (term < rivalTerm && now.isMajority(having)) return { index, term };
+  }
+  return undefined;
 }
 
 /** Whether a node that is down has synced an entry of its own term as the leader. */
@@ -108,7 +111,7 @@ export const FIGURE_8: Lesson = {
     "entry of its own term. To give you time, this network loses that entry when the second " +
     "and the third leader send theirs. Older entries still arrive.",
   watchFor: [
-    "The first pale entry of the first leader. Click on it: is it committed, and why not?",
+    "The pale entries of the first leader. Click on one: is it committed, and why not?",
     "The second leader has an entry of another colour at the same index.",
   ],
   question: {

@@ -183,7 +183,7 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
     ["term", isHeld ? termOf(view, index) : undefined],
     ["type", field("type")],
     ["records", frame && recordCount > 0 ? recordsOf(frame) : undefined],
-    ["members", field("type") === "config" ? textOf(frame?.payload) : undefined],
+    ["members", field("type")?.includes("config") === true ? textOf(frame?.payload) : undefined],
     ["file", frame && `${frame.file.replace(/^.*\/log\//, "")}, byte ${frame.position}`],
     ["corrupt", frame?.fault],
   ];

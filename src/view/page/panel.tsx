@@ -111,7 +111,7 @@ export function FieldForm({ label, button, initial, onSubmit }: FieldProps) {
   );
 }
 
-/** The names of segments have twenty digits, of which most are zeros. */
+/** The names of segments have twenty digits, of which most are zeros. U+2060 keeps a name on one line. */
 export function shortNames(text: string): string {
-  return text.replaceAll(/\b0{6,}(?=\d{4})/g, "…");
+  return text.replaceAll(/\b0{6,}(?=\d{4})/g, "…\u2060");
 }

@@ -23,6 +23,8 @@ import type { Selection, Spot } from "./selection.ts";
 /** The ring round a node is full when it has this long before it campaigns. */
 const FULL_RING_MS = 1000;
 const SEGMENT_LABEL_PX = 118;
+/** Thinner frames would be one grey smear. The table of segments has them. */
+const SEGMENT_PX_MIN = 2;
 /** A learner gets the log and has no weight. */
 const LEARNER_SCALE = 0.8;
 /** In a smaller circle the text needs smaller letters. */
@@ -157,7 +159,8 @@ export class Stage {
     const { firstIndex, lastIndex, bytes, state, file } = segment;
     const left = Math.max(layout.logLeft, axis.x(firstIndex));
     const right = axis.x(lastIndex + 1);
-    if (right < layout.logLeft) return;
+    const isTooThin = state !== "active" && right - left < SEGMENT_PX_MIN;
+    if (right < layout.logLeft || isTooThin) return;
     const width = Math.max(right - left, 6);
     const isClosed = state !== "active";
     const share = Math.min(1, bytes / (view.segmentBytes ?? Infinity));
@@ -219,7 +222,10 @@ export class Stage {
     const { layout } = this;
     const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0, durableIndex = 0 } = view;
     if (layout === undefined) return;
-    const segments = segmentsOf(view);
+    const known = segmentsOf(view);
+    // The scene of running nodes has only their newest segments.
+    const older = { firstIndex, lastIndex: (known[0]?.firstIndex ?? firstIndex) - 1 };
+    const segments = [older, ...known];
     const bar = (from: number, to: number, colour: string, opacity: number): void => {
       if (to <= from) return;
       for (const segment of segments) {

@@ -58,16 +58,13 @@ export function ToolPanel({
   );
 }
 
-/** The time that the form suggests lies so far back, where there are records. */
-const SUGGESTED_AGO_MS = 2000;
-
 function Find({ viewer, node }: ToolProps) {
   const { history, nowMs, head } = viewer;
   if (!viewer.can("find")) return <p>Only running nodes and the sandbox can look for a record.</p>;
   const lookup = history.lookups.findLast((one) => one.node === node && one.timeMs <= nowMs);
   const { logStartOffset = 0, highWatermark = 0 } = history.at(node, nowMs) ?? {};
-  const suggestedMs =
-    (head?.originMs ?? EPOCH_MS) + Math.min(nowMs, viewer.openedMs) - SUGGESTED_AGO_MS;
+  // A time with a record at or after it.
+  const suggestedMs = lookup?.found?.timestamp ?? head?.originMs ?? EPOCH_MS;
   const findOffset = (text: string): void => {
     if (/^\d{1,15}$/.test(text)) viewer.find(node, text);
     else viewer.fail(`"${text}" is no offset: give a whole number`);

@@ -50,8 +50,6 @@ export class Viewer {
   #seenMs = 0;
   speed: Speed = "auto";
   selected: Selection | undefined;
-  /** The moment at which that was selected. */
-  openedMs = 0;
   /** One line about what failed. */
   failure: string | undefined;
   /** Of a replay: the rule that is broken, or that all were kept. */
@@ -237,7 +235,6 @@ export class Viewer {
 
   select(selected: Selection | undefined): void {
     this.selected = selected;
-    this.openedMs = this.nowMs;
     this.isDirty = true;
     // It would be gone before anybody has read about it.
     if (selected?.kind === "message" && this.isSandbox) this.play(false);

@@ -100,11 +100,8 @@ export class LogReader {
     await this.#source.readLocated(index, trail);
     const offset = Offset(Math.max(wanted, baseOffset));
     if (offset > wanted) trail.note("record", `compaction removed offset ${wanted}`);
-    trail.note(
-      "record",
-      `the checksum of entry ${index} is right; offset ${offset} is record ` +
-        `${offset - baseOffset + 1} of ${recordCount} in its batch`,
-    );
+    const place = `record ${offset - baseOffset + 1} of ${recordCount}`;
+    trail.note("record", `offset ${offset} is ${place} in the batch of entry ${index}`);
     return { ...location, offset, steps: trail.steps };
   }
 

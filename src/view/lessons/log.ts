@@ -171,7 +171,12 @@ export const SEGMENTS: Lesson = {
           begin.nodes.every(
             (node) =>
               sizeOf(now, node) < sizeOf(begin, node) &&
-              lastSealedOf(now, node) > (begin.of(node).lastIndex ?? 0),
+              now
+                .sealedOf(node)
+                .some(
+                  ({ firstIndex, bytes }) =>
+                    firstIndex > (begin.of(node).lastIndex ?? 0) && bytes < sizeOf(begin, node),
+                ),
           );
       },
     },

@@ -108,6 +108,7 @@ export class LogReader {
   /** @throws LogError OFFSET_BEYOND_END when all records are older */
   async #recordAtTime(timestamp: number, trail: LookupTrail): Promise<Offset> {
     const offset = await this.offsetAtTime(timestamp, trail);
+    trail.note("record", `the time gives offset ${offset}; a read then begins with that offset`);
     if (offset < this.#context.state.highWatermark) return offset;
     throw new LogError("OFFSET_BEYOND_END", `no record is of ${timeText(timestamp)} or later`, {
       hint: "give an earlier time",

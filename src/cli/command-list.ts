@@ -122,13 +122,13 @@ export const BALSA: CommandGroup = {
       },
     },
     group: {
-      summary: "Groups of programs that read the log together, and their positions",
+      summary: "Consumer groups and their positions",
       details:
         "A program becomes a member with `client.group(name)` or `balsa tail --group NAME`. The\n" +
         "log keeps the position of the group, so another member continues where one has stopped.",
       commands: {
         list: {
-          summary: "List the groups, and how far they are",
+          summary: "List the groups with their positions and lag",
           alias: "ls",
           load: async () => (await group()).list,
         },
@@ -150,7 +150,7 @@ export const BALSA: CommandGroup = {
       summary: "See and delete the named producers",
       details:
         "A producer gets its name by `client.producer({ name })` or `append --producer`.\n" +
-        "The log remembers how far it is, so it can continue after a crash.",
+        "The log remembers its last sequence number, so it can continue after a crash.",
       commands: {
         list: {
           summary: "List the named producers",
@@ -226,7 +226,7 @@ export const BALSA: CommandGroup = {
       },
     },
     snapshot: {
-      summary: "What replaces the beginning of the log when its segments are deleted",
+      summary: "Checkpoints and compacted files, which replace deleted segments",
       details:
         "A checkpoint is written whenever a segment is sealed: position, settings, log start,\n" +
         "voters. Where the policy compacts, compacted segments and their manifest are stored\n" +

@@ -61,7 +61,7 @@ export interface GroupConsumer<V = Uint8Array>
    */
   commit(upTo?: LogRecord<V>, options?: CallOptions): Promise<void>;
   /**
-   * Appends all inputs and commits a record, or does neither: what comes of a record is written
+   * Appends all inputs and commits a record, or does neither: the results of a record are written
    * exactly once. Errors as {@link commit}; then the records come again, here or at another member.
    * So they do after an append that ran out of time, unless the loop's body repeats it.
    */
@@ -461,7 +461,7 @@ function positionAfter(record: LogRecord<unknown>, turn: Turn<unknown>): number 
   return next;
 }
 
-/** A later position would hide that what comes of earlier records may be missing. */
+/** A later position would hide that the results of earlier records may be missing. */
 function checkNoneIsMissing({ givenUp = Infinity }: Turn<unknown>, next: number): void {
   if (next <= givenUp) return;
   throw new LogError("ABORTED", `the append that commits offset ${givenUp - 1} has failed`, {
@@ -499,6 +499,6 @@ function replaced(): LogError {
 
 function committedTwice(offset: number): LogError {
   return new LogError("INVALID_ARGUMENT", `an append has already committed offset ${offset}`, {
-    hint: "put all that comes of a record into one append",
+    hint: "put all results of a record into one append",
   });
 }

@@ -115,7 +115,7 @@ describe("A group", () => {
     expect(values(await take(group, 1))).toEqual(["a"]);
   });
 
-  it("appends what comes of a record and commits the record, or neither", async () => {
+  it("appends the results of a record and commits the record, or neither", async () => {
     await append("1", "2");
     const group = join("doubles");
     for await (const record of group) {

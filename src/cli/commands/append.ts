@@ -46,7 +46,7 @@ const flags = {
     describe: "An empty value deletes its key, where the log is compacted",
   },
   producer: {
-    describe: "Append under this name: the log remembers it, and how far it is",
+    describe: "Append as this named producer: the log remembers its last sequence number",
   },
   sequence: {
     read: integer(),

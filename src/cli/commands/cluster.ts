@@ -201,7 +201,7 @@ export const down = defineCommand({
           `the supervisor (process ${supervisor.pid}) still runs after 30 seconds`,
         );
     }
-    await printObject(writeOut, { stopped: true }, "all nodes are down; the log stays in data/");
+    await printObject(writeOut, { stopped: true }, "all nodes are down; their data stays");
   },
 });
 

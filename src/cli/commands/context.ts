@@ -35,8 +35,8 @@ function names(): readonly string[] {
 
 export const add = defineCommand({
   details:
-    "Stores where a cluster is and how you identify yourself: the paths of files, never their\n" +
-    "content. An existing context of that name is replaced.",
+    "Stores the paths of your files, never their content. An existing context of that name is\n" +
+    "replaced.",
   positionals,
   flags,
   examples: [

@@ -19,10 +19,10 @@ const COLUMNS: readonly Column<ConsumerGroup>[] = [
 
 export const list = defineCommand({
   details:
-    "A group reads the log together: the log keeps its position, and one member at a time is\n" +
-    "active. The lag is what the group has not committed yet, in records.",
+    "The log keeps the position of a consumer group, and one member at a time is active.\n" +
+    "The lag is what the group has not committed yet, in records.",
   flags: clusterFlags,
-  examples: [["group list", "how far every group is"]],
+  examples: [["group list", "position and lag of every group"]],
   async run(args) {
     const { groups } = await withClient(args, ({ admin }) => admin.names());
     await printRows(args.writeOut, groups, COLUMNS);

@@ -16,7 +16,6 @@ import { printObject, printRows } from "../output.ts";
 import { askTraces } from "./trace.ts";
 
 export const show = defineCommand({
-  details: "Who leads, since when and why, and which followers could take over.",
   flags: clusterFlags,
   examples: [["leader show", "exit code 7 when no node leads"]],
   async run(args) {

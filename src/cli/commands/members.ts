@@ -197,8 +197,8 @@ export const add = defineCommand({
 
 export const update = defineCommand({
   details:
-    "Says where a member is that has moved with its data directory. The others connect to it\n" +
-    "there, and learn where clients reach it.",
+    "For a member that has moved with its data directory. The others connect to it at the new\n" +
+    "peer address, and learn its client address.",
   positionals: peerPositionals,
   flags: changeFlags,
   examples: [["members update n2 10.0.0.9:7201", "n2 is at another address now"]],
@@ -213,7 +213,7 @@ const PROMOTED_LATER =
   "or the leader has changed. --timeout limits how long the command waits without progress.";
 
 export const promote = defineCommand({
-  details: `Makes a learner a voter.\n${PROMOTED_LATER}`,
+  details: PROMOTED_LATER,
   positionals: nodePositional,
   flags: changeFlags,
   examples: [

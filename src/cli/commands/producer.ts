@@ -16,9 +16,9 @@ const COLUMNS: readonly Column<NamedProducer>[] = [
 ];
 
 export const list = defineCommand({
-  details: "The one that has rested longest comes first.",
+  details: "The least recently used one comes first.",
   flags: clusterFlags,
-  examples: [["producer list", "how far every named producer is"]],
+  examples: [["producer list", "the last sequence number of each"]],
   async run(args) {
     const { producers } = await withClient(args, ({ admin }) => admin.names());
     const rows = producers.toSorted((one, other) => one.usedTimestamp - other.usedTimestamp);
@@ -28,7 +28,7 @@ export const list = defineCommand({
 
 export const remove = defineCommand({
   details:
-    "Its records stay. The log forgets how far it is: a program that uses the name now fails,\n" +
+    "The log forgets its last sequence number: a program that uses the name now fails,\n" +
     "and an import that is repeated under it writes everything again.",
   positionals: { producer: { required: true, describe: "Name of the producer" } },
   flags: clusterFlags,

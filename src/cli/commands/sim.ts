@@ -55,7 +55,7 @@ function textOf(result: RunResult): string {
     `  appends     ${record.appends.length}, ${acknowledged} acknowledged`,
     `  reads       ${record.reads.length}`,
     `  faults      ${injected.map(([kind, times]) => `${kind} ${times}`).join(", ") || "none"}`,
-    `  rare states ${Object.keys(rareStates).length} of those named`,
+    `  rare states ${Object.keys(rareStates).length} reached`,
     ...halts.map(({ nodeId, kind, reason }) => `  halted      ${nodeId} (${kind}): ${reason}`),
     ...skipped.map(({ name, reason }) => `  not checked ${name}: ${reason}`),
     ...violations.map(({ name, message }) => `  VIOLATION   ${name}: ${message}`),

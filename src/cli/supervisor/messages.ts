@@ -63,7 +63,7 @@ export class Narrator {
         "    balsa tail -o start &",
         "    balsa cluster kill leader",
         "",
-        "  Ctrl-C stops everything; the log stays in data/",
+        "  Ctrl-C stops everything; the data stays",
         "",
       ].join("\n"),
     );

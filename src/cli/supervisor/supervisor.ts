@@ -124,7 +124,7 @@ export class Supervisor {
     this.#control?.close();
     await this.#page?.close();
     await this.#pageSource.close();
-    this.#narrator.say("all nodes are down; the log stays in data/");
+    this.#narrator.say("all nodes are down; their data stays");
     this.#stopped.resolve(exitCode);
   }
 

@@ -42,6 +42,9 @@ function runnableBlocks(page: string): readonly string[] {
   return shellBlocks(page).filter((block) => !isTemplate(block) && !block.startsWith("npm "));
 }
 
+/** Such a block continues the cluster with TLS, although its page is about the plain one. */
+const needsTls = (block: string): boolean => block.startsWith("# With TLS");
+
 /** A function that replaces the default ports in a text by free ones. */
 async function portReplacer(): Promise<(text: string) => string> {
   const defaults = [7100, 7200, 7300].flatMap((base) => [1, 2, 3, 4].map((node) => base + node));
@@ -49,8 +52,8 @@ async function portReplacer(): Promise<(text: string) => string> {
   return (text) => text.replace(PORT, (port) => String(free[defaults.indexOf(Number(port))]));
 }
 
-/** Runs the commands of the pages in one shell, which ends at the first failure. */
-async function follow(pages: readonly string[]): Promise<string> {
+/** Runs the blocks in one shell, which ends at the first failure. */
+async function follow(blocks: readonly string[]): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "balsa-guide-"));
   const withFreePorts = await portReplacer();
   // The nodes that come with Balsa, on other ports: a cluster may be running on the default ones.
@@ -61,7 +64,7 @@ async function follow(pages: readonly string[]): Promise<string> {
   });
   writeFileSync(join(folder, "Procfile"), lines.join(""));
 
-  const script = withFreePorts(pages.flatMap(runnableBlocks).join(""))
+  const script = withFreePorts(blocks.join(""))
     // It warns with 5 if the disk of this machine is nearly full.
     .replace(/^balsa check /m, "balsa check || [ $? = 5 ] ");
   const outputFile = join(folder, "output");
@@ -92,7 +95,7 @@ function balsaCommands(block: string): readonly (readonly string[])[] {
 
 describe("the commands of the manual", () => {
   it("lead from an empty folder to replaced members and a compacted log", async () => {
-    const printed = await follow(PLAIN);
+    const printed = await follow(PLAIN.flatMap(runnableBlocks).filter((block) => !needsTls(block)));
     expect(printed).toMatch(/^hello, raft\n42$/m);
     // `curl` also ends with 0 when a request is refused.
     expect(printed.match(/\{"records":\d+,"firstOffset"/g)).toHaveLength(3);
@@ -102,8 +105,13 @@ describe("the commands of the manual", () => {
     expect(printed).toContain('"type":"log_append_ok"');
   });
 
-  it("lead to a cluster with TLS, its backup and its restore", async () => {
-    expect(await follow(WITH_TLS)).toMatch(/^hello, TLS$/m);
+  it("lead to a cluster with TLS, its backup, its restore and a replaced member", async () => {
+    const printed = await follow([
+      ...WITH_TLS.flatMap(runnableBlocks),
+      ...PLAIN.flatMap(runnableBlocks).filter(needsTls),
+    ]);
+    expect(printed).toMatch(/^hello, TLS$/m);
+    expect(printed).toMatch(/^n1 +voter .*\nn2 +voter .*\nn4 +voter /m);
   });
 
   it("are all run, unless they are marked as templates", () => {

@@ -3,8 +3,8 @@ export interface FollowerLog {
   /** 0 if the log is empty. */
   readonly lastIndex: number;
   /**
-   * The term of an entry: 0 for index 0, `undefined` after `lastIndex`. A snapshot may have
-   * replaced entries before those that the message is about.
+   * The term of an entry: 0 for index 0, `undefined` after `lastIndex`. Ask for none before
+   * the message's `prevLogIndex`: a snapshot may have replaced it.
    */
   termAt(index: number): number | undefined;
 }
@@ -49,7 +49,8 @@ export function firstConflict(log: FollowerLog, entries: readonly Entry[]): numb
  * The follower's commitIndex after the message (step 5). It follows the leader's, but only through
  * entries that are known to be the leader's: those after them may come from an earlier leader.
  *
- * @param lastNewIndex the paper's "last new entry": the logs are known to be equal up to here
+ * @param lastNewIndex the paper's "last new entry": the logs are known to be equal up to here. The
+ *   caller finds it, also for a message without entries.
  * @returns the new commitIndex. The caller ignores one that is not above the present one.
  */
 export function followerCommit(

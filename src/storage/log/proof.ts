@@ -3,11 +3,11 @@
  * Each fact was written only after the frames that it speaks of had been synced.
  */
 export interface Evidence {
-  /** A sealed segment has a footer, which names its last entry. Absent: there is none. */
+  /** A sealed segment has a footer, which names its last entry. `undefined`: there is none. */
   readonly footerLastIndex: number | undefined;
-  /** The first entry of the next segment. Absent: this one is the newest. */
+  /** The first entry of the next segment. `undefined`: this one is the newest. */
   readonly nextFirstIndex: number | undefined;
-  /** The `.index` file proves the entries up to this one: see {@link countProven}. */
+  /** The last entry that the `.index` file proves. The caller finds it with {@link countProven}. */
   readonly lastIndexed: number;
   /**
    * The node had synced the entries up to this one, and knew that they were committed. It may be
@@ -36,7 +36,8 @@ export function countProven(slots: number, isIntact: (position: number) => boole
  * a crash tore its write, or the segment simply ends before it, and the file is cut there.
  *
  * Where a footer or the next segment says where this segment ends, that alone decides: all entries
- * up to the end were synced, and no later one belongs here. Otherwise any other fact is a proof.
+ * up to the end were synced, and no later one belongs here. The footer counts first. With neither,
+ * each of the other two facts is a proof for the entries that it covers.
  *
  * @param index at least the first entry of the segment
  * @returns what proves that the frame was synced, in any words; `undefined` if nothing does.

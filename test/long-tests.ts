@@ -108,6 +108,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/storage/recovery/verdicts.test.ts",
   "test/storage/recovery/verify.test.ts",
   "test/view/course.test.ts",
+  "test/view/lessons.test.ts",
   "test/view/page.test.ts",
   "test/view/same-traces.test.ts",
   "test/view/sandbox/clients.test.ts",

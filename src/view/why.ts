@@ -85,7 +85,8 @@ function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
   const synced = `${listed(having) || "No node"} synced it; ${moment.majorityText}.`;
   if (index <= (view.commitIndex ?? 0))
     return answer(
-      "It is committed, so it stays: a leader had it, or a later entry, on a majority in the term " +
+      "It is committed, so it stays: a leader had it, or a later " +
+        "entry, on a majority in the term " +
         "of that entry.",
       [synced],
     );

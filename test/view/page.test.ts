@@ -126,7 +126,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(page.url()).toContain("answer=2");
   });
 
-  it("keeps the step, the details and the story in sight, and gives a hint and a restart", async () => {
+  it("keeps step, details and story in sight, and gives a hint and a restart", async () => {
     await page.goto(`${url}#lesson=kill`);
     await student.lesson.getByRole("radio").first().check();
     await student.click("Begin");
@@ -181,7 +181,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     },
   );
 
-  it("survives random clicks on running nodes with large, binary and compacted records", async () => {
+  it("survives random clicks on real nodes with large, binary and compacted records", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     const run = async (words: string, input = Buffer.alloc(0)) => {

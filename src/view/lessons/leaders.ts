@@ -101,7 +101,8 @@ export const KILL_THE_LEADER: Lesson = {
       text: "Kill the leader.",
       commands: ["seq 5 | balsa append", "balsa cluster kill leader"],
       hint:
-        "The leader's circle is filled. Click Kill in its row. If you killed a follower, start it " +
+        "The leader's circle is filled. Click Kill in its row. If you " +
+        "killed a follower, start it " +
         "first.",
       solution: [{ verb: "kill", node: "leader" }],
       watch: (begin) => (now) => now.hasLostLeader(begin),

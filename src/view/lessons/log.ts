@@ -123,7 +123,8 @@ export const SEGMENTS: Lesson = {
     "segments. The last one is active, and grows. When it is full and committed, it is " +
     "sealed: it never changes again.",
   watchFor: [
-    "A closed frame around entries is a sealed segment. The thin bar shows how full the last one is.",
+    "A closed frame around entries is a sealed segment. The thin bar " +
+      "shows how full the last one is.",
     "Click on a sealed segment on two nodes, and compare the sha256 in their footers.",
   ],
   question: {

@@ -39,7 +39,9 @@ export const LOG_MATCHING: Lesson = {
           .some(({ facts }) => now.happened("entries.refused", begin, String(facts["to"]))),
     },
     {
-      text: "Isolate the leader. Wait until a new one has committed other entries at those indexes.",
+      text:
+        "Isolate the leader. Wait until a new one has committed " +
+        "other entries at those indexes.",
       hint: "Click Isolate in the row of the filled circle, and leave it cut off.",
       solution: [{ verb: "isolate", node: "leader" }],
       watch: () => (now) => {
@@ -50,7 +52,8 @@ export const LOG_MATCHING: Lesson = {
     },
     {
       text:
-        "Kill the new leader, and then reconnect the old one. The third node wins. The old leader " +
+        "Kill the new leader, and then reconnect the old one. The " +
+        "third node wins. The old leader " +
         "refuses its messages until they begin where both logs match.",
       hint:
         "First Kill in the row of the filled circle, then Reconnect. If the old leader's pale " +
@@ -152,7 +155,8 @@ export const FIGURE_8: Lesson = {
     },
     {
       text:
-        "Reconnect the first leader. It wins again, and copies its old entries. Two of three have " +
+        "Reconnect the first leader. It wins again, and copies its " +
+        "old entries. Two of three have " +
         "them, and they stay pale.",
       hint: "Click Reconnect, and leave the second leader down.",
       solution: [{ verb: "reconnect" }],

@@ -69,7 +69,7 @@ describe("the sandbox", () => {
     expect(now.readyLeader).toBe("n3");
   });
 
-  it("keeps the leader when a follower times out, and its next timeout is a usual one", async () => {
+  it("keeps the leader when a follower times out, whose next timeout is as usual", async () => {
     const { now, story } = await play(
       "quiet",
       [{ atMs: 2600, verb: "time-out", node: "n3" }],

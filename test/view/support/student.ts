@@ -40,7 +40,7 @@ export class Student {
     await this.page.locator("#lanes").click({ position: { x: x + width / 2, y: y + 5 } });
   }
 
-  /** Pauses, and jumps as far ahead as the simulation has got: no check may need the page to play. */
+  /** Pauses, and jumps as far as the simulation has got: no check may need the page to play. */
   async skip(): Promise<void> {
     await valueWhenThere(this.page, "viewer.history.endMs > viewer.nowMs + 200");
     await this.page.evaluate("document.activeElement.blur()");

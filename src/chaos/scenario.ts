@@ -15,7 +15,7 @@ export const FAULTS = {
   kill: { need: "processes", means: "SIGKILL; started again at the end" },
   "kill-all": { need: "processes", means: "SIGKILL of every node at once; all started again" },
   pause: { need: "processes", means: "SIGSTOP; SIGCONT at the end" },
-  restart: { need: "processes", means: "stopped in good order, started again at once" },
+  restart: { need: "processes", means: "stopped gracefully, started again at once" },
   transfer: { need: "processes", means: "the leader hands over to the node" },
   remove: { need: "processes", means: "no member any more, so its process ends; then added again" },
   "new-disk": { need: "disks", means: "killed, and its disk replaced by an empty one" },

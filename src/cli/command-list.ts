@@ -44,7 +44,7 @@ export const BALSA: CommandGroup = {
           load: async () => (await cluster()).up,
         },
         down: {
-          summary: "Stop the running local cluster in good order",
+          summary: "Stop the running local cluster gracefully",
           load: async () => (await cluster()).down,
         },
         status: {

@@ -44,7 +44,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "node.unreached": ({ peer, address, repair }) =>
     `is not reached by ${text(peer)} at ${text(address)}, where the cluster has it` +
     (repair === undefined ? "" : `; if it has moved, run \`${text(repair)}\``),
-  "node.stopped": () => "stopped in good order",
+  "node.stopped": () => "stopped gracefully",
   "node.halted": ({ reason }) => `halted: ${text(reason)}`,
   // Usually takes only a moment; `status` shows it when it does not.
   "cluster.waiting": ({ reason }) => (reason === "recovering the log" ? "" : text(reason)),

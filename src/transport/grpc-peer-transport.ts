@@ -80,7 +80,7 @@ function nodesOnly(warn: GrpcPeerTransportOptions["warn"]): PortGuard {
   };
 }
 
-/** How long connections may take to close in good order, before they are cut. */
+/** How long connections may take to close gracefully, before they are cut. */
 const CLOSE_TIMEOUT_MS = 500;
 
 /**

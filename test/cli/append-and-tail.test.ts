@@ -349,7 +349,7 @@ describe("a node", () => {
     expect(second.stderr).toContain(`balsa: cannot listen for clients on ${single.address}`);
   });
 
-  it("stops in good order on SIGTERM, and has all records after the next start", async () => {
+  it("stops gracefully on SIGTERM, and has all records after the next start", async () => {
     await using other = await SingleNode.start();
     await other.balsa(["append", "kept"]);
     other.node.child.kill("SIGTERM");

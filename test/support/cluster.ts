@@ -129,7 +129,7 @@ export class TestCluster {
     return readFileSync(this.#cluster.node(nodeId).logPath, "utf8");
   }
 
-  /** Stops all in good order. @throws when a node had ended by itself */
+  /** Stops all gracefully. @throws when a node had ended by itself */
   async stop(): Promise<void> {
     const casualties = this.#cluster.casualties();
     if (casualties.length > 0) throw new Error(casualties.join("\n"));

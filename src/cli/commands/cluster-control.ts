@@ -98,7 +98,7 @@ export const kill = defineCommand({
   examples: [
     ["cluster kill leader", "and watch the election"],
     ["cluster kill n1 n2", "a majority: the log stops, and loses nothing"],
-    ["cluster kill n3 --signal TERM", "in good order"],
+    ["cluster kill n3 --signal TERM", "gracefully"],
   ],
   run: ({ procfile, node: nodes, signal, writeOut }) =>
     control(procfile, writeOut, { verb: "kill", nodes, signal }),
@@ -132,7 +132,7 @@ function pauseCommand(verb: "pause" | "resume", details: string): Command {
 
 export const restart = defineCommand({
   details:
-    "A named node that runs is stopped in good order first. It is started as the Procfile says\n" +
+    "A named node that runs is stopped gracefully first. It is started as the Procfile says\n" +
     "now, where its line may also be new.\n" +
     "With --rolling no client notices: the next node is stopped when the one before has caught\n" +
     "up, and the leader, which comes last, hands over first.",

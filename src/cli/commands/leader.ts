@@ -48,7 +48,7 @@ export const show = defineCommand({
 export const transfer = defineCommand({
   details:
     "The follower first gets all entries. Appends wait for a moment, and do not fail. If no\n" +
-    "node can take over, the old leader stays. A leader that is stopped in good order hands\n" +
+    "node can take over, the old leader stays. A leader that is stopped gracefully hands\n" +
     "over by itself.",
   flags: {
     to: {

@@ -17,7 +17,7 @@ export const start = defineCommand({
   details:
     "Settings come from flags, then BALSA_* variables, then --config, then defaults; `balsa\n" +
     "config print` shows the result. With --data-dir alone it is a cluster of one, on this\n" +
-    "machine only. The log of the node goes to stdout. SIGTERM and Ctrl-C stop it in good order.",
+    "machine only. The log of the node goes to stdout. SIGTERM and Ctrl-C stop it gracefully.",
   flags: { ...logFormatFlag, ...configFlags },
   examples: [
     ["start --data-dir data/solo", "a cluster of one"],

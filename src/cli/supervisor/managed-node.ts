@@ -11,7 +11,7 @@ import { NodeLog, nodeLogPath } from "./node-log.ts";
 import { signalGroup } from "./processes.ts";
 import { shellEnvironment } from "./shell-line.ts";
 
-/** How long a node may take to stop in good order before it is killed. */
+/** How long a node may take to stop gracefully before it is killed. */
 const STOP_GRACE_MS = 10_000;
 
 /** What a supervisor does when something happens to one of its nodes. */

@@ -102,7 +102,7 @@ export class Supervisor {
     return this.#stopped.promise;
   }
 
-  /** Stops all nodes in good order; the second call kills them. */
+  /** Stops all nodes gracefully; the second call kills them. */
   stop(exitCode: number): void {
     const again = this.#stopping;
     this.#stopping = true;

@@ -27,7 +27,7 @@ export const names = defineCheck({
   name: "names",
   id: "K26 names",
   sentence:
-    "What a named producer or a group has passed is in the log, and all nodes know how far it is.",
+    "The sequence of a named producer and the position of a group agree with the log on all nodes.",
   skips: (record) => [
     ...withoutFinalLog(record),
     record.names === undefined && "the run did not record the nodes' tables of names",

@@ -111,5 +111,6 @@ export const LONG_TESTS: readonly string[] = [
   "test/view/lessons.test.ts",
   "test/view/page.test.ts",
   "test/view/same-traces.test.ts",
+  "test/view/sandbox/actions.test.ts",
   "test/view/sandbox/clients.test.ts",
 ];

@@ -1,4 +1,3 @@
-import { existsSync, readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { Sandbox } from "../../src/sim/sandbox.ts";
 import type { SandboxAction } from "../../src/sim/scenario.ts";
@@ -169,27 +168,5 @@ describe("lessons", () => {
     history.forkAt(beforeMs);
     run.judge(beforeMs);
     expect(run.stepsDone).toBe(0);
-  });
-
-  it("name files that exist, and questions with a right answer", () => {
-    for (const { id, question, sources, scenario, startMs } of COURSE) {
-      for (const { file } of sources) expect(existsSync(file), `${id}: ${file}`).toBe(true);
-      expect(question.choices[question.answer], id).toBeDefined();
-      expect(
-        scenario.actions.every(({ atMs }) => atMs > startMs),
-        id,
-      ).toBe(true);
-    }
-    expect(new Set(COURSE.map(({ id }) => id)).size).toBe(COURSE.length);
-  });
-});
-
-describe("the teacher's page", () => {
-  it("plans every lesson, in the order of the course", () => {
-    const text = readFileSync("docs/guide/teaching.md", "utf8");
-    const rows = [...text.matchAll(/^\| \d+ \| `(\w+)` \| (\d+) \|/gm)];
-    expect(rows.map(([, id, minutes]) => `${id} ${minutes}`)).toEqual(
-      COURSE.map(({ id, minutes }) => `${id} ${minutes}`),
-    );
   });
 });

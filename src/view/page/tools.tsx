@@ -25,7 +25,7 @@ export const TOOL_VIEWS: Readonly<Record<Tool, ToolView>> = {
     source: "src/runtime/replica/maintenance/retention.ts",
     Body: Segments,
   },
-  groups: { title: "Groups", source: "src/statemachine/names.ts", Body: Groups },
+  groups: { title: "Groups", source: "src/statemachine/cursors.ts", Body: Groups },
   find: { title: "Find", source: "src/storage/log/lookup.ts", Body: Find },
   recovery: { title: "Recovery", source: "src/storage/recovery/recover-log.ts", Body: Recovery },
   settings: { title: "Settings", source: "src/statemachine/settings.ts", Body: Settings },

@@ -114,8 +114,12 @@ export async function measureBacklog(
   { operations }: Workload,
 ): Promise<Backlog | undefined> {
   let backlog: Backlog | undefined;
-  void workThroughBacklog(operations).then((done) => (backlog = done));
-  await simulation.runUntil(() => backlog !== undefined && haveEqualCommits(simulation), LIMIT_MS);
+  let isDone = false;
+  void workThroughBacklog(operations).then((done) => {
+    backlog = done;
+    isDone = true;
+  });
+  await simulation.runUntil(() => isDone && haveEqualCommits(simulation), LIMIT_MS);
   return backlog;
 }
 

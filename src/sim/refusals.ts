@@ -51,14 +51,18 @@ export async function surviveLosses(
   for (const { node, nodeId } of corrupt) {
     if (node === undefined || !simulation.members.some((one) => one.nodeId === nodeId)) continue;
     const read = await outcomeOf(simulation, readLog(node));
-    // The read or the append may have found more.
-    await simulation.runFor(NOTICE_MS);
+    // The read or the append may have found more, and retention may then delete it.
+    let hasLost = false;
+    await simulation.runUntil(() => {
+      hasLost ||= node.status().corruption?.isLost === true;
+      return false;
+    }, NOTICE_MS);
     const { healthy } = node;
     if (isStopped(node)) {
       const refused = await outcomeOf(simulation, appendTo(node));
       refusals.push({ nodeId, cause: "stopped log", healthy, append: refused, read });
     } else if (goesOn) {
-      const cause = node.status().corruption?.isLost === true ? "lost records" : "none";
+      const cause = hasLost ? "lost records" : "none";
       refusals.push({ nodeId, cause, healthy, append, read });
     }
   }

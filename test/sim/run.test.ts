@@ -28,7 +28,16 @@ const OLD_BUGS: readonly {
   readonly seed: number;
   readonly bug: string;
   readonly faults?: string;
+  readonly nodes?: number;
 }[] = [
+  {
+    seed: 9_610_050,
+    faults: "everything",
+    nodes: 1,
+    bug:
+      "a restarted learner without a log asked only another such learner for the members, so it " +
+      "never called the leader, and its answers never counted",
+  },
   {
     seed: 10_864,
     bug:
@@ -195,8 +204,8 @@ describe("a simulation of three nodes", () => {
     20 * 60_000,
   );
 
-  it.each(OLD_BUGS)("no longer has the bug of seed $seed: $bug", async ({ seed, faults }) => {
-    expect(violationsOf(await run(seed, faults))).toEqual([]);
+  it.each(OLD_BUGS)("no longer has the bug of seed $seed: $bug", async ({ bug: _, ...options }) => {
+    expect(violationsOf(await runSimulation({ ...DEFAULT_RUN, ...options }))).toEqual([]);
   });
 
   it.each([

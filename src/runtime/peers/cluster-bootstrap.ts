@@ -83,10 +83,11 @@ export class ClusterBootstrap {
     for (let isKnown = options.join === undefined; !isKnown && !this.#stopped; ) {
       for (const contact of await this.#contact(options.join ?? [])) {
         if (!("reply" in contact)) continue;
-        const { identity, members: named = [] } = contact.reply;
+        const { identity, isMember, members: named = [] } = contact.reply;
         if (identity.clusterId !== clusterId) continue;
         members.introduced(identity.nodeId, named, true);
-        isKnown = true;
+        // Another node without a log names only itself.
+        isKnown ||= isMember === true || named.length > 1;
       }
       if (!isKnown) await this.#pause(JOIN_EVERY_MS);
     }

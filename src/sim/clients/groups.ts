@@ -1,3 +1,4 @@
+import { LogError } from "../../common/errors.ts";
 import type { AppendAck } from "../../client/append-buffer.ts";
 import type { GroupConsumer, GroupOptions } from "../../client/group.ts";
 import type { LogRecord } from "../../client/record.ts";
@@ -100,7 +101,7 @@ const RECORD_WORK_MS_MAX = 200;
  * Two members with default options work through the whole log, without ever waiting for anything.
  * Nothing fails meanwhile, so each record must be handled once.
  */
-export async function workThroughBacklog(operations: Operations): Promise<Backlog> {
+export async function workThroughBacklog(operations: Operations): Promise<Backlog | undefined> {
   const { simulation } = operations;
   const fromMs = operations.nowMs;
   const handled: number[] = [];
@@ -126,6 +127,9 @@ export async function workThroughBacklog(operations: Operations): Promise<Backlo
       host.process.end();
     }
   };
-  await Promise.allSettled([member(), member()]);
+  const ends = await Promise.allSettled([member(), member()]);
+  // A member that meets a lost record fails without a commit, and the other one repeats its work.
+  if (ends.some((end) => end.status === "rejected" && LogError.from(end.reason).code === "CORRUPT"))
+    return undefined;
   return { fromMs, untilMs: operations.nowMs, handled };
 }

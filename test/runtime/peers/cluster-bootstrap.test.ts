@@ -1,6 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { type Contact, decide, joinCluster } from "../../../src/runtime/peers/cluster-bootstrap.ts";
+import {
+  ClusterBootstrap,
+  type Contact,
+  decide,
+  joinCluster,
+} from "../../../src/runtime/peers/cluster-bootstrap.ts";
 import type { ClusterIdentity, DiskIdentity } from "../../../src/storage/types.ts";
 import type { Handshake, Standing } from "../../../src/transport/peer-transport.ts";
 
@@ -118,5 +123,26 @@ describe("a node that joins", () => {
     );
     expect(waits[0]).toContain("needs certificates");
     expect(waits[1]).toBe(waits[0]);
+  });
+});
+
+describe("a node that has joined and has no log", () => {
+  it("asks for the members until a node with a log has answered", async () => {
+    const answers = [
+      { ...reply(node("n4", CLUSTER)), isMember: false },
+      { ...reply(node("n1", CLUSTER)), isMember: true },
+    ];
+    const introducers: string[] = [];
+    const context = {
+      options: { voters: [], join: ["somewhere"] },
+      members: { introduced: (nodeId: string) => introducers.push(nodeId) },
+      transport: { contact: async () => answers.shift() },
+      scheduler: { after: (_ms: number, run: () => void) => (run(), () => {}) },
+    };
+    const validation = { handshake: () => reply(node("n5", CLUSTER)) };
+    await new ClusterBootstrap(context as never, {} as never, validation as never).introduce(
+      CLUSTER,
+    );
+    expect(introducers).toEqual(["n4", "n1"]);
   });
 });

@@ -75,3 +75,8 @@ export async function ask(question: string): Promise<string> {
   terminal.close();
   return answer.trim();
 }
+
+/** Data for stdout: byte for byte, unless a terminal would interpret it. */
+export function forStdout(data: string | Uint8Array): string | Uint8Array {
+  return process.stdout.isTTY === true ? printableLines(data) : data;
+}

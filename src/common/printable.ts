@@ -21,11 +21,6 @@ export function printableLines(data: string | Uint8Array): string {
   return textOf(data).replace(ACTIVE, (one) => (one === "\n" || one === "\t" ? one : escaped(one)));
 }
 
-/** Data for stdout: byte for byte, unless a terminal would interpret it. */
-export function forStdout(data: string | Uint8Array): string | Uint8Array {
-  return process.stdout.isTTY === true ? printableLines(data) : data;
-}
-
 function escaped(character: string): string {
   const code = character.charCodeAt(0).toString(16);
   return SHORT_ESCAPES[character] ?? `\\u${code.padStart(4, "0")}`;

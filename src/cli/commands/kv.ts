@@ -7,7 +7,8 @@ import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { GatheredOutput } from "../gathered-output.ts";
 import { type OutputFormat, printObject, write } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
-import { forStdout, printable } from "../../common/printable.ts";
+import { printable } from "../../common/printable.ts";
+import { forStdout } from "../terminal.ts";
 
 const key = { required: true, describe: "The key" } as const;
 const changeFlags = {

@@ -6,9 +6,8 @@ import { EXIT, invalidValue } from "../failure.ts";
 import { GatheredOutput } from "../gathered-output.ts";
 import { recordJson } from "../../wire/record-lines.ts";
 import type { ReadFrom } from "../../wire/read-from.ts";
-import { forStdout } from "../../common/printable.ts";
 import { parseTemplate } from "../record-text.ts";
-import { leaveForOutput, say } from "../terminal.ts";
+import { forStdout, leaveForOutput, say } from "../terminal.ts";
 import { printFailure } from "../print-failure.ts";
 import { parseFrom, parseUntil, type ReadUntil } from "../read-position.ts";
 

@@ -1,3 +1,4 @@
+import { headLength } from "../../storage/compression/compressed-file.ts";
 import type { SimHost } from "../host.ts";
 
 /** A file as it was before a fault corrupted it, and as it was right after that. */
@@ -38,12 +39,14 @@ export function restoreBackup(host: SimHost, isMissed: boolean): void {
 
 /** The file without this corruption; absent: the node has repaired, replaced or deleted it. */
 function restoredFrom(
-  { corrupt, intact }: Copy,
+  { corrupt, intact, path }: Copy,
   now: Uint8Array | undefined,
   isMissed: boolean,
 ): Uint8Array | undefined {
   if (corrupt === undefined) return now === undefined && isMissed ? intact : undefined;
   if (now === undefined) return undefined;
+  // A compressed segment is sealed, so the copy is right although the node has expanded the file.
+  if (path.endsWith(".log") && headLength(intact) !== undefined) return intact;
   if (corrupt.length < intact.length) {
     // The node may have written on behind the place where the file ended.
     const lost = now.subarray(corrupt.length, intact.length);

@@ -51,7 +51,9 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "cluster.formed": ({ clusterId }) => `formed cluster ${text(clusterId).slice(0, 8)}`,
   "members.changed": ({ voters, outgoing, learners }) =>
     `knows the voters ${text(voters)}` +
-    (outgoing === undefined ? "" : `, and ${text(outgoing)} until all know them`) +
+    (outgoing === undefined
+      ? ""
+      : `; for now a majority of the old voters ${text(outgoing)} is needed too`) +
     (learners === undefined ? "" : `; learners: ${text(learners)}`),
   "voters.ignored": ({ configured, members }) =>
     `ignores cluster.voters of its configuration (${text(configured)}): it was for the first ` +

@@ -10,6 +10,7 @@ const KEEP_LITTLE: Partial<LogSettings> = { retentionBytes: RETAINED_SEGMENTS * 
 
 /** How the nodes of each variant differ from the usual ones. */
 const DIFFERENCES: Readonly<Record<Variant, Partial<SimulationOptions>>> = {
+  kept: { settings: {} },
   quiet: {},
   compact: { settings: { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } },
   // The producer appends often, and finds a lost append in the log only while it is there.

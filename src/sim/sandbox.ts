@@ -20,18 +20,12 @@ const APPENDS_AT_ONCE = 12;
 const CONSUMED_AT_ONCE = 10;
 /** A batch that is too large for the journal: it goes straight into its segment. */
 const TORN_RECORDS = 100;
-/** What the log of the variant `batches` begins with. */
+/** What the log of a variant that is filled first begins with. */
 const FIRST_BATCHES = 115;
 const BATCH_RECORDS = 5;
 
-/** The variants in which a client appends all the time. */
-const BUSY: readonly (Variant | undefined)[] = [
-  undefined,
-  "compressed",
-  "remote",
-  "encrypted",
-  "figure8",
-];
+/** The variants whose log begins empty, and in which a client appends all the time. */
+const BUSY: readonly (Variant | undefined)[] = [undefined, "kept", "encrypted", "figure8"];
 
 /** Production nodes for a person to try things on: a client appends, and another one reads. */
 export class Sandbox {
@@ -78,6 +72,8 @@ export class Sandbox {
     if (variant === "retry") void new ObservedProducer(scene).keepAppending();
     else if (variant === "batches" || variant === "scrubbed")
       void this.#appender.fill(FIRST_BATCHES, BATCH_RECORDS);
+    else if (variant === "compressed" || variant === "remote")
+      void this.#appender.fill(FIRST_BATCHES, 1).then(() => this.#appender.keepAppending());
     else if (BUSY.includes(variant)) void this.#appender.keepAppending();
     const last = hosts.at(-1)?.nodeId;
     if (last !== undefined)

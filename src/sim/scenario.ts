@@ -26,6 +26,8 @@ export type SandboxVerb = (typeof SANDBOX_VERBS)[number];
 
 /** How the client and the log differ from the usual ones, where a client appends all the time. */
 export const VARIANTS = [
+  // The log keeps all its records, so a node that is away for long needs no snapshot.
+  "kept",
   // Nobody appends but the person.
   "quiet",
   // As `quiet`, but each record has a key, and the log keeps the newest record of each key.

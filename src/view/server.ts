@@ -195,8 +195,7 @@ export class ViewServer {
       });
     }
     if (method === "POST" && path === "/inspect") {
-      if (source.inspect === undefined)
-        throw new RequestError(404, "the bytes are not at hand here");
+      if (source.inspect === undefined) throw new RequestError(404, "a recording has no bytes");
       const subject = subjectIn(await this.#bodyOf(request));
       return this.#work(response, async () => (await source.inspect?.(subject)) ?? []);
     }

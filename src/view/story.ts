@@ -209,7 +209,8 @@ const PLURALS: Readonly<Record<string, string>> = {
 function plural(text: string): string {
   return text
     .replace(/^[a-z]+s\b/, (verb) => PLURALS[verb] ?? verb.slice(0, -1))
-    .replace(/ for it\b/, " for them");
+    .replace(/ for it\b/, " for them")
+    .replace(/\bits (?=log|disk|leader|election|own)/g, "their ");
 }
 
 /** The state of the cluster in a few sentences. */

@@ -83,6 +83,18 @@ function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
     );
   });
   const synced = `${listed(having) || "No node"} synced it; ${moment.majorityText}.`;
+  const rival = moment.nodes.find((other) => {
+    const { commitIndex = 0, firstIndex = 1 } = moment.of(other);
+    const otherTerm = termAt(moment.of(other), index);
+    const hasCommitted = firstIndex <= index && index <= commitIndex;
+    return hasCommitted && term !== undefined && otherTerm !== undefined && otherTerm !== term;
+  });
+  if (index <= (view.commitIndex ?? 0) && rival !== undefined)
+    return answer(
+      `${node} takes it for committed, but ${rival} has committed another entry here. ` +
+        "That must never happen.",
+      [synced],
+    );
   if (index <= (view.commitIndex ?? 0))
     return answer(
       "It is committed, so it stays: a leader had it, or a later " +

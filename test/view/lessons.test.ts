@@ -8,6 +8,8 @@ import type { Lesson } from "../../src/view/lessons/lesson.ts";
 const LOOK_EVERY_MS = 40;
 /** A learner reads before doing something. Meanwhile no step that needs an action may come true. */
 const READING_MS = 1500;
+/** Simulated time of some minutes of reading. The usual retention has passed a node by then. */
+const SLOW_READING_MS = Number(process.env["SLOW_READING_MS"] ?? 20_000);
 const APPEND_AGAIN_MS = 300;
 const STEP_MS_MAX = 25_000;
 /** Longer than an election and the repair of a log. */
@@ -50,11 +52,14 @@ class Learner {
   }
 
   /** Does the current step as the lesson would, and waits until it is done. */
-  async solve(): Promise<void> {
+  async solve(betweenClicksMs = 0): Promise<void> {
     const { run, sandbox } = this;
     const step = run.stepsDone;
     const actions = run.solutionAt(sandbox.nowMs);
-    this.do(actions);
+    for (const [at, action] of actions.entries()) {
+      if (at > 0 && betweenClicksMs > 0) await this.wait(betweenClicksMs);
+      this.do([action]);
+    }
     for (let waitedMs = LOOK_EVERY_MS; run.stepsDone === step; waitedMs += LOOK_EVERY_MS) {
       expect(waitedMs, run.lesson.steps[step]?.text).toBeLessThan(STEP_MS_MAX);
       await this.wait(LOOK_EVERY_MS);
@@ -98,6 +103,7 @@ const WRONG_WAYS: readonly [id: string, what: string, right: number, (Action | n
   ["segments", "appends without changing the size", 1, APPENDS],
   ["lookup", "asks for an offset after the end", 0, [on("find", "n1", "9137")]],
   ["lookup", "asks for another old record", 1, [on("find", "n1", "138")]],
+  ["lookup", "asks for a record that is nearly the newest", 1, [on("find", "n1", "573")]],
   ["recovery", "cuts the power between writes", 0, [on("power-loss", "n1"), 50, on("start", "n1")]],
   [
     "retention",
@@ -135,6 +141,16 @@ describe("lessons", () => {
       expect(handedIn.isFinished).toBe(true);
     },
   );
+
+  it.each(COURSE.map(({ id }) => id))("let a slow reader finish %s", async (id) => {
+    const learner = await Learner.begin(id);
+    const { run } = learner;
+    for (const [number, { solution }] of run.lesson.steps.entries()) {
+      if (solution.length > 0) await learner.wait(SLOW_READING_MS);
+      if (run.stepsDone === number) await learner.solve(SLOW_READING_MS);
+    }
+    expect(run.isFinished).toBe(true);
+  });
 
   it.each(WRONG_WAYS)("do not pass %s when the learner %s", async (id, _what, right, way) => {
     const learner = await Learner.begin(id);

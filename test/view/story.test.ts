@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from "vitest";
 import { Sandbox } from "../../src/sim/sandbox.ts";
 import { SceneHistory } from "../../src/view/history.ts";
-import { headlineOf, storyOf, wordsOf } from "../../src/view/story.ts";
+import { headlineOf, type StoryItem, storyOf, wordsOf } from "../../src/view/story.ts";
 
 describe("the story of a leader that is isolated and comes back", () => {
   const history = new SceneHistory();
@@ -39,6 +39,12 @@ describe("the story of a leader that is isolated and comes back", () => {
       expect(at, `${String(turn)} in\n${story.slice(from).join("\n")}`).toBeGreaterThanOrEqual(0);
       from = at;
     }
+  });
+
+  it("speaks of several nodes in the plural", () => {
+    const nodes = ["n1", "n2"].map((node) => ({ node, timeMs: 0 }));
+    const item = { timeMs: 0, nodes, tone: "plain", text: "begins its log at offset 9 now" };
+    expect(wordsOf(item as StoryItem).text).toBe("begin their log at offset 9 now");
   });
 
   it("says in one sentence how things are", () => {

@@ -42,7 +42,7 @@ export const READER: Lesson = {
     "6.4).",
   balsa:
     "A reader may choose local reads, as this one does: they need no leader, and may be " +
-    "behind. A linearizable read at n3 would fail now.",
+    "behind. A linearizable read at n3 would have failed while it was cut off.",
   steps: [
     {
       text: "Isolate n3, and let the others go on. The reader stops.",
@@ -60,7 +60,7 @@ export const READER: Lesson = {
       watch: () => (now) => now.isLevel && unreadRecords(now) <= UNREAD_MAX,
     },
   ],
-  scenario: { seed: 8, nodes: 3, actions: [] },
+  scenario: { seed: 8, nodes: 3, actions: [], variant: "kept" },
   startMs: 4000,
   onRealNodes: false,
   sources: [{ file: "src/runtime/replica/reads/log-reader.ts" }],
@@ -87,7 +87,7 @@ export const EXACTLY_ONCE: Lesson = {
     "not, the record may be lost. So the client numbers its records, and the numbers are stored " +
     "in the log.",
   watchFor: [
-    "The story says for which appends the client has no answer.",
+    "“What happened” says for which appends the client has no answer.",
     "Then it says what the client found out about each of them.",
   ],
   question: {

@@ -12,6 +12,10 @@ function hasFound(begin: Moment, now: Moment, isIt: (lookup: LookupRecord) => bo
   return now.lookupsSince(begin).some((lookup) => lookup.found !== undefined && isIt(lookup));
 }
 
+function isOfNewest({ node, timeMs, found }: LookupRecord, { history }: Moment): boolean {
+  return found?.offset === (history.at(node, timeMs)?.highWatermark ?? 0) - 1;
+}
+
 export const LOOKUP: Lesson = {
   id: "lookup",
   title: "From an offset to a byte",
@@ -52,8 +56,7 @@ export const LOOKUP: Lesson = {
       text: `Find the newest record, offset ${NEWEST}. How many reads does that take?`,
       hint: `Type ${NEWEST} as the offset. If you have appended, take the last offset in Records.`,
       solution: [{ verb: "find", node: "n1", value: NEWEST }],
-      watch: (begin) => (now) =>
-        hasFound(begin, now, ({ steps }) => steps.every(({ readBytes }) => readBytes === 0)),
+      watch: (begin) => (now) => hasFound(begin, now, (lookup) => isOfNewest(lookup, now)),
     },
     {
       text: "Find a time. The same index answers, because times grow with the offsets.",
@@ -91,7 +94,9 @@ export const RECOVERY: Lesson = {
     "Of a sealed segment it reads only the end, the footer. It reads the last segment whole.",
   ],
   question: {
-    text: "The last entry of a file is incomplete, and has no index entry. What does the node do?",
+    text:
+      "A file ends with a large batch that is incomplete, and has no index entry. What does the " +
+      "node do?",
     choices: [
       "It cuts it off: it has never told anybody that it has this entry",
       "It stops, because a promised record may be lost",
@@ -99,9 +104,10 @@ export const RECOVERY: Lesson = {
     ],
     answer: 0,
     why:
-      "Without an index entry the write was never finished, so no leader has counted it. If the " +
-      "others have committed the entry, the leader sends it again. A bad entry that has an " +
-      "index entry was synced once: the node repairs it, and does not cut it.",
+      "The node acknowledges such a batch only after its index entry is synced, so no leader has " +
+      "counted this copy. If the others have committed the entry, the leader sends it again. A " +
+      "bad entry that has an index entry was synced once: the node repairs it, and does not " +
+      "cut it.",
   },
   raft:
     "A node acknowledges only what is on stable storage, and the leader sends it what it " +

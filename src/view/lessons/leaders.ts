@@ -266,7 +266,7 @@ export const UNHEARD_LEADER: Lesson = {
         now.happened("log.truncated", begin, begin.strandedLeader) && now.isLevel,
     },
   ],
-  scenario: { seed: 1, nodes: 3, actions: [] },
+  scenario: { seed: 1, nodes: 3, actions: [], variant: "kept" },
   startMs: 5900,
   onRealNodes: false,
   sources: [

@@ -210,7 +210,7 @@ export const RETENTION: Lesson = {
     "may ask any node, so Balsa wants the log to begin at the same record on all of them.",
   watchFor: [
     "The first frame at the left disappears, on one node after the other.",
-    "The story says which segment was deleted, and by which rule.",
+    "“What happened” says which segment was deleted, and by which rule.",
     "Segments says why each one still exists. In Settings you can change retention.bytes.",
   ],
   question: {
@@ -258,11 +258,11 @@ export const SNAPSHOT: Lesson = {
   title: "Too late for the log",
   minutes: 5,
   text:
-    "A node that was away asks the leader for the entries that it missed. But old segments are " +
+    "The leader sends a node that was away the entries that it missed. But old segments are " +
     "deleted after a while. If the node was away for too long, nobody has those entries any more.",
   watchFor: [
     "The log of the stopped node stays where it was. Those of the others move away from it.",
-    "The story says when the leader sends a snapshot.",
+    "“What happened” says when the leader sends a snapshot.",
   ],
   question: {
     text: "A node needs entries that all others have deleted. What can it do?",
@@ -416,7 +416,7 @@ export const ONE_BIT: Lesson = {
     "look for that.",
   watchFor: [
     "The corrupt entry is red, on one node only.",
-    "The story says in which file it is, and which node sent the right bytes.",
+    "“What happened” says in which file it is, and which node sent the right bytes.",
   ],
   question: {
     text: "A node finds an old entry whose checksum is wrong. What should it do?",

@@ -10,8 +10,9 @@ export const LOG_MATCHING: Lesson = {
     "follower accepts them only if its own entry at that index has that term. Otherwise it " +
     "refuses, and the leader tries an earlier place.",
   watchFor: [
-    "The story says when a follower refuses, and why.",
-    "Pause, and click on a message: prevLogIndex and prevLogTerm name the entry before.",
+    "“What happened” says when a follower refuses, and why.",
+    "Stop the time (Space), and click on a message: prevLogIndex and prevLogTerm name the " +
+      "entry before.",
   ],
   question: {
     text: "Two logs have an entry with the same index and the same term. What else is equal?",
@@ -71,7 +72,7 @@ export const LOG_MATCHING: Lesson = {
       watch: () => (now) => now.isLevel,
     },
   ],
-  scenario: { seed: 1, nodes: 3, actions: [] },
+  scenario: { seed: 1, nodes: 3, actions: [], variant: "kept" },
   startMs: 3000,
   onRealNodes: false,
   sources: [
@@ -133,9 +134,7 @@ export const FIGURE_8: Lesson = {
   raft:
     "A leader never commits entries of earlier terms by counting their copies. It commits an " +
     "entry of its own term, and with it all before (paper, 5.4.2 and Figure 8).",
-  balsa:
-    "The leader appends its no-op at once (paper, section 8), and accepts no records until " +
-    "that is committed. So this state usually lasts for one round trip at most.",
+  balsa: "A new leader accepts no records until its no-op is committed.",
   steps: [
     {
       text: "Isolate the leader. Wait until it has pale entries, and another node leads.",
@@ -204,7 +203,7 @@ export const MEMBERSHIP: Lesson = {
     "ones.",
   watchFor: [
     "The new node begins as a learner, with a small circle: it gets the log, and has no vote.",
-    "The story names the voters after each change.",
+    "“What happened” names the voters after each change.",
   ],
   question: {
     text: "Three voters can do without one. How many can four voters do without?",
@@ -212,7 +211,7 @@ export const MEMBERSHIP: Lesson = {
     answer: 1,
     why:
       "A majority of four is three. Two of four are not enough, because the other two could " +
-      "decide something else. So a fourth voter adds no safety against failures; a fifth does.",
+      "decide something else. So a fourth voter tolerates no more failures; a fifth does.",
   },
   raft:
     "Joint consensus, and new nodes that do not vote until they have caught up. A node uses " +

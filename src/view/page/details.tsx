@@ -207,7 +207,7 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
       </nav>
       <Why viewer={viewer} ask="Is it committed?" question={{ kind: "entry", node, index }} />
       <Facts rows={rows} />
-      <Bytes answer={bytes} missing="No file has its bytes here." />
+      <Bytes viewer={viewer} answer={bytes} missing="No file has its bytes here." />
     </Panel>
   );
 }
@@ -278,7 +278,7 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
         />
       )}
       <Facts rows={rows} />
-      <Bytes answer={ends} missing="This disk has no such file." />
+      <Bytes viewer={viewer} answer={ends} missing="This disk has no such file." />
       {segment.nextOffset > segment.baseOffset && (
         <SegmentRecords viewer={viewer} node={node} segment={segment} />
       )}
@@ -352,12 +352,14 @@ function MessageDetails({ viewer, message }: MessageProps) {
 }
 
 interface BytesProps {
+  readonly viewer: Viewer;
   readonly answer: Answer<readonly StructurePicture[]>;
   readonly missing: string;
 }
 
 /** Every field with its bytes, as `balsa dump --hexdump` prints them. */
-function Bytes({ answer, missing }: BytesProps) {
+function Bytes({ viewer, answer, missing }: BytesProps) {
+  if (viewer.shown.source === "recording") return <p class="source">A recording has no bytes.</p>;
   const structures = answer.value;
   if (structures === undefined) return <Pending answer={answer} />;
   if (structures.length === 0) return <p>{missing}</p>;

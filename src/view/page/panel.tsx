@@ -86,6 +86,11 @@ export function Pending({ answer }: { readonly answer: Answer<unknown> }) {
   return <p aria-busy="true">Asking the node …</p>;
 }
 
+/** Stands in for the result of an action, which needs the time of the scene to run. */
+export function UnderWay({ viewer }: { readonly viewer: Viewer }) {
+  return <p role="status">Asking the node …{!viewer.isPlaying && " Press Play to go on."}</p>;
+}
+
 interface FieldProps {
   readonly label: string;
   readonly button: string;

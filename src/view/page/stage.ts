@@ -110,8 +110,9 @@ export class Stage {
     this.#drawBadge(pen, layout, lane, scene);
     pen.faded(isDown(view) ? 0.45 : 1, () => {
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
-      this.#drawEntries(pen, axis, lane, scene);
     });
+    // Also those of a node that is down: pale would say that they are not committed.
+    this.#drawEntries(pen, axis, lane, scene);
     if (!isDown(view)) this.#drawCursors(pen, axis, lane);
   }
 

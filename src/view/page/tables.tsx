@@ -2,7 +2,7 @@ import { megabytes, timeText } from "../../common/event-text.ts";
 import type { RecordPicture, SegmentPicture } from "../../common/scene.ts";
 import { GROUP } from "../../sim/scenario.ts";
 import { PAGE_ROWS } from "../../wire/scene-calls.ts";
-import { FieldForm, Pending, type ToolProps } from "./panel.tsx";
+import { FieldForm, Pending, type ToolProps, UnderWay } from "./panel.tsx";
 import type { Viewer } from "./viewer.ts";
 
 interface PagerProps {
@@ -193,6 +193,7 @@ function SegmentRow({ viewer, node, segment }: ToolProps & { readonly segment: S
 export function Groups({ viewer, node }: ToolProps) {
   const answer = viewer.table({ table: "groups", node });
   const { readers = [], highWatermark = 0 } = viewer.history.at(node, viewer.nowMs) ?? {};
+  const isReading = viewer.acted("consume") !== undefined;
   const tails = readers.map((one) => ({
     ...one,
     lag: Math.max(0, highWatermark - one.nextOffset),
@@ -229,7 +230,8 @@ export function Groups({ viewer, node }: ToolProps) {
         </button>
       )}
       {answer.value === undefined && <Pending answer={answer} />}
-      {answer.value?.length === 0 && <p>This log has no group yet.</p>}
+      {answer.value?.length === 0 &&
+        (isReading ? <UnderWay viewer={viewer} /> : <p>This log has no group yet.</p>)}
       {answer.value !== undefined && answer.value.length > 0 && table("group", [...answer.value])}
       {tails.length > 0 && table(`reader at ${node}`, tails)}
     </>

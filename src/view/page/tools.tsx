@@ -5,11 +5,20 @@ import type { Variant } from "../../sim/scenario.ts";
 import { EPOCH_MS } from "../../sim/virtual-time.ts";
 import { readFromIn } from "../../wire/read-from.ts";
 import { Moment } from "../moment.ts";
+import { recoveryLines } from "../recovery-lines.ts";
 import { DiskActions } from "./actions.tsx";
-import { Facts, FieldForm, Panel, Pending, shortNames, type ToolProps } from "./panel.tsx";
+import {
+  Facts,
+  FieldForm,
+  Panel,
+  Pending,
+  shortNames,
+  type ToolProps,
+  UnderWay,
+} from "./panel.tsx";
 import type { Tool, ToolSelection } from "./selection.ts";
 import { Groups, Records, Segments } from "./tables.tsx";
-import type { Viewer } from "./viewer.ts";
+import { prefersStill, type Viewer } from "./viewer.ts";
 
 interface ToolView {
   readonly title: string;
@@ -62,6 +71,8 @@ function Find({ viewer, node }: ToolProps) {
   const { history, nowMs, head } = viewer;
   if (!viewer.can("find")) return <p>Only running nodes and the sandbox can look for a record.</p>;
   const lookup = history.lookups.findLast((one) => one.node === node && one.timeMs <= nowMs);
+  const asked = viewer.acted("find");
+  const isUnderWay = asked?.node === node && (lookup?.timeMs ?? -1) < asked.atMs;
   const { logStartOffset = 0, highWatermark = 0 } = history.at(node, nowMs) ?? {};
   // A time with a record at or after it.
   const suggestedMs = lookup?.found?.timestamp ?? head?.originMs ?? EPOCH_MS;
@@ -83,7 +94,10 @@ function Find({ viewer, node }: ToolProps) {
         initial={timeText(suggestedMs)}
         onSubmit={findTime}
       />
-      {lookup !== undefined && <Lookup viewer={viewer} node={node} lookup={lookup} />}
+      {isUnderWay && <UnderWay viewer={viewer} />}
+      {!isUnderWay && lookup !== undefined && (
+        <Lookup viewer={viewer} node={node} lookup={lookup} />
+      )}
       {lookup === undefined && highWatermark > logStartOffset && (
         <p>
           This node has the offsets {logStartOffset} to {highWatermark - 1}.
@@ -138,6 +152,7 @@ function Recovery({ viewer, node }: ToolProps) {
   const isStart = ({ event }: EventRecord): boolean => event === "node.started";
   const since = events.slice(Math.max(0, events.findLastIndex(isStart)));
   const operations = since.filter(({ event }) => event === "disk.used");
+  const lines = recoveryLines(operations.map(({ facts }) => facts));
   const opened = since.filter(({ event }) => event === "log.opened");
   const notes = opened.flatMap(({ facts }) =>
     facts["note"] === undefined ? [] : String(facts["note"]),
@@ -156,7 +171,8 @@ function Recovery({ viewer, node }: ToolProps) {
         ))}
         {lastIndex !== undefined && (
           <li>
-            {notes.length === 0 && "Nothing needed repair. "}Its log ended with entry {lastIndex}.
+            {notes.length === 0 && "Nothing needed repair. "}
+            {lastIndex === 0 ? "Its log was empty." : `Its log ended with entry ${lastIndex}.`}
           </li>
         )}
       </ul>
@@ -166,9 +182,9 @@ function Recovery({ viewer, node }: ToolProps) {
         <h3>What it did with its log files</h3>
       )}
       <ol class="trail">
-        {operations.slice(-SHOWN_OPERATIONS).map(({ facts }, at) => (
-          <li key={at} class={facts["operation"] === "read" ? "" : "changes"}>
-            {shortNames(operationText(facts))}
+        {lines.slice(-SHOWN_OPERATIONS).map(({ text, changes }, at) => (
+          <li key={at} class={changes ? "changes" : ""}>
+            {shortNames(text)}
           </li>
         ))}
       </ol>
@@ -176,13 +192,8 @@ function Recovery({ viewer, node }: ToolProps) {
   );
 }
 
-function operationText({ operation, file, detail = "" }: EventRecord["facts"]): string {
-  const [, position, bytes] = /^(\d+)\+(\d+)$/.exec(String(detail)) ?? [];
-  if (bytes !== undefined) return `${operation} ${bytes} bytes of ${file}, from byte ${position}`;
-  return operation === "truncate"
-    ? `cut ${file} ${detail} bytes`
-    : `${operation} ${file} ${detail}`;
-}
+/** By then the logs that are filled first have compressed or remote segments. */
+const FILLED_MS = 4000;
 
 const OTHER_LOGS: readonly (readonly [variant: Variant, text: string])[] = [
   ["batches", "batches in several segments"],
@@ -204,6 +215,10 @@ function Settings({ viewer, node }: ToolProps) {
     if (!viewer.can("set")) return <Facts rows={[[label, now]]} />;
     return <FieldForm key={now} label={label} button="Set" initial={now} onSubmit={set} />;
   };
+  const open = (variant: Variant): void => {
+    viewer.go(`#seed=1&variant=${variant}&at=${FILLED_MS}`);
+    viewer.play(!prefersStill());
+  };
   return (
     <>
       <p>Settings are entries in the log, so all nodes change them at the same place.</p>
@@ -221,11 +236,7 @@ function Settings({ viewer, node }: ToolProps) {
       <h3>A new sandbox with …</h3>
       <nav>
         {OTHER_LOGS.map(([variant, text]) => (
-          <button
-            type="button"
-            key={variant}
-            onClick={() => viewer.go(`#seed=1&variant=${variant}`)}
-          >
+          <button type="button" key={variant} onClick={() => open(variant)}>
             {text}
           </button>
         ))}

@@ -63,6 +63,8 @@ export class Viewer {
   hasBegun = false;
   /** The link that was copied last. */
   copied: string | undefined;
+  /** What the user did last. */
+  #acted: SandboxAction | undefined;
   #LessonRun: typeof LessonRun | undefined;
   readonly #answers = new Answers(() => (this.isDirty = true));
   #story: readonly StoryItem[] = [];
@@ -136,6 +138,7 @@ export class Viewer {
     this.failure = undefined;
     this.banner = undefined;
     this.lesson = undefined;
+    this.#acted = undefined;
     this.#liveOffsetMs = undefined;
     this.select(undefined);
   }
@@ -223,8 +226,18 @@ export class Viewer {
   act(action: Omit<SandboxAction, "atMs">): void {
     if (!this.can(action.verb)) return;
     this.failure = undefined;
-    this.source?.act({ ...action, atMs: Math.floor(this.nowMs) + 1 });
+    this.#acted = { ...action, atMs: Math.floor(this.nowMs) + 1 };
+    this.source?.act(this.#acted);
     this.play(true);
+  }
+
+  /** The user's last action, if it is of this kind, is not in the future, and has not failed. */
+  acted(verb: SandboxVerb): SandboxAction | undefined {
+    const action = this.#acted;
+    if (action?.verb !== verb || action.atMs > this.nowMs + 1) return undefined;
+    const events = this.history.eventsBetween(action.atMs, this.nowMs);
+    const isRefused = events.some(({ event }) => event === "world.refused");
+    return isRefused || this.failure !== undefined ? undefined : action;
   }
 
   /** Lets a node look for a record, and shows how it does that. */

@@ -8,7 +8,7 @@ import type { Lesson } from "../../src/view/lessons/lesson.ts";
 const LOOK_EVERY_MS = 40;
 /** A learner reads before doing something. Meanwhile no step that needs an action may come true. */
 const READING_MS = 1500;
-/** Simulated time of some minutes of reading. The usual retention has passed a node by then. */
+/** Simulated time of a long look at the page. The usual retention has passed a node by then. */
 const SLOW_READING_MS = Number(process.env["SLOW_READING_MS"] ?? 20_000);
 const APPEND_AGAIN_MS = 300;
 const STEP_MS_MAX = 25_000;
@@ -146,8 +146,9 @@ describe("lessons", () => {
     const learner = await Learner.begin(id);
     const { run } = learner;
     for (const [number, { solution }] of run.lesson.steps.entries()) {
-      if (solution.length > 0) await learner.wait(SLOW_READING_MS);
-      if (run.stepsDone === number) await learner.solve(SLOW_READING_MS);
+      // Simulated time costs real time: most of it goes to the states that the steps bring about.
+      if (solution.length > 0) await learner.wait(SLOW_READING_MS / (number === 0 ? 5 : 1));
+      if (run.stepsDone === number) await learner.solve(SLOW_READING_MS / 5);
     }
     expect(run.isFinished).toBe(true);
   });

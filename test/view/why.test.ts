@@ -45,7 +45,7 @@ describe("why an entry is not committed", () => {
 
   it("does not promise that it stays when another node has committed another entry", async () => {
     const history = await after(4000);
-    history.add({ kind: "node", timeMs: 4001, node: "n3", terms: [[1, 2]] });
+    history.add({ kind: "node", timeMs: 4001, node: "n3", change: { terms: [[1, 2]] } });
     expect(reason(history, 4001, { kind: "entry", node: "n3", index: 3 })).toMatch(
       /^n3 takes it for committed, but n1 has committed another entry here\./,
     );

@@ -1,5 +1,6 @@
-import { Offset } from "../common/brand.ts";
+import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { membersOf } from "../common/membership.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import { FaultInjection, type Nemesis } from "./faults/nemesis.ts";
 import { hasBackup, restoreBackup } from "./faults/operator-backup.ts";
@@ -84,6 +85,28 @@ function restore(nemesis: Nemesis, host: SimHost): void {
   restoreBackup(host, hasHalted);
   simulation.record("files restored from a backup", host);
   simulation.start(host);
+}
+
+/**
+ * Starts a member again, with `--join`, if all others that its log names have left the cluster and
+ * ended. It has nobody to ask for the new ones (docs/guide/members.md).
+ * @returns whether there was such a member
+ */
+export function rejoinStranded(nemesis: Nemesis): boolean {
+  const { simulation } = nemesis;
+  const members = membersOf(simulation.membership);
+  const canBeAsked = (nodeId: NodeId): boolean =>
+    members.has(nodeId) || simulation.running.some((host) => host.nodeId === nodeId);
+  const stranded = simulation.running.filter(({ node, nodeId }) => {
+    const logged = node?.status().raft?.configuration.membership ?? { voters: [] };
+    const others = [...membersOf(logged)].filter((other) => other !== nodeId);
+    return members.has(nodeId) && others.length > 0 && !others.some(canBeAsked);
+  });
+  for (const host of stranded) {
+    new FaultInjection(nemesis, "rejoin", simulation.fork()).endProcess(host, "kill");
+    simulation.start(host);
+  }
+  return stranded.length > 0;
 }
 
 /** Whether so many voters have halted, or were given older disks, that none can be elected. */

@@ -23,6 +23,7 @@ import {
   lacksMajority,
   mayHaveOnlyCopy,
   refusalsWithoutMajority,
+  rejoinStranded,
   surviveLosses,
 } from "./refusals.ts";
 import { RetentionWatch } from "./retention-watch.ts";
@@ -161,6 +162,8 @@ async function recoverOrRefuse(
     refusals.push(...(await surviveLosses(nemesis, appended)));
     recovered = await recover(simulation, workload);
   }
+  if (recovered.equalMs === undefined && rejoinStranded(nemesis))
+    recovered = await recover(simulation, workload);
   const mustRefuse = lacksMajority(nemesis) && !simulation.flooded;
   const mustRecover = !mustRefuse && !simulation.flooded;
   if (mustRefuse) refusals.push(...(await refusalsWithoutMajority(simulation)));

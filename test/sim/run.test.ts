@@ -31,6 +31,12 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 9_750_152,
+    faults: "everything",
+    nodes: 5,
+    bug: "a removed node did not end if only a snapshot had told it that it was a member",
+  },
+  {
     seed: 9_610_050,
     faults: "everything",
     nodes: 1,

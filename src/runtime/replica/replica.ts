@@ -232,7 +232,8 @@ export class Replica implements LogApi {
    * lost the entry which added it.
    */
   get wasMember(): boolean {
-    return this.#wasMember;
+    // A snapshot may have brought such an entry, with nothing applied after it.
+    return this.#wasMember || this.#isMember();
   }
 
   /** Answers a peer that asks whether this node has an entry that the peer lacks. */

@@ -114,7 +114,8 @@ export function watch(
   let toldSegments = 0;
   let cancel: Cancel = () => undefined;
   const tell = () => {
-    cancel = context.scheduler.after(WATCH_EVERY_MS + toldSegments * WATCH_MS_A_SEGMENT, tell);
+    const delayMs = WATCH_EVERY_MS + Math.floor(toldSegments * WATCH_MS_A_SEGMENT);
+    cancel = context.scheduler.after(delayMs, tell);
     // A slow reader gets fewer pictures, and costs no memory.
     if (isWriting) return;
     isWriting = true;

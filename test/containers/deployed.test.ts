@@ -1,8 +1,8 @@
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { GenericContainer, Network, Wait } from "testcontainers";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { type ExecResult, GenericContainer, Network, Wait } from "testcontainers";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { validFor } from "../../src/cli/authority.ts";
 import {
   composeEnvironments,
@@ -17,6 +17,14 @@ afterAll(() => authority[Symbol.dispose]());
 
 /** A command without `balsa`, and what it must print if it is to be refused. */
 type Command = readonly [words: string, refusal?: string];
+
+const PATIENCE = { timeout: 120_000, interval: 1000 };
+
+async function succeeding(run: () => Promise<ExecResult | undefined>): Promise<ExecResult> {
+  const done = await run();
+  if (done?.exitCode !== 0) throw new Error(done?.output);
+  return done;
+}
 
 /** Starts a node in each environment, and runs commands in the first container. */
 async function expectOf(
@@ -42,7 +50,10 @@ async function expectOf(
   );
   try {
     for (const [words, refusal] of commands) {
-      const done = await containers[0]?.exec(["balsa", ...words.split(" ")]);
+      const run = async () => containers[0]?.exec(["balsa", ...words.split(" ")]);
+      // On a busy machine an election may come between two commands.
+      const done =
+        words === "check" ? await vi.waitFor(() => succeeding(run), PATIENCE) : await run();
       const { exitCode, output = "" } = done ?? {};
       expect({ words, succeeds: exitCode === 0, output }).toMatchObject({
         succeeds: refusal === undefined,

@@ -79,6 +79,24 @@ export function declareFlags(parser: Argv, { positionals, flags }: Command): Arg
 }
 
 /**
+ * The words with the command first, if a value stands before it. yargs takes `--yes x` for a flag
+ * with a value while it looks for the command, and then has the command's name in its place.
+ */
+export function withCommandFirst(
+  { parsed }: Argv,
+  path: readonly string[],
+  words: readonly string[],
+): readonly string[] | undefined {
+  assert(parsed !== false, "the words are parsed");
+  const typed = parsed.argv._.slice(0, path.length).map(String);
+  const times = (list: readonly unknown[]) => list.filter((word) => word === typed.at(-1)).length;
+  if (times(parsed.argv._) <= times(words)) return undefined;
+  const rest = [...words];
+  for (const name of typed) rest.splice(rest.indexOf(name), 1);
+  return [...typed, ...rest];
+}
+
+/**
  * Makes the arguments of the command at `path` of what yargs has parsed.
  * @throws Failure with exit code 128, or 3 where only a value is wrong
  */
@@ -97,11 +115,6 @@ export function argumentsOf(
     const flag = Object.entries(flags).find(([long, { alias }]) => [long, alias].includes(typed));
     throw badUsage(flag?.[1].missing ?? `${dashed(typed)} needs a value`, hint);
   }
-  // Before the command, yargs takes `--yes x` for a flag with a value, and behind it for two words.
-  const name = values[path.length - 1];
-  const times = (list: readonly unknown[]) => list.filter((word) => word === name).length;
-  if (times(values) > times(words))
-    throw badUsage(`values belong behind \`${path.join(" ")}\``, hint);
   const unknown = Object.keys(given).find((flag) => !Object.hasOwn(flags, flag));
   if (unknown !== undefined) {
     const guess = nearest(unknown, [...Object.keys(flags), "help"]);

@@ -1,6 +1,6 @@
 import type { Argv, CommandModule } from "yargs";
 import { packageVersion } from "../server/package-files.ts";
-import { argumentsOf, declareFlags, newParser } from "./arguments.ts";
+import { argumentsOf, declareFlags, newParser, withCommandFirst } from "./arguments.ts";
 import { useIdentityOf } from "./cluster-client.ts";
 import { BALSA } from "./command-list.ts";
 import {
@@ -88,6 +88,7 @@ function commandModule(
   const { words } = line;
   const path = [...group, name];
   let args: Readonly<Record<string, unknown>> | undefined;
+  let reordered: readonly string[] | undefined;
   return {
     command: name,
     aliases: alias ?? [],
@@ -106,10 +107,16 @@ function commandModule(
         parser.help(false);
       // Runs before the checks of yargs, whose messages have no hints.
       return parser.config(contextFlags(command, words)).middleware((argv) => {
-        if (!argv["help"]) args ??= argumentsOf(parser, path, command, words);
+        reordered = withCommandFirst(parser, path, words);
+        if (argv["help"] || reordered !== undefined) return;
+        args ??= argumentsOf(parser, path, command, words);
+        // The last of a repeated flag counts, but yargs would check each against its choices.
+        for (const [flag, value] of Object.entries(argv))
+          if (flag !== "_" && flag !== "--" && Array.isArray(value)) argv[flag] = value.at(-1);
       }, true);
     },
     async handler() {
+      if (reordered !== undefined) return run({ words: reordered, path: [], reached: BALSA });
       const command = await load();
       if ("endpoints" in command.flags) useIdentityOf(args ?? {});
       await command.run(args as never);

@@ -7,6 +7,8 @@ describe("the arguments of a command", () => {
     ["append 007 1e3 0x10 -5 true", { value: ["007", "1e3", "0x10", "-5", "true"] }],
     ["append - a -", { value: ["-", "a", "-"] }],
     ["append help", { value: ["help"] }],
+    ["--print-acks x append y", { printAcks: true, value: ["x", "y"] }],
+    ["append -w bad -w json x", { writeOut: "json", value: ["x"] }],
     ["append completion", { value: ["completion"] }],
     ["append a -- -x --json --help", { value: ["a", "-x", "--json", "--help"], writeOut: "table" }],
     ["append -k a -k 007 x", { key: "007", value: ["x"] }],

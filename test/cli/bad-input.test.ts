@@ -24,7 +24,6 @@ const TABLE: readonly (readonly [line: string, code: number, answer: string])[] 
   ["", 128, "say what to do: balsa <command>"],
   ["tial", 128, 'unknown command "tial", did you mean tail?'],
   ["tial --help", 128, 'unknown command "tial", did you mean tail?'],
-  ["--print-acks x append", 128, "values belong behind `append`"],
   ["topic list", 128, "there is one log, without topics"],
   ["put k v", 128, "`balsa kv put KEY VALUE`"],
   ["produce x", 128, "`balsa append VALUE`"],

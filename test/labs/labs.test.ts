@@ -91,7 +91,7 @@ describe("a careless student", () => {
     expect((await check("vote", folder)).notes.join()).toContain("has changed since you started");
   });
 
-  it("is told to start first, and which name was meant", async () => {
+  it("gets a hint to start first, and the name that was meant", async () => {
     const folder = newFolder();
     const { stages } = await check("vote", folder);
     expect(stages[0]?.failures[0]?.message).toContain(`-- start vote --dir '${folder}'`);

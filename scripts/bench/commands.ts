@@ -28,19 +28,27 @@ export async function measureCommands(
     ours: Program,
     against: string,
     other: Program,
-    goal: number,
+    goal?: number,
   ): Promise<Figure> => {
     const measured: Figure["rounds"][number][] = [];
     for (let round = 0; round < rounds; round++)
       measured.push({ value: await ours(), against: await other() });
     const what = `${command}, CPU`;
-    return { name: "commands", what, unit: "ms", better: "lower", goal, against, rounds: measured };
+    return {
+      name: "commands",
+      what,
+      unit: "ms",
+      better: "lower",
+      against,
+      rounds: measured,
+      ...(goal !== undefined && { goal }),
+    };
   };
   const help = () => cpuMsOf([BALSA, "--help"]);
   const status = () => cpuMsOf([BALSA, "status", "--endpoints", cluster.endpoints]);
   return [
-    await compare("balsa --help", help, "node -e 0", nothing, 2),
-    await compare("balsa status", status, "loading grpc-js", onlyGrpc, 3),
+    await compare("balsa --help", help, "node -e 0", nothing),
+    await compare("balsa status", status, "loading grpc-js", onlyGrpc),
     await compare(
       "start of a node until it serves",
       () => cpuMsOfStart(directory),

@@ -45,8 +45,11 @@ export function readArguments(name: string, command: Command, words: readonly st
   const line = [name, ...words];
   let args = {};
   parser
-    .command(name, false, (inner) => declareFlags(inner, command))
-    .middleware(() => void (args = argumentsOf(parser, [name], command, line)), true)
+    .command(name, false, (inner) =>
+      declareFlags(inner, command).middleware(() => {
+        args = argumentsOf(parser, [name], command, line);
+      }, true),
+    )
     .parseSync(line);
   return args;
 }
@@ -65,7 +68,13 @@ function optionOf(flag: Flag): Options {
     demandOption: flag.required,
     requiresArg: flag.type === undefined && flag.bare === undefined,
     ...(flag.default === undefined ? {} : { default: flag.default }),
+    ...(flag.many || flag.type === "boolean" ? {} : { coerce: oneText(flag) }),
   };
+}
+
+/** Of a flag that is given twice the last one counts, as in other programs. */
+function oneText({ bare = "" }: Flag): (typed: unknown) => string {
+  return (typed) => String([typed].flat().at(-1)) || bare;
 }
 
 /**
@@ -124,18 +133,13 @@ export function argumentsOf(
   const args: Record<string, unknown> = {};
   for (const [long, flag] of Object.entries(flags)) {
     const shown = asTyped(long, flag, words);
-    const typed = [given[long] ?? []].flat();
-    if (flag.many) {
-      args[argumentName(long)] = typed.map((text) => valueOf(flag, shown, String(text)));
-      continue;
-    }
-    // Of a flag that is given twice the last one counts, as in other programs.
-    const last = typed.at(-1);
-    const text = last === "" ? (flag.bare ?? "") : last;
-    if (text === undefined && flag.required) throw badUsage(`${shown} is missing`, hint);
+    const typed = given[long];
+    if (typed === undefined && flag.required) throw badUsage(`${shown} is missing`, hint);
     const key = argumentName(long);
-    if (flag.type === "boolean") args[key] = text === true;
-    else if (text !== undefined) args[key] = valueOf(flag, shown, String(text));
+    if (flag.type === "boolean") args[key] = typed === true;
+    else if (flag.many)
+      args[key] = [typed ?? []].flat().map((text) => valueOf(flag, shown, String(text)));
+    else if (typeof typed === "string") args[key] = valueOf(flag, shown, typed);
   }
   const left = [...values.slice(path.length), ...afterDashes].map(String);
   for (const [positional, flag] of Object.entries(command.positionals)) {

@@ -110,9 +110,6 @@ function commandModule(
         reordered = withCommandFirst(parser, path, words);
         if (argv["help"] || reordered !== undefined) return;
         args ??= argumentsOf(parser, path, command, words);
-        // The last of a repeated flag counts, but yargs would check each against its choices.
-        for (const [flag, value] of Object.entries(argv))
-          if (flag !== "_" && flag !== "--" && Array.isArray(value)) argv[flag] = value.at(-1);
       }, true);
     },
     async handler() {

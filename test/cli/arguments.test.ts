@@ -12,6 +12,7 @@ describe("the arguments of a command", () => {
     ["append completion", { value: ["completion"] }],
     ["append a -- -x --json --help", { value: ["a", "-x", "--json", "--help"], writeOut: "table" }],
     ["append -k a -k 007 x", { key: "007", value: ["x"] }],
+    ["append -H a=1 -H b=2 x", { header: [expect.anything(), expect.anything()], value: ["x"] }],
     ["append --key=-a x", { key: "-a", value: ["x"] }],
     ["append --print-acks x", { printAcks: true, value: ["x"] }],
     ["append --print-acks --no-print-acks x", { printAcks: false }],

@@ -15,6 +15,7 @@ import { measureFailover } from "./bench/failover.ts";
 import { compareFigures, median } from "./bench/figure.ts";
 import { growthCharts, measureGrowth } from "./bench/growth.ts";
 import { measureIdle } from "./bench/idle.ts";
+import { measureKeys } from "./bench/keys.ts";
 import { WARM_UP_SECONDS } from "./bench/load.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
@@ -101,6 +102,9 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const encryption = names.has("encryption")
     ? await measureEncryption(own.directory, seconds, rounds)
     : [];
+  const keys = names.has("keys")
+    ? await measureKeys(own.directory, rounds, (nodeId) => profileFlags(profile, nodeId))
+    : [];
   return {
     machine,
     node: process.version,
@@ -116,6 +120,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       ...idle,
       ...tls,
       ...encryption,
+      ...keys,
     ]),
     cases: cases.map(withId),
     kills,

@@ -36,6 +36,7 @@ export const BENCHMARKS = [
     id: "P16",
     sentence: "A cluster that encrypts its records beside one that does not.",
   },
+  { name: "keys", id: "P17", sentence: "Lists by prefix and gets in a log of a million keys." },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

@@ -9,7 +9,7 @@ const ONLY_ON_LINUX = /^\/(proc|sys|dev\/full|dev\/shm)(\/|$)/;
 const MAX_SOCKET_PATH_BYTES = 103;
 const TAKING_PATHS = "access exists lstat open opendir readdir readFile readlink stat symlink";
 
-/** npm and the build tools choose their native programs by the name of the system. */
+/** npm and the build tools run on the system that is there. */
 const isTool = /\b(npm-cli\.js|npm|npx|tsc|esbuild|vitest(\.mjs)?|build-\w+\.mjs)$/.test(
   process.argv[1] ?? "",
 );
@@ -45,11 +45,21 @@ function limitSockets() {
   };
 }
 
+/** Installed packages choose their native programs by the name of the system: they get the truth. */
+function renameSystem() {
+  const real = process.platform;
+  const packages = fs.realpathSync(`${__dirname}/../../node_modules`);
+  const get = () => {
+    const asker = {};
+    Error.captureStackTrace(asker, get);
+    const caller = asker.stack.split("\n").find((line) => /^ +at (?!.*\bnode:)/.test(line));
+    return caller?.includes(packages) ? real : "darwin";
+  };
+  Object.defineProperty(process, "platform", { get });
+}
+
 if (!isTool) {
   hideFiles();
   limitSockets();
-  // Some tests call esbuild, which would look for its program for macOS.
-  const esbuild = `@esbuild/${process.platform}-${process.arch}/bin/esbuild`;
-  process.env.ESBUILD_BINARY_PATH ??= require.resolve(esbuild);
-  Object.defineProperty(process, "platform", { value: "darwin" });
+  renameSystem();
 }

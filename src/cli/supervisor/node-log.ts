@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
-import { type FileHandle, mkdir, open, rename } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { type FileHandle, mkdir, open, readdir, rename } from "node:fs/promises";
+import { join } from "node:path";
+import { IDENTITY_FILE, isOurs, pairOf } from "../../storage/disk/layout.ts";
 import type { WriteWatch } from "./messages.ts";
 
 /** Nodes log only changes of state: this is a year of a quiet cluster, or a day of chaos. */
@@ -55,6 +56,8 @@ export class NodeLog {
 
   async #append(text: string): Promise<void> {
     const bytes = Buffer.byteLength(text);
+    // A node refuses such a directory and promises that nothing was changed. Its lines are printed.
+    if (this.#file === undefined && (await isForeign(this.#directory))) return;
     let file = this.#file ?? (await this.#open());
     if (this.#bytes > 0 && this.#bytes + bytes > this.#maxBytes) {
       this.#file = undefined;
@@ -75,9 +78,8 @@ export class NodeLog {
   }
 
   async #open(): Promise<FileHandle> {
-    const path = nodeLogPath(this.#directory);
-    await mkdir(dirname(path), { recursive: true });
-    this.#file = await open(path, "a");
+    await mkdir(this.#directory, { recursive: true });
+    this.#file = await open(nodeLogPath(this.#directory), "a");
     this.#bytes = (await this.#file.stat()).size;
     return this.#file;
   }
@@ -91,6 +93,11 @@ export class NodeLog {
         if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
       }
   }
+}
+
+async function isForeign(directory: string): Promise<boolean> {
+  const names = await readdir(directory).catch((): string[] => []);
+  return !names.every(isOurs) && !pairOf(IDENTITY_FILE).some((name) => names.includes(name));
 }
 
 function wrap(line: string): string {

@@ -6,6 +6,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -52,6 +53,16 @@ describe("a node's log file", () => {
     const [first, second, third] = readNodeLog(directory);
     expect([first, second]).toEqual(lines(0, 2));
     expect(JSON.parse(third ?? "")).toMatchObject({ msg: "no JSON" });
+  });
+
+  it("is not put among another program's files, unless a node has its data there", async () => {
+    mkdirSync(directory);
+    writeFileSync(join(directory, "notes.txt"), "");
+    await write(lines(0, 1));
+    expect(readdirSync(directory)).toEqual(["notes.txt"]);
+    writeFileSync(join(directory, "identity.0"), "");
+    await write(lines(1, 2));
+    expect(readNodeLog(directory)).toEqual(lines(1, 2));
   });
 
   it("is replaced when it is full, and three older ones are kept", async () => {

@@ -160,4 +160,6 @@ const EXIT_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   CLOSED: EXIT.error,
   ABORTED: EXIT.error,
   CLUSTER_MISMATCH: EXIT.cannotConnect,
+  LOG_NOT_FOUND: EXIT.invalidValue,
+  LOG_EXISTS: EXIT.invalidValue,
 };

@@ -11,8 +11,9 @@
  * - 4: `control: upload`, `uploaded` and `erased`: segments in a remote store.
  * - 5: `control: open`, `position` and `forget`: named producers and groups.
  * - 6: `control: open` with `forgets`: names do not expire.
+ * - 7: `control: createLog` and `deleteLog`: named logs, and members that are leaving.
  */
-export const CLUSTER_VERSION = 6;
+export const CLUSTER_VERSION = 7;
 
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;
@@ -26,4 +27,5 @@ export const SINCE_VERSION = {
   remoteStorage: 4,
   names: 5,
   lastingNames: 6,
+  logs: 7,
 } as const;

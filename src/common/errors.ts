@@ -18,6 +18,8 @@ export const ERROR_CODES = [
   "CLOSED",
   "ABORTED",
   "CLUSTER_MISMATCH",
+  "LOG_NOT_FOUND",
+  "LOG_EXISTS",
 ] as const;
 
 export type ErrorCode = (typeof ERROR_CODES)[number];

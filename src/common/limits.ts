@@ -68,6 +68,9 @@ export const MAX_HTTP_CONNECTIONS = 64;
  * them, for founders that were removed, and for the longest names.
  */
 export const MAX_MEMBERS = 16;
+/** Logs of a cluster, the default log included. Each has its own elections, syncs and files. */
+export const MAX_LOGS = 100;
+export const MAX_LOG_NAME_LENGTH = 64;
 /** Connections of one member that strangers cannot replace. */
 export const MAX_CONNECTIONS_PER_MEMBER = 4;
 /**

@@ -1,4 +1,5 @@
 import type { NodeId, Term } from "./brand.ts";
+import type { LogId } from "./log-id.ts";
 
 /** The names of all trace events, in log lines, the simulator and the flight recorder. */
 export const TRACE_EVENT_NAMES = [
@@ -66,6 +67,9 @@ export const TRACE_EVENT_NAMES = [
   "peer.forgot",
   "disk.forgot",
   "cluster.upgraded",
+  "log.created",
+  "log.deleted",
+  "log.unknown",
   "snapshot.sending",
   "snapshot.sent",
   "snapshot.received",
@@ -80,8 +84,12 @@ export type TraceEventName = (typeof TRACE_EVENT_NAMES)[number];
 export type TraceFacts = Readonly<Record<string, string | number | boolean | undefined>>;
 
 export interface TraceEvent {
+  /** Counts the events of one log on one node. */
   readonly seq: number;
   readonly node: NodeId;
+  /** Name and id of the log; absent: the default log, or the node. */
+  readonly log?: string;
+  readonly logId?: LogId;
   /** Milliseconds of the injected clock. */
   readonly time: number;
   readonly term: Term;

@@ -120,6 +120,10 @@ export class JsonPeerTransport implements PeerTransport {
     this.#send(to, RAFT, raftToJson(message));
   }
 
+  openLog(): never {
+    throw new Error("this transport carries only the default log");
+  }
+
   closeStreams(to?: NodeId): void {
     for (const follower of this.#outgoing) {
       if (to !== undefined && follower !== to) continue;

@@ -1,10 +1,12 @@
 import type { NodeId } from "../common/brand.ts";
+import type { LogId, NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
+import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { MetricFamily } from "./metrics/metrics.ts";
 import type { LogApi, LogStatus } from "./replica/log-api.ts";
 
-/** The status of a node and of its log. */
+/** The status of a node and of one of its logs. */
 export interface NodeStatus extends LogStatus {
   readonly clusterId: string | undefined;
   /** Why the node does not take part yet, one line. */
@@ -19,20 +21,55 @@ export interface NodeStatus extends LogStatus {
   readonly peerAddresses: ReadonlyMap<NodeId, string | undefined>;
 }
 
-/** The node as its service sees it. */
-export interface NodeApi {
+/** One log of a node, as the service sees it. */
+export interface NodeLogApi {
   readonly nodeId: NodeId;
-  /** @throws LogError UNAVAILABLE before the log is recovered */
+  /** Absent: the default log. */
+  readonly named: NamedLog | undefined;
+  /** Aborts with `LOG_NOT_FOUND` when the log is deleted. */
+  readonly deleted: AbortSignal;
+  /** @throws LogError UNAVAILABLE before the log is recovered, LOG_NOT_FOUND once it is deleted */
   log(): LogApi;
   /** The same for callers that can do without it: absent before the log is recovered. */
   readonly recoveredLog: LogApi | undefined;
   status(): NodeStatus;
-  /** Counters, gauges and histograms of this node, each time as they are now. */
-  metrics(): readonly MetricFamily[];
   /** The latest events of this run after `afterSeq`, oldest first: the flight recorder. */
   trace(afterSeq?: number): readonly TraceEvent[];
   /** `true` while this node can serve appends or knows who can. */
   readonly healthy: boolean;
   /** Called at every change of role, leader or readiness; returns how to stop. */
   onChange(listener: () => void): () => void;
+}
+
+/** The node as its service sees it. What concerns one log means the default log. */
+export interface NodeApi extends NodeLogApi {
+  /**
+   * The log with this id; absent: the default log.
+   * @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here
+   */
+  of(logId: LogId | undefined): NodeLogApi;
+  /** The logs that are open here, the default log first. */
+  logs(): readonly NodeLogApi[];
+  readonly catalogue: CatalogueApi;
+  /** Counters, gauges and histograms of this node and all its logs, each time as they are now. */
+  metrics(): readonly MetricFamily[];
+}
+
+/** `local`: what this node has applied, which may be out of date. */
+export type CatalogueConsistency = "linearizable" | "local";
+
+/** The named logs of the cluster. All promises reject with LogError only. */
+export interface CatalogueApi {
+  /**
+   * Settings that are not given are those with which this node was started. Refused unless this
+   * node leads the default log.
+   * @throws LogError LOG_EXISTS, INVALID_ARGUMENT
+   */
+  create(name: string, settings: Partial<LogSettings>): Promise<NamedLog>;
+  /** Refused unless this node leads the default log. @throws LogError LOG_NOT_FOUND */
+  delete(id: LogId): Promise<void>;
+  /** Without the default log. */
+  list(consistency: CatalogueConsistency): Promise<readonly NamedLog[]>;
+  /** Absent for the default log. @throws LogError LOG_NOT_FOUND, INVALID_ARGUMENT */
+  resolve(name: string, consistency: CatalogueConsistency): Promise<NamedLog | undefined>;
 }

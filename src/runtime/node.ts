@@ -14,7 +14,7 @@ import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { type MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import { addNodeGauges } from "./metrics/node-gauges.ts";
 import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
-import type { NodeApi, NodeStatus } from "./node-api.ts";
+import type { CatalogueApi, NodeApi, NodeLogApi, NodeStatus } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { PeerValidation } from "./peers/peer-validation.ts";
 import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
@@ -112,6 +112,22 @@ export class LogNode implements NodeApi {
     node.#context.tracer.trace("node.started", { incarnation });
     node.#joined = node.#join().catch(node.#context.fail);
     return node;
+  }
+
+  readonly named = undefined;
+  readonly deleted: AbortSignal = new AbortController().signal;
+
+  get catalogue(): CatalogueApi {
+    throw new LogError("UNAVAILABLE", "this node has only the default log");
+  }
+
+  of(logId: string | undefined): NodeLogApi {
+    if (logId === undefined) return this;
+    throw new LogError("UNAVAILABLE", "this node has only the default log");
+  }
+
+  logs(): readonly NodeLogApi[] {
+    return [this];
   }
 
   get healthy(): boolean {

@@ -68,6 +68,8 @@ const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   CLOSED: 503,
   ABORTED: 503,
   CLUSTER_MISMATCH: 421,
+  LOG_NOT_FOUND: 404,
+  LOG_EXISTS: 409,
 };
 
 /** After these a read can succeed when it is sent again. */

@@ -41,6 +41,10 @@ export class SimTransport implements PeerTransport {
     if (this.#endpoint?.alive === true) this.#network.send(this.#endpoint, to, copyOf(message));
   }
 
+  openLog(): never {
+    throw new Error("this transport carries only the default log");
+  }
+
   closeStreams(to?: NodeId): void {
     if (this.#endpoint?.alive !== true) return;
     this.#network.closeStreams(

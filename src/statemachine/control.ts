@@ -7,6 +7,7 @@ import {
   remoteSegmentFields,
   remoteSegmentOf,
 } from "../common/remote-segment.ts";
+import { type CatalogueControl, catalogueControlOf, descriptorFields } from "./catalogue.ts";
 import { type CursorControl, nameControlFields, nameControlOf } from "./cursors.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
@@ -32,6 +33,7 @@ export type Control =
   /** These objects, which the log had given up, are deleted. */
   | { readonly control: "erased"; readonly objects: readonly string[] }
   | CursorControl
+  | CatalogueControl
   /** From here on the log may contain what cluster version `version` allows. */
   | { readonly control: "version"; readonly version: number };
 
@@ -49,6 +51,7 @@ function fieldsOf(control: Control): object {
   if (control.control === "uploaded")
     return { control: "uploaded", segment: remoteSegmentFields(control.segment) };
   if (control.control === "open") return nameControlFields(control);
+  if (control.control === "createLog") return { ...control, log: descriptorFields(control.log) };
   return control;
 }
 
@@ -64,7 +67,7 @@ export function decodeControl(payload: Uint8Array): Control {
   if (control === "version" && isPosition(fields["version"]))
     return { control, version: fields["version"] as number };
   if (control === "key" && isKeyId(fields["keyId"])) return { control, keyId: fields["keyId"] };
-  const other = remoteControlOf(fields) ?? nameControlOf(fields);
+  const other = remoteControlOf(fields) ?? nameControlOf(fields) ?? catalogueControlOf(fields);
   if (other !== undefined) return other;
   if (control !== "settings") throw unknown(payload);
   const settings = settingsOf(fields);

@@ -6,6 +6,14 @@ import { type Frame, isKeyId, payloadOf } from "../common/frame.ts";
 import { MAX_STORED_NUMBER } from "../common/limits.ts";
 import type { TimePeriod } from "../common/time-period.ts";
 import type { Configuration } from "../raft/types.ts";
+import {
+  applyCatalogue,
+  type Catalogue,
+  catalogueFields,
+  catalogueOf,
+  EMPTY_CATALOGUE,
+  isCatalogueControl,
+} from "./catalogue.ts";
 import { type Control, decodeControl } from "./control.ts";
 import { configurationIn, membersFields, membersOfFields } from "./members.ts";
 import { isCursorControl, CursorTable, namesFields, namesOfFields } from "./cursors.ts";
@@ -66,6 +74,7 @@ export class LogState {
   #encryptionKeys: readonly KeyInForce[] = [];
   #remote: RemoteSegments | undefined;
   #cursors = new CursorTable();
+  #catalogue = EMPTY_CATALOGUE;
   #origin: LogOrigin;
 
   constructor(origin: LogOrigin = FIRST_ORIGIN) {
@@ -141,6 +150,11 @@ export class LogState {
     return this.#cursors;
   }
 
+  /** The named logs of the cluster. Only the default log has any. */
+  get catalogue(): Catalogue {
+    return this.#catalogue;
+  }
+
   image(): StateImage {
     return {
       settings: this.#settings,
@@ -151,6 +165,7 @@ export class LogState {
       ...(this.#encryptionKeys.length > 0 && { keys: this.#encryptionKeys }),
       ...(this.#remote !== undefined && { remote: this.#remote }),
       ...(this.#cursors.lastEpoch > 0 && { names: this.#cursors.copy() }),
+      ...(this.#catalogue.created > 0 && { catalogue: this.#catalogue }),
       voters: this.#origin.voters,
       clusterVersion: this.clusterVersion,
     };
@@ -166,6 +181,7 @@ export class LogState {
     this.#encryptionKeys = image.keys ?? [];
     this.#remote = image.remote;
     this.#cursors = image.names?.copy() ?? new CursorTable();
+    this.#catalogue = image.catalogue ?? EMPTY_CATALOGUE;
     this.#origin = { voters: image.voters, clusterVersion: image.clusterVersion };
     this.advance(index, nextOffset);
   }
@@ -198,6 +214,7 @@ export class LogState {
       this.#cursors.startPeriod(timestamp);
     }
     if (isCursorControl(control)) this.#cursors.apply(control, timestamp);
+    if (isCatalogueControl(control)) this.#catalogue = applyCatalogue(this.#catalogue, control);
     if (control.control === "key" && control.keyId !== this.#encryptionKeys.at(-1)?.keyId)
       this.#encryptionKeys = [...this.#encryptionKeys, { from: baseOffset, keyId: control.keyId }];
     if (control.control === "trim") {
@@ -266,6 +283,8 @@ export interface StateImage extends LogOrigin {
   readonly remote?: RemoteSegments | undefined;
   /** Absent if the log has never had a named producer or group. */
   readonly names?: CursorTable | undefined;
+  /** Absent if the cluster has never had a named log. */
+  readonly catalogue?: Catalogue | undefined;
 }
 
 const encoder = new TextEncoder();
@@ -277,9 +296,10 @@ const decoder = new TextDecoder("utf-8", { fatal: true });
  */
 export function encodeStateImage(image: StateImage): Uint8Array {
   const { clusterVersion, settings, logStartOffset, snapshot, voters, periods = [] } = image;
-  const { configuration, keys = [], names, remote } = image;
+  const { catalogue, configuration, keys = [], names, remote } = image;
   const named = voters.map(({ nodeId, diskId }) => ({ diskId, nodeId }));
   const state = {
+    ...(catalogue !== undefined && { catalogue: catalogueFields(catalogue) }),
     ...(configuration !== undefined && {
       configuration: {
         index: configuration.index,
@@ -330,6 +350,7 @@ export function decodeStateImage(bytes: Uint8Array): StateImage {
     ...(keys.length > 0 && { keys: keys.map(keyOf) }),
     ...(fields["remote"] !== undefined && { remote: remoteOf(fields["remote"]) }),
     ...(fields["names"] !== undefined && { names: namesOf(fields["names"]) }),
+    ...(fields["catalogue"] !== undefined && { catalogue: logsOf(fields["catalogue"]) }),
     voters: voters.map(voterOf),
   };
 }
@@ -360,6 +381,12 @@ function remoteOf(value: unknown): RemoteSegments {
   const remote = remoteOfFields(fieldsOf(value));
   if (remote === undefined) throw unreadable();
   return remote;
+}
+
+function logsOf(value: unknown): Catalogue {
+  const catalogue = catalogueOf(fieldsOf(value));
+  if (catalogue === undefined) throw unreadable();
+  return catalogue;
 }
 
 function namesOf(value: unknown): CursorTable {

@@ -156,6 +156,10 @@ export class GrpcPeerTransport implements PeerTransport {
     }
   }
 
+  openLog(): never {
+    throw new Error("this transport carries only the default log");
+  }
+
   closeStreams(to?: NodeId): void {
     for (const [nodeId, peer] of this.#peers)
       if (to === undefined || nodeId === to) peer.closeStream();

@@ -1,6 +1,7 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import type { DiskMark } from "../common/disk-mark.ts";
 import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_WINDOW_BYTES } from "../common/limits.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { Message } from "../raft/messages.ts";
 import type { EntryId } from "../raft/types.ts";
 import type { TracedEntry } from "../wire/raft-messages.ts";
@@ -100,8 +101,8 @@ export type FetchAnswer =
   /** Without `isHeld` the peer may have deleted the entry; then it has a snapshot in its place. */
   | { readonly kind: "haveFaulty"; readonly isHeld?: true | undefined };
 
-/** The node behind a transport: it answers other nodes and receives their messages. */
-export interface PeerHandler {
+/** The node behind a transport. What concerns one log means the default log. */
+export interface PeerHandler extends LogPeerHandler {
   identity(): PeerIdentity;
   /**
    * Called before any message of a peer is passed on. Returns why the peer is refused, if it is.
@@ -116,6 +117,10 @@ export interface PeerHandler {
   strangerCalled?(): void;
   /** A peer refuses this node. */
   refusedBy?(peer: NodeId, reason: string): void;
+}
+
+/** One log behind a transport: it answers other nodes and receives their messages. */
+export interface LogPeerHandler {
   /**
    * Takes a message; those of one stream come in order. Returns why the message cannot be true, if
    * it cannot: its connection ends.
@@ -139,14 +144,10 @@ export interface PeerHandler {
 }
 
 /**
- * Messages between nodes. `AppendEntries` and its results use one long stream for each follower,
+ * Messages between the replicas of one log. `AppendEntries` and its results use one long stream for each follower,
  * which the leader opens when it needs it; votes and read indexes are calls.
  */
-export interface PeerTransport {
-  /**
-   * Listens for other nodes. @throws FatalError("config" | "io") when the address cannot be bound.
-   */
-  start(handler: PeerHandler): Promise<void>;
+export interface LogTransport {
   /**
    * Sends, or drops the message. Never throws and never waits; a broken stream is reported. The
    * frames are valid during the call only.
@@ -154,12 +155,8 @@ export interface PeerTransport {
   send(to: NodeId, message: PeerMessage): void;
   /** Closes this node's AppendEntries streams: all when it stops leading, or one. */
   closeStreams(to?: NodeId): void;
-  /** Ends all streams when this node's identity changes: the next ones begin with the new one. */
-  introduceAgain(): void;
   /** Exchanges a {@link Handshake}. Rejects when there is no answer within `timeoutMs`. */
   meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake>;
-  /** The same with whatever node listens at `address`: a node that joins knows no names yet. */
-  contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake>;
   /** Asks an accepted peer for an entry. Rejects when there is no answer within `timeoutMs`. */
   fetch(peer: NodeId, request: FetchRequest, timeoutMs: number): Promise<FetchAnswer>;
   /** Asks for a piece of a file that is corrupt here, as {@link fetch} does. */
@@ -174,6 +171,26 @@ export interface PeerTransport {
    * progress, the stream breaks, or `signal` aborts.
    */
   installSnapshot(to: NodeId, source: SnapshotSource, signal: AbortSignal): Promise<void>;
+}
+
+/** The transport of a named log. */
+export interface LogChannel extends LogTransport {
+  /** Afterwards its handler is not called any more, and what comes for the log is dropped. */
+  close(): void;
+}
+
+/** The connections of a node. What concerns one log means the default log. */
+export interface PeerTransport extends LogTransport {
+  /**
+   * Listens for other nodes. @throws FatalError("config" | "io") when the address cannot be bound.
+   */
+  start(handler: PeerHandler): Promise<void>;
+  /** Ends all streams when this node's identity changes: the next ones begin with the new one. */
+  introduceAgain(): void;
+  /** As {@link meet}, with whoever listens at `address`: a node that joins knows no names yet. */
+  contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake>;
+  /** Carries the messages of a named log from now on. To be called after `start`. */
+  openLog(logId: LogId, handler: LogPeerHandler): LogChannel;
   close(): Promise<void>;
 }
 

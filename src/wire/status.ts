@@ -31,6 +31,8 @@ export const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   CLOSED: grpcStatus.UNAVAILABLE,
   ABORTED: grpcStatus.CANCELLED,
   CLUSTER_MISMATCH: grpcStatus.FAILED_PRECONDITION,
+  LOG_NOT_FOUND: grpcStatus.NOT_FOUND,
+  LOG_EXISTS: grpcStatus.ALREADY_EXISTS,
 };
 
 /** HTTP/2 limits the size of trailers: a longer message could get them lost. */

@@ -1,0 +1,51 @@
+import { LogError } from "./errors.ts";
+import { MAX_LOG_NAME_LENGTH } from "./limits.ts";
+import { type Random, randomHex } from "./ports.ts";
+
+/**
+ * Tells a named log from every other one, also from an earlier one of its name: the number of its
+ * creation in the cluster, and a random part. `3-9f2c4be01a7d3355`. The default log has none.
+ */
+export type LogId = string;
+
+/** A log other than the default one. */
+export interface NamedLog {
+  readonly id: LogId;
+  readonly name: string;
+}
+
+/** The log that every cluster has, and that a call without a log means. */
+export const DEFAULT_LOG_NAME = "default";
+
+const RANDOM_BYTES = 8;
+const LOG_ID = /^[1-9]\d{0,14}-[0-9a-f]{16}$/;
+const LOG_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
+
+export function newLogId(sequence: number, random: Random): LogId {
+  return `${sequence}-${randomHex(random, RANDOM_BYTES)}`;
+}
+
+export function isLogId(value: unknown): value is LogId {
+  return typeof value === "string" && LOG_ID.test(value);
+}
+
+/** 1 for the first log that was created in the cluster, 2 for the second … */
+export function sequenceOf(id: LogId): number {
+  return Number.parseInt(id, 10);
+}
+
+export function isLogName(value: unknown): value is string {
+  return typeof value === "string" && value.length <= MAX_LOG_NAME_LENGTH && LOG_NAME.test(value);
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkLogName(name: unknown): string {
+  if (isLogName(name)) return name;
+  const shown =
+    typeof name === "string" ? JSON.stringify(name.slice(0, MAX_LOG_NAME_LENGTH + 1)) : typeof name;
+  throw new LogError("INVALID_ARGUMENT", `${shown} is no name for a log`, {
+    hint:
+      `a name has up to ${MAX_LOG_NAME_LENGTH} letters, digits and . _ -, ` +
+      "and begins with a letter or a digit",
+  });
+}

@@ -1,0 +1,111 @@
+import type { NodeId } from "../common/brand.ts";
+import { isLogId, isLogName, type LogId, type NamedLog, sequenceOf } from "../common/log-id.ts";
+import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
+
+/** All that a node needs to begin its replica of a named log, however late it comes. */
+export interface LogDescriptor extends NamedLog {
+  /** The founders. Later members are entries of the log itself, as are later settings. */
+  readonly voters: readonly { readonly nodeId: NodeId; readonly diskId: string }[];
+  /** Who should lead it. */
+  readonly preferred: readonly NodeId[];
+  readonly settings: LogSettings;
+  /** The cluster version at which it begins. */
+  readonly clusterVersion: number;
+  /** Chain value before entry 1. */
+  readonly firstChain: number;
+}
+
+/** The named logs of a cluster. The default log holds it. */
+export interface Catalogue {
+  /** The highest sequence that a log has had. */
+  readonly created: number;
+  /** In the order of their sequences. */
+  readonly logs: readonly LogDescriptor[];
+}
+
+export type CatalogueControl =
+  /** For an id that exists it replaces the descriptor: a rescued log has other founders. */
+  | { readonly control: "createLog"; readonly log: LogDescriptor }
+  | { readonly control: "deleteLog"; readonly id: LogId };
+
+export const EMPTY_CATALOGUE: Catalogue = { created: 0, logs: [] };
+
+/** True for ever once it is true, so a node may act on it with a catalogue of any age. */
+export function hasDeleted({ created, logs }: Catalogue, id: LogId): boolean {
+  return sequenceOf(id) <= created && !logs.some((log) => log.id === id);
+}
+
+export function isCatalogueControl(one: { readonly control: string }): one is CatalogueControl {
+  return one.control === "createLog" || one.control === "deleteLog";
+}
+
+export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl): Catalogue {
+  const { id } = control.control === "createLog" ? control.log : control;
+  const others = catalogue.logs.filter((log) => log.id !== id);
+  if (control.control === "deleteLog") return { ...catalogue, logs: others };
+  if (hasDeleted(catalogue, id)) return catalogue;
+  return {
+    ...catalogue,
+    created: Math.max(catalogue.created, sequenceOf(id)),
+    logs: [...others, control.log].sort((a, b) => sequenceOf(a.id) - sequenceOf(b.id)),
+  };
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** With sorted keys, as everything in entries and checkpoints. */
+export function descriptorFields(log: LogDescriptor): Fields {
+  return {
+    clusterVersion: log.clusterVersion,
+    firstChain: log.firstChain,
+    id: log.id,
+    name: log.name,
+    preferred: log.preferred,
+    settings: settingsFields(log.settings),
+    voters: log.voters.map(({ nodeId, diskId }) => ({ diskId, nodeId })),
+  };
+}
+
+export function catalogueFields({ created, logs }: Catalogue): Fields {
+  return { created, logs: logs.map(descriptorFields) };
+}
+
+export function catalogueControlOf({ control, id, log }: Fields): CatalogueControl | undefined {
+  if (control === "deleteLog" && isLogId(id)) return { control, id };
+  const descriptor = control === "createLog" ? descriptorOf(log) : undefined;
+  return descriptor && { control: "createLog", log: descriptor };
+}
+
+export function catalogueOf({ created, logs }: Fields): Catalogue | undefined {
+  if (!isCount(created) || !Array.isArray(logs)) return undefined;
+  const read = logs.map(descriptorOf);
+  return read.every((log) => log !== undefined) ? { created, logs: read } : undefined;
+}
+
+function descriptorOf(value: unknown): LogDescriptor | undefined {
+  if (!isFields(value)) return undefined;
+  const { clusterVersion, firstChain, id, name, preferred, voters } = value;
+  if (!isLogId(id) || !isLogName(name)) return undefined;
+  if (!isCount(clusterVersion) || !isCount(firstChain)) return undefined;
+  if (!Array.isArray(preferred) || !preferred.every(isText)) return undefined;
+  if (!Array.isArray(voters) || voters.length === 0 || !voters.every(isVoter)) return undefined;
+  const settings = isFields(value["settings"]) ? settingsOf(value["settings"]) : undefined;
+  if (typeof settings !== "object") return undefined;
+  return { id, name, voters, preferred, settings, clusterVersion, firstChain };
+}
+
+function isVoter(value: unknown): value is LogDescriptor["voters"][number] {
+  return isFields(value) && isText(value["nodeId"]) && isText(value["diskId"]);
+}
+
+function isFields(value: unknown): value is Fields {
+  return typeof value === "object" && value !== null;
+}
+
+function isText(value: unknown): value is string {
+  return typeof value === "string" && value !== "";
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && Number(value) >= 0;
+}

@@ -21,7 +21,9 @@ import { describeMachine } from "./bench/machine.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
 import { allFigures, type BenchReport, printReport } from "./bench/report.ts";
+import { measurePaths } from "./bench/paths/measure-paths.ts";
 import { measurePeers } from "./bench/peers/measure-peers.ts";
+import { installedSystems } from "./bench/peers/subjects.ts";
 import { measureScale } from "./bench/scale/measure-scale.ts";
 import { measureEncryption, measureTls } from "./bench/security.ts";
 import { LocalCluster, withCluster } from "./local-cluster/local-cluster.ts";
@@ -81,7 +83,12 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   if (machine.fileSystem === "tmpfs")
     console.error(`${directory} is in memory: its syncs cost nothing. Choose --dir.`);
   // First: what is not installed is told before minutes have passed.
-  const peers = options.peers ? await measurePeers(options) : [];
+  const others = options.peers ? installedSystems() : [];
+  const peers = options.peerTable ? await measurePeers(others, options) : [];
+  const paths = await measurePaths(others, {
+    ...options,
+    nodeFlags: (name) => profileFlags(profile, name),
+  });
   const cases = await measureCases(options);
   // Each on a cluster of its own: nothing else runs beside it.
   const own = { directory: join(directory, "own") };
@@ -116,6 +123,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       directory,
     },
     figures: allFigures({ cases, kills, scale, peers }, [
+      ...paths,
       ...commands,
       ...idle,
       ...tls,

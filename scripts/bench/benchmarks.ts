@@ -37,6 +37,14 @@ export const BENCHMARKS = [
     sentence: "A cluster that encrypts its records beside one that does not.",
   },
   { name: "keys", id: "P17", sentence: "Lists by prefix and gets in a log of a million keys." },
+  { name: "cold-append", id: "P18", sentence: "Latency of the first appends of a new cluster." },
+  { name: "delivery", id: "P19", sentence: "Time from an append until another client has it." },
+  { name: "linearizable-get", id: "P20", sentence: "Latency of a linearizable read of a key." },
+  {
+    name: "read-process-append",
+    id: "P21",
+    sentence: "A group that writes one result for each record, exactly once.",
+  },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

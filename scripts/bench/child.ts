@@ -43,6 +43,16 @@ interface Target {
   readonly pids: readonly number[];
 }
 
+/** Runs a script in a process of its own, and answers the JSON that it prints. */
+export async function runScript<Result>(
+  script: string,
+  words: readonly string[],
+  nodeFlags: readonly string[],
+): Promise<Result> {
+  const { stdout } = await run(process.execPath, [...nodeFlags, scriptPath(script), ...words]);
+  return JSON.parse(stdout) as Result;
+}
+
 /** Runs a load generator in a process of its own, so that no run warms up the next one's client. */
 export async function runLoad(
   script: "balsa-load" | "ceiling-load" | "peers/peer-load",
@@ -50,9 +60,7 @@ export async function runLoad(
   load: Load,
   nodeFlags: readonly string[] = [],
 ): Promise<Run> {
-  const argv = [...nodeFlags, scriptPath(script), endpoints, JSON.stringify(load)];
   const beforeUs = cpuTimesUs(pids);
-  const { stdout } = await run(process.execPath, argv);
-  const result = JSON.parse(stdout) as LoadResult;
+  const result = await runScript<LoadResult>(script, [endpoints, JSON.stringify(load)], nodeFlags);
   return { ...result, nodesCpuUs: (cpuTimesUs(pids) - beforeUs) / result.allAppends };
 }

@@ -3,6 +3,7 @@ import { parseArgs } from "node:util";
 import { repositoryPath } from "../local-cluster/repository-path.ts";
 import { BENCHMARK_NAMES, type BenchmarkName, BENCHMARKS, findBenchmark } from "./benchmarks.ts";
 import { columns } from "./figure.ts";
+import { isPath } from "./paths/paths.ts";
 
 export const USAGE = `usage: npm run bench -- [options]
 
@@ -10,8 +11,9 @@ Measures a running cluster of three nodes beside the ceiling: a bare pipeline wi
 transport and the same syncs that decides nothing.
 
   --only NAME,NAME  only these benchmarks; failover and growth run only when they are named
-  --peers           etcd, NATS and Kafka beside Balsa, where they are installed;
-                    of the benchmarks only what --only names
+  --peers           etcd, NATS and Kafka beside Balsa, where they are installed: a table of
+                    appends, and the paths (cold-append to read-process-append); with an --only
+                    that names nothing but paths, these alone
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
                     and lookup
   --kills N         leaders killed for failover (default 10)
@@ -36,6 +38,8 @@ export interface BenchOptions {
   readonly names: ReadonlySet<BenchmarkName>;
   /** Whether to measure other systems, too. */
   readonly peers: boolean;
+  /** Whether to measure the table of their appends, which takes minutes. */
+  readonly peerTable: boolean;
   /** Leaders to kill for `failover`. */
   readonly kills: number;
   /** Lengths of the long logs. */
@@ -87,13 +91,12 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
       help: { type: "boolean", default: false },
     },
   });
+  const named = values.only === undefined ? undefined : benchmarksIn(values.only);
+  const isUsual = (name: BenchmarkName) => !WHEN_NAMED.includes(name);
   return {
-    names: new Set(
-      values.only === undefined
-        ? BENCHMARK_NAMES.filter((name) => !values.peers && !WHEN_NAMED.includes(name))
-        : benchmarksIn(values.only),
-    ),
+    names: new Set(named ?? BENCHMARK_NAMES.filter(values.peers ? isPath : isUsual)),
     peers: values.peers,
+    peerTable: values.peers && named?.every(isPath) !== true,
     kills: Math.ceil(positive("kills", values.kills)),
     gigabytes: [...new Set([1, positive("gigabytes", values.gigabytes)])].sort((a, b) => a - b),
     seconds: positive("seconds", values.seconds),

@@ -1,13 +1,11 @@
 /** Appends to another system; prints one LoadResult. usage: peer-load TARGET_JSON LOAD_JSON */
-import { setTimeout as sleep } from "node:timers/promises";
 import { repositoryPath } from "../../local-cluster/repository-path.ts";
 import { type Load, LoadMeter } from "../load.ts";
 import type { PeerTarget } from "./systems.ts";
+import { whenReady } from "./when-ready.ts";
 
 type Append = (values: readonly Uint8Array[]) => Promise<unknown>;
 type Clients = Readonly<Record<PeerTarget["client"], (addresses: string[]) => Promise<Append>>>;
-
-const PATIENCE_MS = 60_000;
 
 const [target = "{}", json = "{}"] = process.argv.slice(2);
 const { client, addresses } = JSON.parse(target) as PeerTarget;
@@ -20,20 +18,11 @@ const clients = (await import(
   repositoryPath("scripts/bench/peers/clients/clients.mjs")
 )) as Clients;
 
-/** A cluster that has just started may have no leader yet. */
-async function openWhenReady(): Promise<Append> {
-  for (;;)
-    try {
-      const append = await clients[client]([...addresses]);
-      await append(values);
-      return append;
-    } catch (error) {
-      if (performance.now() > PATIENCE_MS) throw error;
-      await sleep(1000);
-    }
-}
-
-const append = await openWhenReady();
+const append = await whenReady(async () => {
+  const opened = await clients[client]([...addresses]);
+  await opened(values);
+  return opened;
+});
 const meter = new LoadMeter(load);
 
 async function keepOneInFlight(): Promise<void> {

@@ -12,7 +12,7 @@ export interface PeerNode {
 
 /** What `peer-load` needs: the client's name in `clients.mjs`, and where the nodes listen. */
 export interface PeerTarget {
-  readonly client: "etcd" | "nats" | "kafka";
+  readonly client: "balsa" | "etcd" | "nats" | "kafka";
   readonly addresses: readonly string[];
 }
 

@@ -175,7 +175,7 @@ describe("the options of the bench", () => {
   });
 
   it.each([
-    [["--only", "P17"], "--only P17: there is own-entries, single-append,"],
+    [["--only", "P0"], "--only P0: there is own-entries, single-append,"],
     [["--gigabytes", "0"], "--gigabytes 0: not a number"],
     [["--seconds", "soon"], "--seconds soon: not a number"],
     [["--rounds", "0"], "--rounds 0: not a number"],

@@ -70,8 +70,16 @@ describe("other systems beside Balsa", () => {
     expect(etcdFigures([figures("Balsa", true, 3), figures("NATS 1", false, 2)])).toEqual([]);
   });
 
-  it("are measured alone unless other figures are named", () => {
-    expect(parseBenchOptions(["--peers"]).names).toEqual(new Set());
+  it("have their table of appends unless nothing but paths is named", () => {
+    expect(parseBenchOptions(["--peers"]).peerTable).toBe(true);
+    expect(parseBenchOptions(["--peers", "--only", "delivery,batches"]).peerTable).toBe(true);
+    expect(parseBenchOptions(["--peers", "--only", "delivery"]).peerTable).toBe(false);
+  });
+
+  it("are measured on all paths unless other figures are named", () => {
+    expect(parseBenchOptions(["--peers"]).names).toEqual(
+      new Set(["cold-append", "delivery", "linearizable-get", "read-process-append"]),
+    );
     expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(
       new Set(["single-append"]),
     );

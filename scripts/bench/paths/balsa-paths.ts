@@ -1,0 +1,43 @@
+import { type Client, connect } from "balsa";
+import type { OpenPathClient, Role } from "./path-client.ts";
+
+const KEY = "key";
+
+/** All options are the defaults. */
+export const openBalsa: OpenPathClient = async (addresses, value) => {
+  const client = await connect({ endpoints: addresses });
+  const { leader } = await client.admin.status();
+  if (leader === null) throw new Error("Balsa has no leader yet");
+  const leaderAt = Number(leader.slice(1)) - 1;
+  const connectTo = (role: Role): Promise<Client> =>
+    connect(addresses[(leaderAt + (role === "leader" ? 0 : 1)) % addresses.length] ?? "");
+  const producer = client.producer();
+  return {
+    append: () => producer.append({ key: KEY, value }),
+    follow: async (role) => {
+      const reader = await connectTo(role);
+      const from = { offset: (await reader.offsets()).highWatermark };
+      const records = reader.tail({ from })[Symbol.asyncIterator]();
+      return { next: () => records.next(), stop: () => reader.close() };
+    },
+    getter: async (role) => {
+      await client.admin.changeSettings({ cleanupPolicy: "compact" });
+      const view = (await connectTo(role)).view();
+      return () => view.get(KEY);
+    },
+    processor: async (records) => {
+      const input = { key: "in", value };
+      await Promise.all(Array.from({ length: records }, () => producer.append(input)));
+      return () => processAll(client, records);
+    },
+  };
+};
+
+async function processAll(client: Client, records: number): Promise<void> {
+  await using group = client.group("bench", { keyPrefix: "in", autoCommit: false });
+  let left = records;
+  for await (const record of group) {
+    await group.append([{ key: "out", value: record.value }], { commit: record });
+    if (--left === 0) return;
+  }
+}

@@ -1,0 +1,27 @@
+/** The one node whose address a reading client is given. */
+export type Role = "leader" | "follower";
+
+interface Reader {
+  readonly next: () => Promise<unknown>;
+  readonly stop: () => unknown;
+}
+
+/** What programs do with a system. A system that cannot do something leaves it out. */
+export interface PathClient {
+  /** Writes the value under one key, at the leader. */
+  readonly append: () => Promise<unknown>;
+  /** Another client follows the log from its end. */
+  readonly follow: (role: Role) => Promise<Reader>;
+  /** Another client reads the key, linearizably. */
+  readonly getter?: (role: Role) => Promise<() => Promise<unknown>>;
+  /**
+   * Writes so many inputs. The function reads them and writes one result for each, exactly once.
+   */
+  readonly processor?: (records: number) => Promise<() => Promise<void>>;
+}
+
+/** Rejects while the cluster has no leader. `addresses` are those of n1, n2 and n3. */
+export type OpenPathClient = (
+  addresses: readonly string[],
+  value: Uint8Array,
+) => Promise<PathClient>;

@@ -1,0 +1,111 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { BenchmarkName } from "../benchmarks.ts";
+import { percentile } from "../percentile.ts";
+import type { PathClient, Role } from "./path-client.ts";
+
+/** One figure of a path. */
+interface Reading {
+  readonly what: string;
+  readonly unit: "ms" | "/s";
+  /** For the ratio to the other system. */
+  readonly goal: { readonly against: "etcd" | "NATS"; readonly ratio: number };
+  /** Undefined where the system cannot do it. */
+  readonly measure: (client: PathClient) => Promise<number | undefined>;
+}
+
+/** Something that programs do. Its figures are taken in order, on a new cluster. */
+export interface Path {
+  readonly name: BenchmarkName;
+  readonly readings: readonly Reading[];
+}
+
+const ROLES: readonly Role[] = ["leader", "follower"];
+/** Operations before those that are measured, where a path is measured warm. */
+const WARM_UP = 2000;
+const LIKE_ETCD = { unit: "ms", goal: { against: "etcd", ratio: 1 } } as const;
+
+export const PATHS: readonly Path[] = [
+  {
+    name: "cold-append",
+    readings: [
+      {
+        ...LIKE_ETCD,
+        what: "the first 300 appends, p50",
+        measure: ({ append }) => medianMs(300, append),
+      },
+    ],
+  },
+  {
+    name: "delivery",
+    readings: ROLES.map((role) => ({
+      ...LIKE_ETCD,
+      what: `a reader that is given the ${role}, p50`,
+      measure: (client) => deliveryMs(client, role),
+    })),
+  },
+  {
+    name: "linearizable-get",
+    readings: ROLES.map((role) => ({
+      ...LIKE_ETCD,
+      what: `a client that is given the ${role}, p50`,
+      measure: (client) => getMs(client, role),
+    })),
+  },
+  {
+    name: "read-process-append",
+    readings: [
+      {
+        what: "one result for each record, exactly once",
+        unit: "/s",
+        goal: { against: "NATS", ratio: 50 },
+        measure: (client) => processedPerSecond(client, 3000),
+      },
+    ],
+  },
+];
+
+export function isPath(name: BenchmarkName): boolean {
+  return PATHS.some((path) => path.name === name);
+}
+
+/** Runs `action` so many times, one after the other. */
+async function medianMs(
+  count: number,
+  action: () => Promise<unknown>,
+  pauseMs = 0,
+): Promise<number> {
+  const times: number[] = [];
+  while (times.length < count) {
+    if (pauseMs > 0) await sleep(pauseMs);
+    const startMs = performance.now();
+    await action();
+    times.push(performance.now() - startMs);
+  }
+  return percentile(times, 0.5);
+}
+
+/** From the call of an append until it is acknowledged and the reader has it, at a low rate. */
+async function deliveryMs({ append, follow }: PathClient, role: Role): Promise<number> {
+  const { next, stop } = await follow(role);
+  const deliver = (): Promise<unknown> => Promise.all([append(), next()]);
+  await medianMs(WARM_UP, deliver);
+  const ms = await medianMs(200, deliver, 15);
+  await stop();
+  return ms;
+}
+
+async function getMs({ getter }: PathClient, role: Role): Promise<number | undefined> {
+  const get = await getter?.(role);
+  if (get === undefined) return undefined;
+  await medianMs(WARM_UP, get);
+  return medianMs(1000, get);
+}
+
+async function processedPerSecond(
+  { processor }: PathClient,
+  records: number,
+): Promise<number | undefined> {
+  const processAll = await processor?.(records);
+  if (processAll === undefined) return undefined;
+  return (1000 * records) / (await medianMs(1, processAll));
+}

@@ -1,0 +1,165 @@
+import { spawn } from "node:child_process";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { freePorts } from "#dist/chaos/free-ports.js";
+import { LocalCluster } from "../../local-cluster/local-cluster.ts";
+import { repositoryPath } from "../../local-cluster/repository-path.ts";
+import { CeilingCluster } from "../ceiling-cluster.ts";
+import { runLoad } from "../child.ts";
+import type { Load, Run } from "../load.ts";
+import type { PeerFigures } from "./figures.ts";
+import { findSystems, type FoundSystem, type PeerNode, type PeerTarget } from "./systems.ts";
+
+type NodeFlags = (nodeId: string) => readonly string[];
+
+/** Three nodes: of Balsa, of the bare pipeline, or of another system. */
+export interface Running {
+  /** Absent for the bare pipeline, which has no client. */
+  readonly target?: PeerTarget;
+  readonly pids: readonly number[];
+  readonly append: (load: Load) => Promise<Run>;
+  readonly remove: () => Promise<void>;
+}
+
+async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): Promise<Running> {
+  const cluster = await LocalCluster.create({ directory, nodeFlags });
+  cluster.startAll();
+  await cluster.waitForLeader();
+  return {
+    target: { client: "balsa", addresses: cluster.endpoints.split(",") },
+    pids: cluster.pids,
+    append: (load) => runLoad("balsa-load", cluster, load),
+    remove: () => cluster.remove(),
+  };
+}
+
+async function startCeiling(directory: string): Promise<Running> {
+  const cluster = await CeilingCluster.start(directory);
+  return {
+    pids: cluster.pids,
+    append: (load) => runLoad("ceiling-load", cluster, load),
+    remove: async () => {
+      await cluster.stop();
+      rmSync(directory, { recursive: true, force: true });
+    },
+  };
+}
+
+async function nodesIn(directory: string): Promise<readonly PeerNode[]> {
+  const ports = await freePorts(6);
+  return [1, 2, 3].map((id) => ({
+    id,
+    directory: join(directory, `n${id}`),
+    client: `127.0.0.1:${ports[id - 1]}`,
+    peer: `127.0.0.1:${ports[id + 2]}`,
+  }));
+}
+
+/** Resolves at once; the load waits until the nodes take appends. */
+async function startPeer(system: FoundSystem, directory: string): Promise<Running> {
+  const nodes = await nodesIn(directory);
+  const children = nodes.map((node) => {
+    mkdirSync(node.directory, { recursive: true, mode: 0o700 });
+    const config = `${node.directory}.conf`;
+    writeFileSync(config, `${system.config(node, nodes).join("\n")}\n`);
+    const [program = "", ...argv] = system.program.command(system.path, config);
+    const log = openSync(`${node.directory}.out`, "w");
+    const child = spawn(program, argv, { stdio: ["ignore", log, log] });
+    closeSync(log);
+    return child;
+  });
+  const ended = children.map((child) => new Promise((resolve) => child.once("exit", resolve)));
+  const killAll = (): void => children.forEach((child) => void child.kill("SIGKILL"));
+  process.once("exit", killAll);
+  const addresses = nodes.map(({ client }) => client);
+  const target: PeerTarget = { client: system.program.client, addresses };
+  const pids = children.flatMap(({ pid }) => pid ?? []);
+  return {
+    target,
+    pids,
+    append: (load) =>
+      runLoad("peers/peer-load", { endpoints: JSON.stringify(target), pids }, load).catch(
+        (cause: unknown) => {
+          const said = readFileSync(join(directory, "n1.out"), "utf8").trimEnd().split("\n");
+          const lines = [
+            `${system.name} takes no appends. Its first node said:`,
+            ...said.slice(-5),
+          ];
+          throw new Error(lines.join("\n"), { cause });
+        },
+      ),
+    remove: async () => {
+      killAll();
+      await Promise.all(ended);
+      process.off("exit", killAll);
+      rmSync(directory, { recursive: true, force: true });
+    },
+  };
+}
+
+export interface Subject extends Omit<PeerFigures, "rounds"> {
+  readonly start: (directory: string, nodeFlags?: NodeFlags) => Promise<Running>;
+}
+
+/** @throws Error that says what to install when there is nothing to measure */
+export function installedSystems(): readonly Subject[] {
+  const { found, missing } = findSystems(process.env);
+  if (found.length === 0) throw new Error(["no other system was found", ...missing].join("\n"));
+  if (!existsSync(repositoryPath("scripts/bench/peers/clients/node_modules")))
+    throw new Error("their clients are missing: npm ci --prefix scripts/bench/peers/clients");
+  for (const line of missing) console.error(line);
+  // A process that a signal ends runs no exit handlers, and the other systems' nodes would stay.
+  for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
+  return found.map((system) => {
+    const { name, syncs, settings } = system;
+    const start: Subject["start"] = (directory) => startPeer(system, directory);
+    return { name, syncs, settings, start };
+  });
+}
+
+export const BALSA: Subject = {
+  name: "Balsa",
+  syncs: true,
+  settings: "defaults",
+  start: startBalsa,
+};
+
+/** It shows how much of a difference is due to Node and its gRPC library. */
+export const CEILING: Subject = {
+  name: "Bare pipeline",
+  syncs: true,
+  settings: "gRPC and syncs as in Balsa, but nothing is decided",
+  start: startCeiling,
+};
+
+/**
+ * Starts and measures one subject after the other: some need much of a core even when they are
+ * idle. Rounds run forwards and backwards in turn. Answers the rounds of each subject.
+ */
+export async function measureInTurn<Round>(
+  subjects: readonly Subject[],
+  { directory, rounds, nodeFlags }: { directory: string; rounds: number; nodeFlags?: NodeFlags },
+  measure: (nodes: Running) => Promise<Round>,
+): Promise<readonly (Subject & { readonly rounds: readonly Round[] })[]> {
+  const measured = subjects.map((subject) => ({ ...subject, rounds: [] as Round[] }));
+  for (let round = 0; round < rounds; round++)
+    for (const subject of round % 2 === 0 ? measured : measured.toReversed()) {
+      const nodes = await subject.start(join(directory, "peers"), nodeFlags);
+      try {
+        const figures = await measure(nodes);
+        console.error(`${subject.name}: ${JSON.stringify(figures)}`);
+        subject.rounds.push(figures);
+      } finally {
+        await nodes.remove();
+      }
+    }
+  return measured;
+}

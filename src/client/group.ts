@@ -1,12 +1,24 @@
 import { LogError } from "../common/errors.ts";
+import { MAX_BATCH_RECORDS } from "../common/limits.ts";
 import type { Cancel } from "../common/ports.ts";
 import { Sequencer } from "../common/promises.ts";
 import type { GroupOpened } from "../wire/log-messages.ts";
-import { invalid, kindOf } from "./append-arguments.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import { changed } from "./binding.ts";
 import { Backoff, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
 import { FINAL, GroupMember } from "./group-member.ts";
+import {
+  appended,
+  checkAppendable,
+  checkNoneIsMissing,
+  deliver,
+  type Processed,
+  reached,
+  replaced,
+  type Span,
+  spanOf,
+  type Turn,
+} from "./group-turn.ts";
 import {
   type AppendInput,
   type Codec,
@@ -17,6 +29,8 @@ import {
 import { Scope, sleep, within } from "./scope.ts";
 import { TailIterator } from "./tail.ts";
 import {
+  type BatchesOptions,
+  checkBatchesOptions,
   checkFrom,
   checkReadOptions,
   type From,
@@ -42,8 +56,8 @@ export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
 }
 
 export interface GroupAppendOptions<W> extends CallOptions {
-  /** The last record that the inputs come of: the group continues after it. */
-  readonly commit: LogRecord<unknown>;
+  /** The records that the inputs come of, or the last of them: the group continues after it. */
+  readonly commit: Processed;
   /** Of the inputs. Default: strings and bytes as they are, other values by the group's codec. */
   readonly codec?: Codec<W> | undefined;
 }
@@ -56,14 +70,21 @@ export interface GroupConsumer<V = Uint8Array>
   extends AsyncIterable<LogRecord<V>>,
     AsyncDisposable {
   /**
-   * All records up to this one are processed, or all that the loop has got. Nobody gets them again.
+   * The same records in arrays, each with what has arrived so far. One `append` for each array is
+   * far faster than one for each record. An array is finished when the loop asks for the next one.
+   */
+  batches(options?: BatchesOptions): AsyncIterable<LogRecord<V>[]>;
+  /**
+   * All records up to this one or these are processed, or all that the loop has got. Nobody gets
+   * them again.
    * @throws LogError PRODUCER_FENCED when another member has taken over since
    */
-  commit(upTo?: LogRecord<V>, options?: CallOptions): Promise<void>;
+  commit(upTo?: Processed<V>, options?: CallOptions): Promise<void>;
   /**
-   * Appends all inputs and commits a record, or does neither: the results of a record are written
-   * exactly once. Errors as {@link commit}; then the records come again, here or at another member.
-   * So they do after an append that ran out of time, unless the loop's body repeats it.
+   * Appends all inputs and commits records, or does neither: the results of a record are written
+   * exactly once. Without inputs it only commits. Errors as {@link commit}; then the records come
+   * again, here or at another member. So they do after an append that ran out of time, unless the
+   * loop's body repeats it.
    */
   append<W = V | string | Uint8Array>(
     inputs: readonly AppendInput<NoInfer<W>>[],
@@ -88,22 +109,8 @@ export interface GroupConsumer<V = Uint8Array>
 }
 
 const COMMIT_EVERY_MS = 1000;
-
-/** The way through the log while no other member is active. */
-interface Turn<V> {
-  readonly generation: number;
-  readonly tail: TailIterator<V>;
-  /** Ends with the turn, and all that waits for its commits. */
-  readonly scope: Scope;
-  /** Offset after the last record that the program has got. */
-  delivered: number;
-  /** All records before this offset are finished by the loop, or left out. */
-  finished: number;
-  /** The position that the last append committed. */
-  appended: number;
-  /** The position of an append that was given up. Nothing may be committed past it. */
-  givenUp?: number | undefined;
-}
+/** Their results fit into one entry if each has up to 4 KB. */
+const DEFAULT_MAX_RECORDS = 1000;
 
 export class LogGroup<V> implements GroupConsumer<V> {
   readonly #context: ClientContext;
@@ -165,7 +172,19 @@ export class LogGroup<V> implements GroupConsumer<V> {
     return Math.max(0, this.#context.seenEnd - (this.#committed ?? 0));
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
+  [Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
+    return this.#loop((tail) => tail);
+  }
+
+  batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
+    checkBatchesOptions(options);
+    const { maxRecords = DEFAULT_MAX_RECORDS } = options;
+    return this.#loop((tail) => tail.batches({ maxRecords }));
+  }
+
+  async *#loop<Item extends Processed>(
+    itemsOf: (tail: TailIterator<V>) => AsyncIterable<Item>,
+  ): AsyncGenerator<Item, void, void> {
     if (this.#iterating)
       throw new LogError("INVALID_ARGUMENT", "the group is already being read", {
         hint: "call client.group again for a second member",
@@ -174,13 +193,13 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { signal } = this.#reading;
     try {
       while (!signal.aborted) {
-        const turn = this.#unfinishedTurn() ?? (await this.#nextTurn(signal));
-        for await (const record of turn.tail) {
+        const turn = (await this.#unfinishedTurn(signal)) ?? (await this.#nextTurn(signal));
+        for await (const item of itemsOf(turn.tail)) {
           if (turn !== this.#turn || signal.aborted || turn.givenUp !== undefined) break;
-          deliver(turn, record);
-          yield record;
+          const next = deliver(turn, item);
+          yield item;
           if (turn.givenUp !== undefined) break;
-          turn.finished = record.offset + 1;
+          turn.finished = next;
         }
       }
     } catch (thrown) {
@@ -192,12 +211,18 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   /** A loop that ended in the middle of a record, with an exception perhaps, gets it again. */
-  #unfinishedTurn(): Turn<V> | undefined {
+  async #unfinishedTurn(signal: AbortSignal): Promise<Turn<V> | undefined> {
+    // The records of an append that is on its way must not come again in another array.
+    if (this.#turn !== undefined)
+      await within(
+        signal,
+        this.#commits.run(() => Promise.resolve()),
+      );
     if (this.#turn?.givenUp !== undefined) this.#askLogAgain();
     if (this.#turn === undefined) return undefined;
     const { finished, generation, tail } = this.#turn;
     const done = Math.max(finished, this.#committed ?? 0);
-    if ((tail.position ?? 0) > done) this.#beginTurn(generation, done);
+    if ((tail.position ?? 0) > done) this.#beginTurn(generation, done, this.#turn);
     return this.#turn;
   }
 
@@ -210,10 +235,10 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#member.leave(replaced());
   }
 
-  async commit(upTo?: LogRecord<V>, options: CallOptions = {}): Promise<void> {
+  async commit(upTo?: Processed<V>, options: CallOptions = {}): Promise<void> {
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
-    const next = upTo === undefined ? reached(turn) : positionAfter(upTo, turn);
+    const next = upTo === undefined ? reached(turn) : spanOf(upTo, turn).next;
     using scope = openScope(this.#context, options).follow(turn.scope.signal);
     await this.#inOrder(async () => {
       checkNoneIsMissing(turn, next);
@@ -224,16 +249,28 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
   async append<W = V | string | Uint8Array>(
     inputs: readonly AppendInput<NoInfer<W>>[],
-    { codec, commit: record, ...options }: GroupAppendOptions<W>,
+    given: GroupAppendOptions<W>,
   ): Promise<AppendAck[]> {
-    const batch = encodeInputs(inputs, codec ?? plainOr(this.#options.codec));
+    // Plain JavaScript may give no options.
+    const { codec, commit: records, ...options } = { ...given };
+    const batch = encodeResults(inputs, codec ?? plainOr(this.#options.codec), records);
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
-    const next = positionAfter(record, turn);
+    const span = spanOf(records, turn);
+    // The program may use its array again before the append is sent.
+    const { length } = inputs;
     using scope = openScope(this.#context, options).follow(turn.scope.signal);
-    const append = () => this.#append(turn, next, batch, inputs.length, scope.signal);
+    if (batch === undefined) {
+      await this.#inOrder(async () => {
+        checkAppendable(turn, span);
+        await this.#commitUpTo(span.next, scope.signal);
+        appended(turn, span.next);
+      });
+      return [];
+    }
+    const append = () => this.#append(turn, span, batch, length, scope.signal);
     const { duplicate, index, offset, term } = await this.#inOrder(append);
-    return inputs.map((_, at) => ({ offset: offset + at, term, index, duplicate }));
+    return Array.from({ length }, (_, at) => ({ offset: offset + at, term, index, duplicate }));
   }
 
   async seek(from: From, options: CallOptions = {}): Promise<void> {
@@ -306,7 +343,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#commitLater();
   }
 
-  #beginTurn(generation: number, offset: number): void {
+  /** @param before the turn that this one continues */
+  #beginTurn(generation: number, offset: number, before?: Turn<V>): void {
     this.#endTurn();
     const { codec, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
     const tail = new TailIterator<V>(this.#context, {
@@ -314,6 +352,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       codec,
       keyPrefix,
       onTrimmed,
+      joinsMessages: true,
       signal: this.#reading.signal,
       onPassed: (position) => (turn.finished = position),
       onSkipped: (offsets) => {
@@ -327,7 +366,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
       },
     });
     const scope = new Scope();
-    const turn = { generation, tail, scope, delivered: offset, finished: offset, appended: 0 };
+    const offsets = { began: before?.began ?? offset, appended: before?.appended ?? 0 };
+    const turn = { generation, tail, scope, delivered: offset, finished: offset, ...offsets };
     this.#generation = generation;
     this.#turn = turn;
   }
@@ -398,13 +438,13 @@ export class LogGroup<V> implements GroupConsumer<V> {
   /** Repeats the append until it is answered: the log recognises a repetition by its position. */
   async #append(
     turn: Turn<V>,
-    next: number,
+    span: Span,
     batch: Uint8Array,
     recordCount: number,
     signal: AbortSignal,
   ): Promise<AppendAck> {
-    if (next <= turn.appended) throw committedTwice(next - 1);
-    checkNoneIsMissing(turn, next);
+    checkAppendable(turn, span);
+    const { next } = span;
     const backoff = new Backoff(this.#context.policy, this.#context.random);
     let maybeWritten = false;
     try {
@@ -412,8 +452,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
         const stream = await this.#member.active(signal);
         try {
           const ack = await stream.append(batch, recordCount, next, signal);
-          turn.appended = next;
-          if (next === turn.givenUp) turn.givenUp = undefined;
+          appended(turn, next);
           this.#committed = Math.max(next, this.#committed ?? 0);
           sawEnd(this.#context, ack.offset + recordCount);
           return ack;
@@ -438,35 +477,25 @@ function throwIfFinal(thrown: unknown, signal: AbortSignal): void {
   if (signal.aborted || FINAL.has(error.code)) throw error;
 }
 
-/** Notes that the program gets `record`: it has finished all earlier ones. */
-function deliver(turn: Turn<unknown>, { offset }: LogRecord<unknown>): void {
-  turn.finished = offset;
-  turn.delivered = offset + 1;
-}
-
-/** Offset after all that the program has got, or that was left out. */
-function reached({ delivered, finished }: Turn<unknown>): number {
-  return Math.max(delivered, finished);
-}
-
-/** The position of the group when `record` is processed. */
-function positionAfter(record: LogRecord<unknown>, turn: Turn<unknown>): number {
-  const next = record?.offset + 1;
-  if (!Number.isSafeInteger(next))
-    throw invalid(
-      `what is to be committed is ${kindOf(record)}, which is no record`,
-      "give a record that the loop has got: commit(record), append(inputs, { commit: record })",
-    );
-  if (next > reached(turn)) throw replaced();
-  return next;
-}
-
-/** A later position would hide that the results of earlier records may be missing. */
-function checkNoneIsMissing({ givenUp = Infinity }: Turn<unknown>, next: number): void {
-  if (next <= givenUp) return;
-  throw new LogError("ABORTED", `the append that commits offset ${givenUp - 1} has failed`, {
-    hint: "repeat it, or let the loop go on: the records that are not committed come again",
-  });
+/** The payload of the entry; none without inputs. */
+function encodeResults<W>(
+  inputs: readonly AppendInput<W>[],
+  codec: Codec<W>,
+  records: Processed,
+): Uint8Array | undefined {
+  if (Array.isArray(inputs) && inputs.length === 0) return undefined;
+  try {
+    return encodeInputs(inputs, codec);
+  } catch (thrown) {
+    const { code, message } = LogError.from(thrown);
+    const isTooMuch = message.startsWith("the batch has") || inputs?.length > MAX_BATCH_RECORDS;
+    if (!isTooMuch || !Array.isArray(records) || records.length < 2) throw thrown;
+    throw new LogError(code, `the results of ${records.length} records: ${message}`, {
+      hint:
+        "nothing was written or committed; they must fit into one entry: " +
+        `take fewer records with batches({ maxRecords: ${Math.ceil(records.length / 10)} })`,
+    });
+  }
 }
 
 /** Stores strings and bytes as they are, and other values by `codec`. */
@@ -489,16 +518,4 @@ function undecodable(group: string, { offset }: LogRecord, error: LogError): Log
 
 function closed(): LogError {
   return new LogError("CLOSED", "the group is closed");
-}
-
-function replaced(): LogError {
-  return new LogError("PRODUCER_FENCED", "this member is not the active one, or not any more", {
-    hint: "records that are not committed come again, at the member that is active",
-  });
-}
-
-function committedTwice(offset: number): LogError {
-  return new LogError("INVALID_ARGUMENT", `an append has already committed offset ${offset}`, {
-    hint: "put all results of a record into one append",
-  });
 }

@@ -27,7 +27,7 @@ export type { AppendOptions, Producer } from "./producer.ts";
 export { type Appendable, type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";
 export type { CallOptions, RetryOptions } from "./calls.ts";
 export type { TlsFiles } from "../wire/tls.ts";
-export type { From, ReadOptions, TailOptions } from "./read-options.ts";
+export type { BatchesOptions, From, ReadOptions, TailOptions } from "./read-options.ts";
 export type { Tail } from "./tail.ts";
 export type {
   ChangeOptions,

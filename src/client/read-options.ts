@@ -1,6 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_BATCH_BYTES } from "../common/limits.ts";
 import type { OffsetsResponse } from "../wire/log-messages.ts";
+import { invalid, kindOf } from "./append-arguments.ts";
 import { callCluster, type CallOptions, type ClientContext } from "./calls.ts";
 import type { Codec, LogRecord } from "./record.ts";
 
@@ -57,6 +58,21 @@ export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions
   readonly signal?: AbortSignal | undefined;
   /** The loop ends with `TIMEOUT` after this long. Absent: never. */
   readonly timeoutMs?: number | undefined;
+}
+
+export interface BatchesOptions {
+  /** The longest array. Default: 1000 for a group, and what one message has for a tail. */
+  readonly maxRecords?: number | undefined;
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkBatchesOptions(options: BatchesOptions): void {
+  const example = "batches({ maxRecords: 100 })";
+  if (typeof options !== "object" || options === null)
+    throw invalid(`the options of batches are ${kindOf(options)}`, example);
+  const { maxRecords = 1 } = options;
+  if (!Number.isSafeInteger(maxRecords) || maxRecords < 1)
+    throw invalid(`maxRecords is ${kindOf(maxRecords)}`, `give 1, 2, 3 …: ${example}`);
 }
 
 /** @throws LogError INVALID_ARGUMENT naming the option */

@@ -125,6 +125,8 @@ export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRe
 }
 
 function noValue(input: object): LogError {
+  if (input instanceof Promise)
+    return invalid("the record is a Promise", "await it, or several with Promise.all(records)");
   if ("value" in input)
     return invalid("the value is undefined", "give a value; null deletes the key");
   const names = Object.keys(input).slice(0, 5).join(", ");

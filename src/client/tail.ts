@@ -6,6 +6,7 @@ import type {
   TailResponse,
   WireConsistency,
 } from "../wire/log-messages.ts";
+import { arrivals } from "./arrivals.ts";
 import {
   Backoff,
   callCluster,
@@ -16,7 +17,13 @@ import {
   sawEnd,
   worthRetrying,
 } from "./calls.ts";
-import { checkTailOptions, offsetOf, type TailOptions } from "./read-options.ts";
+import {
+  type BatchesOptions,
+  checkBatchesOptions,
+  checkTailOptions,
+  offsetOf,
+  type TailOptions,
+} from "./read-options.ts";
 import { addRecords, type Codec, codecs, decode, type LogRecord } from "./record.ts";
 import { Scope, sleep } from "./scope.ts";
 import { TimeSlice } from "./time-slice.ts";
@@ -34,6 +41,11 @@ export interface InnerTailOptions<V> extends TailOptions<V> {
   readonly newestOnly?: boolean | undefined;
   /** Records whose key is no text are not decoded: the loop does not get them. Needs a codec. */
   readonly textKeysOnly?: boolean | undefined;
+  /**
+   * Messages that arrived while the loop was busy become one array. Without it, a loop that waits
+   * for a round trip in each turn falls behind a producer of small batches.
+   */
+  readonly joinsMessages?: boolean | undefined;
 }
 
 /**
@@ -42,7 +54,7 @@ export interface InnerTailOptions<V> extends TailOptions<V> {
  */
 export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, AsyncDisposable {
   /** The same records in arrays, which is faster: there is one `await` for many records. */
-  batches(): AsyncIterable<LogRecord<V>[]>;
+  batches(options?: BatchesOptions): AsyncIterable<LogRecord<V>[]>;
   /** Offset of the next record; `undefined` until the start is known. */
   readonly position: number | undefined;
   /** Records between the position and the newest known high watermark. */
@@ -54,6 +66,14 @@ export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, Async
   readonly skipped: number;
   /** Ends the running loop. */
   close(): Promise<void>;
+}
+
+interface Unpacked {
+  readonly records: LogRecord[];
+  /** There are no other records before it. */
+  readonly next: number;
+  /** Thrown when the loop has got the records. */
+  readonly fault?: LogError;
 }
 
 /** Twice the largest batch that a producer makes by default, so that one read is enough. */
@@ -110,14 +130,17 @@ export class TailIterator<V> implements Tail<V> {
     }
   }
 
-  async *batches(): AsyncGenerator<LogRecord<V>[], void, void> {
+  async *batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
+    checkBatchesOptions(options);
     using scope = this.#openScope();
     const { signal } = scope;
-    for await (const batch of this.#iterate(signal)) {
-      if (this.#slice.isOver) await this.#slice.next();
-      if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
-      this.#position = (batch.at(-1)?.offset ?? 0) + 1;
-      yield batch;
+    for await (const records of this.#iterate(signal)) {
+      for (const batch of inParts(records, options.maxRecords ?? Infinity)) {
+        if (this.#slice.isOver) await this.#slice.next();
+        if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
+        this.#position = (batch.at(-1)?.offset ?? 0) + 1;
+        yield batch;
+      }
     }
   }
 
@@ -268,7 +291,12 @@ export class TailIterator<V> implements Tail<V> {
     signal: AbortSignal,
     served: () => void,
   ): AsyncGenerator<LogRecord[], void, void> {
-    const { keyPrefix, maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
+    const {
+      joinsMessages = false,
+      keyPrefix,
+      maxBytes = DEFAULT_MAX_BYTES,
+      newestOnly,
+    } = this.#options;
     const request: TailRequest = {
       fromOffset: this.#position ?? 0,
       consistency: this.#consistency,
@@ -283,40 +311,53 @@ export class TailIterator<V> implements Tail<V> {
     // A connection to a paused node is not refused, and no ping tests it before it is ready.
     using beginning = new Scope().limit(scheduler, BEGIN_TIMEOUT_MS, binding.congestion(address));
     using stream = new Scope().follow(signal).follow(beginning.signal);
-    for await (const message of channel.serverStream("Tail", request, stream.signal)) {
-      beginning[Symbol.dispose]();
-      // Not the empty first message of a node that then fails to read.
-      if (message.nextOffset > request.fromOffset || message.nextOffset >= message.highWatermark)
-        served();
-      this.#heard(message.highWatermark);
-      if (this.#end !== undefined) this.#end = Math.max(this.#end, message.supersededTo ?? 0);
-      this.#begun = true;
-      const position = this.#position ?? 0;
-      if (message.nextOffset > position) this.#options.check?.(message, position);
-      const records: LogRecord[] = [];
-      let fault: LogError | undefined;
-      try {
-        this.#addRecords(records, message);
-      } catch (thrown) {
-        fault = LogError.from(thrown);
+    const source = channel.serverStream("Tail", request, stream.signal);
+    try {
+      for await (const arrived of joinsMessages ? arrivals(source, weightOf, maxBytes) : source) {
+        beginning[Symbol.dispose]();
+        const messages = "frames" in arrived ? [arrived] : arrived;
+        // Not the empty first message of a node that then fails to read.
+        const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
+          nextOffset > request.fromOffset || nextOffset >= highWatermark;
+        if (messages.some(isServed)) served();
+        const { fault, next, records } = this.#unpack(messages);
+        // An older node does not select by key.
+        yield keyPrefix === undefined
+          ? records
+          : records.filter((one) => hasPrefix(one, keyPrefix));
+        if (fault !== undefined) throw fault;
+        if (next <= (this.#position ?? 0)) continue;
+        // There are no more records before `next`, which may be the end of the tail.
+        this.#pass(next);
+        yield [];
       }
-      // An older node does not select by key.
-      yield keyPrefix === undefined ? records : records.filter((one) => hasPrefix(one, keyPrefix));
-      if (fault !== undefined) throw fault;
-      const next = Math.min(message.nextOffset, this.#end ?? message.nextOffset);
-      if (next <= (this.#position ?? 0)) continue;
-      // There are no more records before `next`, which may be the end of the tail.
-      this.#pass(next);
-      yield [];
+    } finally {
+      if (joinsMessages) stream.end(new LogError("CLOSED", "the loop has ended"));
     }
   }
 
-  /**
-   * Adds the records of a message from the position to the end; throws at the first corrupt one.
-   */
-  #addRecords(records: LogRecord[], { frames, compactedTo }: TailResponse): void {
+  #unpack(messages: readonly TailResponse[]): Unpacked {
+    const records: LogRecord[] = [];
+    let next = this.#position ?? 0;
+    for (const message of messages) {
+      this.#heard(message.highWatermark);
+      if (this.#end !== undefined) this.#end = Math.max(this.#end, message.supersededTo ?? 0);
+      this.#begun = true;
+      try {
+        if (message.nextOffset > next) this.#options.check?.(message, next);
+        this.#addRecords(records, message, next);
+      } catch (thrown) {
+        return { records, next, fault: LogError.from(thrown) };
+      }
+      next = Math.max(next, Math.min(message.nextOffset, this.#end ?? Infinity));
+    }
+    return { records, next };
+  }
+
+  /** Adds the records of a message from `from` to the end; throws at the first corrupt one. */
+  #addRecords(records: LogRecord[], { frames, compactedTo }: TailResponse, from: number): void {
     const to = this.#end ?? Infinity;
-    let position = this.#position ?? 0;
+    let position = from;
     for (const frame of iterateFrames(frames)) {
       const { type, baseOffset, recordCount } = frame.header;
       if (type !== "data" || baseOffset + recordCount <= position) continue;
@@ -354,6 +395,16 @@ export class TailIterator<V> implements Tail<V> {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark);
     sawEnd(this.#context, highWatermark);
   }
+}
+
+/** A message without records takes memory, too. */
+function weightOf({ frames }: TailResponse): number {
+  return frames.length + 256;
+}
+
+function* inParts<T>(items: T[], maxLength: number): Generator<T[]> {
+  if (items.length <= maxLength) yield items;
+  else for (let at = 0; at < items.length; at += maxLength) yield items.slice(at, at + maxLength);
 }
 
 /** A copy of each record would cost more than most codecs. */

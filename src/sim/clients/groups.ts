@@ -1,6 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import type { AppendAck } from "../../client/append-buffer.ts";
 import type { GroupConsumer, GroupOptions } from "../../client/group.ts";
+import type { Processed } from "../../client/group-turn.ts";
 import type { LogRecord } from "../../client/record.ts";
 import type { Random } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";
@@ -48,7 +49,8 @@ export class GroupResults {
 
 /**
  * A member of a group. It appends one result for each record of another client, together with its
- * new position. It crashes, and is sometimes silent for longer than its lease.
+ * new position, record by record or in arrays. It crashes, and is sometimes silent for longer than
+ * its lease.
  */
 export class Processor extends Program {
   readonly #results: GroupResults;
@@ -68,23 +70,35 @@ export class Processor extends Program {
       signal: operations.stopSignal,
     });
     let generation = 0;
-    for await (const record of group) {
+    const maxRecords = this.oneOf(undefined, 3, 50);
+    for await (const got of maxRecords === undefined ? group : group.batches({ maxRecords })) {
       run.host.handle();
       if (generation !== group.generation) operations.report("program.joined");
       generation = group.generation;
-      if (!nameOfRead(record).startsWith(`${GROUP_SOURCE}-`)) continue;
+      const inputs = [got].flat().filter((one) => nameOfRead(one).startsWith(`${GROUP_SOURCE}-`));
+      // A loop over arrays also commits those that have no results.
+      if (inputs.length === 0 && maxRecords === undefined) continue;
       if (this.random.next() < SILENT_SHARE) await run.host.stall(2 * LEASE_MS);
-      await this.#process(group, record);
+      await this.#process(group, inputs, got);
     }
   }
 
-  async #process(group: GroupConsumer, record: LogRecord): Promise<void> {
+  async #process(
+    group: GroupConsumer,
+    inputs: readonly LogRecord[],
+    commit: Processed,
+  ): Promise<void> {
     const { operations } = this;
-    const { drawn, operation } = this.#results.of(record.offset);
+    const results = inputs.map(({ offset }) => this.#results.of(offset));
     try {
-      const [first] = await group.append(drawn.inputs, { commit: record });
-      const { offset } = first as AppendAck;
-      if (offset >= 0) operations.acknowledge(operation, offset);
+      const acks = await group.append(
+        results.flatMap(({ drawn }) => drawn.inputs),
+        { commit },
+      );
+      for (const { drawn, operation } of results) {
+        const { offset } = acks.splice(0, drawn.inputs.length)[0] as AppendAck;
+        if (offset >= 0) operations.acknowledge(operation, offset);
+      }
     } catch (thrown) {
       // The record comes again, here or at another member.
       if (this.note(thrown).code !== "PRODUCER_FENCED") throw thrown;

@@ -12,6 +12,8 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
   const connectTo = (role: Role): Promise<Client> =>
     connect(addresses[(leaderAt + (role === "leader" ? 0 : 1)) % addresses.length] ?? "");
   const producer = client.producer();
+  const appendInputs = (length: number): Promise<unknown> =>
+    Promise.all(Array.from({ length }, () => producer.append({ key: "in", value })));
   return {
     append: () => producer.append({ key: KEY, value }),
     follow: async (role) => {
@@ -26,9 +28,12 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
       return () => view.get(KEY);
     },
     processor: async (records) => {
-      const input = { key: "in", value };
-      await Promise.all(Array.from({ length: records }, () => producer.append(input)));
+      await appendInputs(records);
       return () => processAll(client, records);
+    },
+    batchProcessor: async (records) => {
+      await appendInputs(records);
+      return () => processInBatches(client, records);
     },
   };
 };
@@ -39,5 +44,16 @@ async function processAll(client: Client, records: number): Promise<void> {
   for await (const record of group) {
     await group.append([{ key: "out", value: record.value }], { commit: record });
     if (--left === 0) return;
+  }
+}
+
+async function processInBatches(client: Client, records: number): Promise<void> {
+  await using group = client.group("bench", { keyPrefix: "in", autoCommit: false });
+  let left = records;
+  for await (const inputs of group.batches()) {
+    const results = inputs.map(({ value }) => ({ key: "out", value }));
+    await group.append(results, { commit: inputs });
+    left -= inputs.length;
+    if (left === 0) return;
   }
 }

@@ -50,7 +50,7 @@ export function pathFigures(
       return {
         ...alone,
         what: `${what}, beside ${system}`,
-        ...(system === goal.against ? { goal: goal.ratio } : {}),
+        ...(goal !== undefined && system === goal.against ? { goal: goal.ratio } : {}),
         against: peer.name,
         rounds: rounds.map(({ value }, round) => {
           return { value, against: peer.rounds[round]?.[at] ?? Number.NaN };

@@ -6,6 +6,8 @@ interface Reader {
   readonly stop: () => unknown;
 }
 
+export type Processor = (records: number) => Promise<() => Promise<void>>;
+
 /** What programs do with a system. A system that cannot do something leaves it out. */
 export interface PathClient {
   /** Writes the value under one key, at the leader. */
@@ -17,7 +19,9 @@ export interface PathClient {
   /**
    * Writes so many inputs. The function reads them and writes one result for each, exactly once.
    */
-  readonly processor?: (records: number) => Promise<() => Promise<void>>;
+  readonly processor?: Processor;
+  /** The same with one write for many inputs. */
+  readonly batchProcessor?: Processor;
 }
 
 /** Rejects while the cluster has no leader. `addresses` are those of n1, n2 and n3. */

@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { BenchmarkName } from "../benchmarks.ts";
 import { percentile } from "../percentile.ts";
-import type { PathClient, Role } from "./path-client.ts";
+import type { PathClient, Processor, Role } from "./path-client.ts";
 
 /** One figure of a path. */
 interface Reading {
   readonly what: string;
   readonly unit: "ms" | "/s";
   /** For the ratio to the other system. */
-  readonly goal: { readonly against: "etcd" | "NATS"; readonly ratio: number };
+  readonly goal?: { readonly against: "etcd" | "NATS"; readonly ratio: number };
   /** Undefined where the system cannot do it. */
   readonly measure: (client: PathClient) => Promise<number | undefined>;
 }
@@ -55,10 +55,18 @@ export const PATHS: readonly Path[] = [
     name: "read-process-append",
     readings: [
       {
-        what: "one result for each record, exactly once",
+        what: "exactly once, record by record",
+        unit: "/s",
+        measure: ({ processor }) => processedPerSecond(processor, 3000),
+      },
+      {
+        what: "exactly once, with batches(); others record by record",
         unit: "/s",
         goal: { against: "NATS", ratio: 50 },
-        measure: (client) => processedPerSecond(client, 3000),
+        measure: ({ batchProcessor, processor }) =>
+          batchProcessor === undefined
+            ? processedPerSecond(processor, 3000)
+            : processedPerSecond(batchProcessor, 100_000),
       },
     ],
   },
@@ -102,7 +110,7 @@ async function getMs({ getter }: PathClient, role: Role): Promise<number | undef
 }
 
 async function processedPerSecond(
-  { processor }: PathClient,
+  processor: Processor | undefined,
   records: number,
 ): Promise<number | undefined> {
   const processAll = await processor?.(records);

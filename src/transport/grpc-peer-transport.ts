@@ -109,6 +109,7 @@ export class GrpcPeerTransport implements PeerTransport {
       scheduler: options.scheduler,
       streaming: [AppendEntries.path, InstallSnapshot.path],
       windowBytes: RECEIVE_WINDOW_BYTES,
+      fitsWindow: true,
       callsKeep: false,
       keepalive: KEEPALIVE,
       onMemberData: (member) => this.#service?.dataArrives(member),

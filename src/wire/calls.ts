@@ -26,7 +26,7 @@ const OPTIONS: ClientOptions = {
 };
 
 /** A paused or vanished node closes no connection; a ping without an answer ends it. */
-const KEEPALIVE: KeepaliveTimes = { everyMs: 1000, timeoutMs: 3000, withoutCalls: false };
+const KEEPALIVE: KeepaliveTimes = { everyMs: 1000, timeoutMs: 2500, withoutCalls: false };
 
 /** Connections to nodes, each made when it is first used. */
 export class NodeConnections implements CallNetwork {

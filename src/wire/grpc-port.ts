@@ -12,6 +12,7 @@ import { FIRST_CALL_TIMEOUT_MS } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { http2ServerOf, interceptStreams } from "./grpc-internals.ts";
 import { keepAlive, type KeepaliveTimes } from "./keepalive.ts";
+import { ReceiveWindow } from "./receive-window.ts";
 import { PortCalls } from "./port-calls.ts";
 import type { GrpcPortLimits } from "./port-limits.ts";
 import { Port, type PortAddress } from "./port.ts";
@@ -44,6 +45,8 @@ interface GrpcPortOptions extends PortAddress {
   readonly streaming: readonly string[];
   /** Bytes that a client may send ahead, on each connection and on each of its streams. */
   readonly windowBytes: number;
+  /** With `keepalive`: the window of a connection is only as wide as its link is fast. */
+  readonly fitsWindow?: boolean;
   /** Whether a connection with an open call is kept when the port is full. */
   readonly callsKeep: boolean;
   /** How connections of clients that vanished are found; absent: they are not. */
@@ -111,11 +114,12 @@ export class GrpcPort {
   }
 
   #keepAlive(connection: Connection, session: Http2Session): void {
-    const { keepalive, onMemberData } = this.#options;
+    const { keepalive, onMemberData, fitsWindow, windowBytes } = this.#options;
     const onData = (): void => {
       if (connection.member !== undefined) onMemberData?.(connection.member);
     };
-    if (keepalive) keepAlive(connection.socket, () => session, keepalive, { onData });
+    const window = fitsWindow ? new ReceiveWindow(session, windowBytes) : undefined;
+    if (keepalive) keepAlive(connection.socket, () => session, keepalive, { onData, window });
   }
 
   /** Ends the calls that the guard would refuse now. */
@@ -147,9 +151,9 @@ export class GrpcPort {
    */
   #widenWindow(session: Http2Session): void {
     if (session.destroyed) return;
-    const { windowBytes } = this.#options;
+    const { windowBytes, fitsWindow } = this.#options;
     session.settings({ initialWindowSize: windowBytes });
-    session.setLocalWindowSize(windowBytes);
+    if (!fitsWindow) session.setLocalWindowSize(windowBytes);
   }
 
   /** Puts the TLS handshake, if there is one, before `serve`. */

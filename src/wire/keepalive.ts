@@ -2,12 +2,16 @@ import type { Http2Session } from "node:http2";
 import type { Socket } from "node:net";
 import { backgroundScheduler, systemClock } from "../common/system-ports.ts";
 import { handleOf, type TcpHandle } from "./grpc-internals.ts";
+import type { ReceiveWindow } from "./receive-window.ts";
 
 /** When a connection is tested, and when it is given up. */
 export interface KeepaliveTimes {
   /** Time between two pings of a quiet connection. */
   readonly everyMs: number;
-  /** The connection ends when a ping is unanswered and no byte has moved for this long. */
+  /**
+   * The connection ends when a ping is unanswered and no byte has moved for this long. A link that
+   * was seen to be slow gets `everyMs` more, which a quiet one has before its ping.
+   */
   readonly timeoutMs: number;
   /** Whether a connection without calls is tested too. */
   readonly withoutCalls: boolean;
@@ -20,6 +24,11 @@ const LONGEST_TICK_MS = 2 * TICK_MS;
 const DATA_BYTES = 512;
 /** A ping that takes this long among data has waited behind it. */
 const SLOW_PING_MS = 100;
+/**
+ * How long a slow link may seem to stand still. TCP waits before it repeats lost packets, and the
+ * system takes the bytes of a blocked write in large steps.
+ */
+const STALL_MS = 2000;
 
 /** Remembers when the connections to one node last made calls wait behind moving data. */
 export class Congestion {
@@ -36,8 +45,12 @@ export class Congestion {
 /** Who learns what a connection does. */
 export interface ConnectionWatchers {
   readonly congestion?: Congestion;
-  /** Called a few times a second while data arrives, or while the peer confirms that it does. */
+  /**
+   * Called a few times a second while data arrives, or while the peer confirms that it does. On a
+   * slow link the calls continue through a short stall.
+   */
   readonly onData?: () => void;
+  readonly window?: ReceiveWindow | undefined;
 }
 
 interface Ping {
@@ -45,6 +58,8 @@ interface Ping {
   silentMs: number;
   /** Bytes have moved while it waited. */
   isBehindData: boolean;
+  /** It has waited while the link was known to be slow. */
+  isOnSlowLink: boolean;
 }
 
 /**
@@ -84,6 +99,8 @@ class Keepalive {
   /** The ping that has no answer yet. */
   #ping: Ping | undefined;
   #sincePingMs = 0;
+  /** Time since one ping waited behind moving data for more than one tick: the link was slow. */
+  #sinceSlowMs = Number.POSITIVE_INFINITY;
   /** Time without a byte from a peer that has not finished its handshake. */
   #handshakeSilentMs = 0;
   #tickMs = systemClock.nowMs();
@@ -117,7 +134,10 @@ class Keepalive {
     const passedMs = Math.min(Math.max(nowMs - this.#tickMs, TICK_MS), LONGEST_TICK_MS);
     this.#tickMs = nowMs;
     this.#sincePingMs += passedMs;
-    if (read >= DATA_BYTES || (moved && this.#ping !== undefined)) this.#watchers.onData?.();
+    this.#sinceSlowMs = moved && this.#ping?.isBehindData ? 0 : this.#sinceSlowMs + passedMs;
+    if (this.#isSlow || read >= DATA_BYTES || (moved && this.#ping !== undefined))
+      this.#watchers.onData?.();
+    if (read >= DATA_BYTES) this.#watchers.window?.fit((read * 1000) / passedMs, this.#isSlow);
     if (this.#ping !== undefined) {
       if (read >= DATA_BYTES) confirmReceipt(session);
       return this.#wait(this.#ping, moved, passedMs);
@@ -128,15 +148,21 @@ class Keepalive {
     if (hasData || isDue) this.#sendPing(session, hasData);
   }
 
+  get #isSlow(): boolean {
+    return this.#sinceSlowMs <= STALL_MS;
+  }
+
   #wait(ping: Ping, moved: boolean, passedMs: number): void {
     ping.silentMs = moved ? 0 : ping.silentMs + passedMs;
     ping.isBehindData ||= moved;
     if (ping.isBehindData) this.#watchers.congestion?.note();
-    if (ping.silentMs >= this.#times.timeoutMs) this.#tcp.destroy();
+    ping.isOnSlowLink ||= this.#isSlow;
+    const { everyMs, timeoutMs } = this.#times;
+    if (ping.silentMs >= timeoutMs + (ping.isOnSlowLink ? everyMs : 0)) this.#tcp.destroy();
   }
 
   #sendPing(session: Http2Session, amongData: boolean): void {
-    this.#ping = { silentMs: 0, isBehindData: false };
+    this.#ping = { silentMs: 0, isBehindData: false, isOnSlowLink: false };
     this.#sincePingMs = 0;
     // A session that is closing sends no ping, and still ends when its peer is silent.
     session.ping((error, tookMs) => {

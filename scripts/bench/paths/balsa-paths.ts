@@ -12,8 +12,12 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
   const connectTo = (role: Role): Promise<Client> =>
     connect(addresses[(leaderAt + (role === "leader" ? 0 : 1)) % addresses.length] ?? "");
   const producer = client.producer();
-  const appendInputs = (length: number): Promise<unknown> =>
-    Promise.all(Array.from({ length }, () => producer.append({ key: "in", value })));
+  const appendInputs = async (records: number): Promise<void> => {
+    for (let left = records; left > 0; left -= 1000) {
+      const length = Math.min(left, 1000);
+      await producer.appendBatch(Array.from({ length }, () => ({ key: "in", value })));
+    }
+  };
   return {
     append: () => producer.append({ key: KEY, value }),
     follow: async (role) => {

@@ -1,8 +1,9 @@
 import { LogError } from "../common/errors.ts";
+import { Semaphore } from "../common/semaphore.ts";
 import type { GetResponse, TailResponse } from "../wire/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
+import { callCluster, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
 import { Scope } from "./scope.ts";
@@ -87,12 +88,16 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
   close(): Promise<void>;
 }
 
+/** A node takes all calls that have arrived in one turn of its event loop. Further gets wait. */
+const MAX_GETS = 64;
+
 export class KeyValueView<V> implements View<V> {
   readonly #context: ClientContext;
   readonly #codec: Codec<V>;
   readonly #prefix: string;
   readonly #newProducer: () => Producer<V>;
   readonly #closing = new AbortController();
+  readonly #gets = new Semaphore(MAX_GETS);
   /** Made when it is needed: reading needs no right to append. */
   #producer: Producer<V> | undefined;
   #position: number | undefined;
@@ -209,14 +214,27 @@ export class KeyValueView<V> implements View<V> {
     return this.close();
   }
 
-  async #ask(key: string, { consistency, ...options }: GetOptions): Promise<GetResponse> {
+  async #ask(key: string, options: GetOptions): Promise<GetResponse> {
+    if (this.#gets.tryAcquire()) return this.#askNow(key, options);
+    // The wait counts towards the call's time.
+    using scope = openScope(this.#context, options);
+    await this.#gets.acquire(scope.signal);
+    return await this.#askNow(key, { ...options, signal: scope.signal });
+  }
+
+  /** Releases a permit of `#gets`. */
+  async #askNow(key: string, { consistency, ...options }: GetOptions): Promise<GetResponse> {
     const request = {
       key: Buffer.from(key),
       consistency: consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE",
     } as const;
-    const answer = await callCluster(this.#context, "read", "Get", request, options);
-    sawEnd(this.#context, answer.highWatermark);
-    return answer;
+    try {
+      const answer = await callCluster(this.#context, "read", "Get", request, options);
+      sawEnd(this.#context, answer.highWatermark);
+      return answer;
+    } finally {
+      this.#gets.release();
+    }
   }
 
   #append(

@@ -3,6 +3,7 @@ import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
+import type { KeyReads } from "../runtime/replica/reads/read-newest.ts";
 import type { ServerCall } from "../wire/call-port.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { MemberStatusClient } from "./member-status.ts";
@@ -16,6 +17,7 @@ export interface ServiceContext {
   /** Asks the other members for their status. */
   readonly members: MemberStatusClient;
   readonly calls: OpenCalls;
+  readonly keyReads: KeyReads;
   readonly metrics: ServiceMetrics;
   readonly clock: Clock;
   readonly scheduler: Scheduler;

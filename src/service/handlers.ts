@@ -3,6 +3,7 @@ import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
+import { KeyReads } from "../runtime/replica/reads/read-newest.ts";
 import {
   accept,
   type CallNetwork,
@@ -60,6 +61,7 @@ export class NodeService {
     this.context = {
       ...options,
       calls,
+      keyReads: new KeyReads(options.scheduler),
       members: new MemberStatusClient(network, options.scheduler),
       metrics: new ServiceMetrics(metrics, calls),
     };

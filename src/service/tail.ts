@@ -6,7 +6,7 @@ import { accept, type ServerStream } from "../wire/call-port.ts";
 import type { TailRequest, TailResponse } from "../wire/log-messages.ts";
 import type { Received } from "../wire/method.ts";
 import { MAX_TAIL_PENDING_BYTES, type ServiceContext } from "./context.ts";
-import { selectionOf } from "./keys.ts";
+import { KeySelection } from "./keys.ts";
 import {
   endsOf,
   frameBytes,
@@ -64,9 +64,6 @@ export async function* tailMessages(
 ): AsyncGenerator<TailMessage, never> {
   const { node } = context;
   const consistency = readConsistency(request.consistency);
-  const select = selectionOf(node, request);
-  const askedBytes = readBytes(request.maxBytes);
-  const maxBytes = select === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
   if (consistency === "linearizable") context.calls.needLeader(signal);
   let position = request.fromOffset as Offset;
 
@@ -81,13 +78,17 @@ export async function* tailMessages(
     });
   yield withoutRecords({ highWatermark, logStartOffset, compactedTo: 0, nextOffset: position });
 
+  const selection = KeySelection.of(log.keyIndex, request, highWatermark);
+  const askedBytes = readBytes(request.maxBytes);
+  const maxBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
   const reader = context.calls.reader(signal, position);
   for (;;) {
     reader.nextOffset = position;
     // Past the end that this node knows, a tail waits.
     await log.reader.waitBeyond(position, { signal });
-    const found = await log.reader.read(position, maxBytes, "local", { signal });
-    const answer = select === undefined ? found : await select(found, signal);
+    const from = selection?.skip(position) ?? position;
+    const found = await log.reader.read(from, maxBytes, "local", { signal });
+    const answer = selection === undefined ? found : await selection.select(found, signal);
     const before = position;
     for (const next of messagesOf(answer, position, request.rawFrames, maxBytes)) {
       yield next;

@@ -5,8 +5,11 @@ import {
   decodeFrame,
   encodeFrame,
   type Frame,
+  frameAt,
   frameLength,
+  frameLengthAt,
   payloadOf,
+  viewOf,
 } from "../common/frame.ts";
 import type { LogRecord } from "./log-messages.ts";
 import {
@@ -14,6 +17,7 @@ import {
   decodeRecordBatch,
   type EncodedRecord,
   joinBatch,
+  recordOfBatch,
   splitBatch,
 } from "./record-batch.ts";
 
@@ -123,4 +127,17 @@ export function selectRecords(
     }
   }
   return frames;
+}
+
+/** The record at `offset` as a frame of its own, from frames that were verified before. */
+export function selectOffset(bytes: Uint8Array, offset: Offset): Frame | undefined {
+  const view = viewOf(bytes);
+  for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
+    const frame = frameAt(bytes, view, at);
+    const { baseOffset, recordCount } = frame.header;
+    const skip = offset - baseOffset;
+    if (skip < 0 || skip >= recordCount) continue;
+    return recordCount === 1 ? frame : partOf(frame, skip, [recordOfBatch(payloadOf(frame), skip)]);
+  }
+  return undefined;
 }

@@ -235,6 +235,24 @@ export function splitBatch(batch: Uint8Array): EncodedRecord[] {
   return readBatch(batch, "CORRUPT", readEncodedRecord);
 }
 
+/**
+ * The record after `skip` others, as {@link splitBatch} has it. Those before it are stepped over.
+ * @throws LogError CORRUPT when the bytes are no batch of so many records
+ */
+export function recordOfBatch(batch: Uint8Array, skip: number): EncodedRecord {
+  const reader = new ProtoReader(batch, 0, batch.length, "CORRUPT");
+  for (let before = skip; ; ) {
+    const tag = reader.tag();
+    if (tag !== FIRST_FIELD) {
+      reader.skip(tag);
+      continue;
+    }
+    const length = reader.length();
+    if (before-- === 0) return readEncodedRecord(reader, reader.at + length);
+    reader.at += length;
+  }
+}
+
 function readEncodedRecord(reader: ProtoReader, end: number): EncodedRecord {
   const from = reader.at;
   let key: Uint8Array | undefined;

@@ -85,6 +85,8 @@ export class FakeNode implements NodeApi {
       return found && { offset: Offset(found.offset), isTombstone: found.value === undefined };
     },
     reached: (offset) => this.keysAsked(offset),
+    position: Offset(0),
+    offsetsOf: () => undefined,
   };
   /** False: appends are stamped and wait for {@link commitAll}. */
   autoCommit = true;

@@ -295,7 +295,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "A client reads the old value of a key after the new one was acknowledged.",
     edits: [
       {
-        file: "runtime/replica/reads/key-index.ts",
+        file: "runtime/replica/reads/read-newest.ts",
         find: "await keyIndex.reached(end, options);",
         replace: "void end;",
       },

@@ -2,6 +2,7 @@ import type { Offset } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
 import { splitBatch } from "../../../wire/record-batch.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
+import { keyName } from "../reads/ordered-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";
 
 /** Keys of records that the index has not read yet; with more, conditions on keys are refused. */
@@ -33,7 +34,7 @@ export class StampedKeys {
     let offset = baseOffset;
     for (const { key, tombstone: isTombstone } of splitBatch(payload)) {
       if (key !== undefined) {
-        this.#newer.set(nameOf(key), { offset, isTombstone });
+        this.#newer.set(keyName(key), { offset, isTombstone });
         this.#newerBytes += key.length + KEY_OVERHEAD_BYTES;
       }
       offset = (offset + 1) as Offset;
@@ -55,13 +56,9 @@ export class StampedKeys {
 
   /** @returns an error while the index has not read enough, or where there is none */
   newest(key: Uint8Array): NewestRecord | LogError | undefined {
-    const name = nameOf(key);
+    const name = keyName(key);
     const stamped = this.#newer.get(name) ?? this.#older.get(name);
     if (stamped !== undefined) return this.#index.unlessTrimmed(stamped);
     return this.#index.problem(this.#from) ?? this.#index.newest(key);
   }
-}
-
-function nameOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }

@@ -1,7 +1,6 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import {
-  type Frame,
   FRAME_HEADER_BYTES,
   frameLengthAt,
   headerBaseOffsetAt,
@@ -10,23 +9,26 @@ import {
 } from "../../../common/frame.ts";
 import { compacts } from "../../../statemachine/settings.ts";
 import type { FrameRun } from "../../../storage/types.ts";
-import { selectRecords } from "../../../wire/frame-records.ts";
 import { splitBatch } from "../../../wire/record-batch.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { HighWatermarkWaiters, reachBound } from "./high-watermark-waiters.ts";
 import { NewestRecords } from "./newest-records.ts";
-import type {
-  CallOptions,
-  Consistency,
-  KeyIndexApi,
-  NewestRecord,
-  ReadApi,
-  ReadOptions,
-} from "./read-api.ts";
+import { OrderedKeys } from "./ordered-keys.ts";
+import type { CallOptions, KeyIndexApi, NewestRecord } from "./read-api.ts";
+import { bytesOfRun } from "./record-source.ts";
 import type { LogReader } from "./log-reader.ts";
 
 /** The most keys that a node can read by key. They take at most 170 MB. */
 export const MAX_INDEXED_KEYS = 1 << 22;
+/** The most memory for keys in order, besides that. With more keys, a list searches the log. */
+export const MAX_ORDERED_KEY_BYTES = 64 << 20;
+/** More keys of one prefix would take too long to look up at once, and are in most batches. */
+const MAX_LISTED_KEYS = 10_000;
+
+export interface KeyLimits {
+  readonly maxKeys?: number | undefined;
+  readonly maxOrderedBytes?: number | undefined;
+}
 
 /** So much of the log is read at once; its keys take a few milliseconds at most. */
 const READ_BYTES = 512 << 10;
@@ -37,8 +39,8 @@ type Reader = Pick<LogReader, "logStartOffset" | "read">;
 
 /**
  * Finds the newest record of each key of a log that is compacted by key. It reads the committed log
- * in the background, after the appends, so it never delays one. It holds no keys and no values: who
- * asks reads the record.
+ * in the background, after the appends, so it never delays one. It holds no values: who asks reads
+ * the record.
  *
  * A compaction drops deleted keys for good. So none starts before this index has read everything
  * that it covers, and the index begins again when files of another node replaced what it had not
@@ -49,9 +51,12 @@ export class KeyIndex implements KeyIndexApi {
   readonly #reader: Reader;
   readonly #caughtUp: () => void;
   readonly #maxKeys: number;
+  readonly #maxOrderedBytes: number;
   readonly #waiters = new HighWatermarkWaiters(Offset(0));
   /** Absent while the log is not compacted by key, or has too many keys. */
   #records: NewestRecords | undefined;
+  /** The same keys. Absent also when they take too much memory. */
+  #ordered: OrderedKeys | undefined;
   /** Everything below it is in the index. */
   #position = Offset(0);
   /** The compaction that the index last read. */
@@ -69,12 +74,17 @@ export class KeyIndex implements KeyIndexApi {
     context: ReplicaContext,
     reader: Reader,
     caughtUp: () => void,
-    maxKeys = MAX_INDEXED_KEYS,
+    { maxKeys = MAX_INDEXED_KEYS, maxOrderedBytes = MAX_ORDERED_KEY_BYTES }: KeyLimits = {},
   ) {
     this.#context = context;
     this.#reader = reader;
     this.#caughtUp = caughtUp;
     this.#maxKeys = maxKeys;
+    this.#maxOrderedBytes = maxOrderedBytes;
+  }
+
+  get position(): Offset {
+    return this.#position;
   }
 
   /** More is applied: records, or other settings. */
@@ -94,6 +104,17 @@ export class KeyIndex implements KeyIndexApi {
 
   newest(key: Uint8Array): NewestRecord | undefined {
     return this.unlessTrimmed(this.#records?.get(key));
+  }
+
+  offsetsOf(prefix: Uint8Array): readonly Offset[] | undefined {
+    const keys = this.#ordered?.withPrefix(prefix, MAX_LISTED_KEYS);
+    if (keys === undefined) return undefined;
+    const offsets = new Set<Offset>();
+    for (const key of keys) {
+      const newest = this.newest(key);
+      if (newest?.isTombstone === false) offsets.add(newest.offset);
+    }
+    return [...offsets].sort((a, b) => a - b);
   }
 
   unlessTrimmed(record: NewestRecord | undefined): NewestRecord | undefined {
@@ -143,6 +164,7 @@ export class KeyIndex implements KeyIndexApi {
     const isNeeded = ({ offset, isTombstone }: NewestRecord) =>
       offset >= (isTombstone ? compacted.upTo.nextOffset : this.#reader.logStartOffset);
     this.#records = new NewestRecords(random, this.#maxKeys, isNeeded);
+    this.#ordered = new OrderedKeys(this.#records);
     this.#isFull = false;
     this.#position = Offset(0);
     this.#waiters.advance(this.#position);
@@ -181,10 +203,11 @@ export class KeyIndex implements KeyIndexApi {
     const compaction = compactionOf(compacted);
     if (compaction !== this.#compaction && from < compacted.upTo.nextOffset) return this.#begin();
     this.#compaction = compaction;
-    if (!addRecords(records, run)) {
+    if (!addRecords(records, this.#ordered, run)) {
       this.#isFull = true;
       return this.#release();
     }
+    if ((this.#ordered?.bytes ?? 0) > this.#maxOrderedBytes) this.#ordered = undefined;
     this.#position = nextOffset;
     this.#waiters.advance(nextOffset);
   }
@@ -192,6 +215,7 @@ export class KeyIndex implements KeyIndexApi {
   /** Gives the memory back. Who waits is refused; compactions do not wait any more. */
   #release(): void {
     this.#records = undefined;
+    this.#ordered = undefined;
     this.#waiters.advance(Offset(Number.MAX_SAFE_INTEGER));
   }
 }
@@ -201,54 +225,6 @@ function compactionOf({ manifest, upTo }: ReplicaContext["compacted"]): string {
   return `${upTo.index} ${manifest?.cleanTo}`;
 }
 
-/**
- * The newest record of `key` as a frame of its own; absent: there is none. Of a deleted key it is
- * the tombstone, as long as the log has it.
- * @throws LogError
- */
-export async function readNewest(
-  {
-    keyIndex,
-    reader,
-  }: { readonly keyIndex: KeyIndexApi; readonly reader: Pick<ReadApi, "offsets" | "read"> },
-  key: Uint8Array,
-  consistency: Consistency,
-  options: ReadOptions,
-): Promise<{ readonly frame: Frame | undefined; readonly highWatermark: Offset }> {
-  const { highWatermark } = await reader.offsets(consistency, options);
-  let end = highWatermark;
-  for (let before: Offset | undefined; ; ) {
-    await keyIndex.reached(end, options);
-    const offset = keyIndex.newest(key)?.offset;
-    // A record that is gone, and has no newer one, is a tombstone or trimmed.
-    if (offset === undefined || offset === before) return { frame: undefined, highWatermark };
-    const frame = await recordAt(reader, offset, options);
-    if (frame !== undefined) return { frame, highWatermark };
-    before = offset;
-    // If a snapshot has replaced the log, the index may not have read the newer record yet.
-    end = (await reader.offsets("local")).highWatermark;
-  }
-}
-
-/** The record at `offset`; absent: compaction or a trim has deleted it. */
-async function recordAt(
-  reader: Pick<ReadApi, "read">,
-  offset: Offset,
-  { signal }: CallOptions,
-): Promise<Frame | undefined> {
-  try {
-    for (;;) {
-      const { run, nextOffset = offset + 1 } = await reader.read(offset, 1, "local", { signal });
-      const [found] = selectRecords(joined(run), (_record, at) => at === offset);
-      // An entry without records may come first; the next read continues after it.
-      if (found !== undefined || run.byteLength === 0 || nextOffset > offset) return found;
-    }
-  } catch (thrown) {
-    if (thrown instanceof LogError && thrown.code === "OFFSET_TRIMMED") return undefined;
-    throw thrown;
-  }
-}
-
 function notRead(bound: Offset): LogError {
   return new LogError("UNAVAILABLE", `this node has not read all keys below offset ${bound} yet`, {
     hint: "it reads the log after a start; ask another node, or try again",
@@ -256,24 +232,27 @@ function notRead(bound: Offset): LogError {
 }
 
 /** @returns false when there are too many keys */
-function addRecords(records: NewestRecords, run: FrameRun): boolean {
-  const bytes = joined(run);
+function addRecords(
+  records: NewestRecords,
+  ordered: OrderedKeys | undefined,
+  run: FrameRun,
+): boolean {
+  const bytes = bytesOfRun(run);
   const view = viewOf(bytes);
   for (let at = 0; at < bytes.length; ) {
     const end = at + frameLengthAt(view, at);
     if (isDataAt(view, at)) {
       let offset: number = headerBaseOffsetAt(view, at);
       for (const { key, tombstone } of splitBatch(bytes.subarray(at + FRAME_HEADER_BYTES, end))) {
-        if (key !== undefined && !records.set(key, offset, tombstone)) return false;
+        if (key !== undefined) {
+          const change = records.set(key, offset, tombstone);
+          if (change === "refused") return false;
+          if (change === "added") ordered?.add(key);
+        }
         offset++;
       }
     }
     at = end;
   }
   return true;
-}
-
-function joined({ chunks }: FrameRun): Uint8Array {
-  const [only] = chunks;
-  return chunks.length === 1 && only !== undefined ? only : Buffer.concat(chunks);
 }

@@ -89,20 +89,21 @@ export class NewestRecords {
     return this.#size;
   }
 
-  /** @returns false when there are too many keys */
-  set(key: Uint8Array, offset: number, isTombstone: boolean): boolean {
+  /** @returns whether the key is new; `refused` when there are too many keys */
+  set(key: Uint8Array, offset: number, isTombstone: boolean): "added" | "updated" | "refused" {
     this.#hash.of(key);
     const { words } = this.#hash;
     const number = (words[0] as number) % TABLES;
     let table = this.#tables[number] as Uint32Array;
     let slot = slotOf(table, words);
-    if (isFree(table, slot)) {
+    const isNew = isFree(table, slot);
+    if (isNew) {
       const isCrowded = 4 * (this.#used[number] as number) + 4 > 3 * (table.length / SLOT_WORDS);
       if (isCrowded || this.#size >= this.#maxKeys) {
         table = this.#grow(number);
         slot = slotOf(table, words);
       }
-      if (this.#size >= this.#maxKeys) return false;
+      if (this.#size >= this.#maxKeys) return "refused";
       table.set(words, slot);
       this.#size++;
       (this.#used[number] as number)++;
@@ -110,7 +111,7 @@ export class NewestRecords {
     const high = Math.floor((offset + 1) / TWO_32);
     table[slot + 3] = offset + 1;
     table[slot + 4] = isTombstone ? high + TOMBSTONE_BIT : high;
-    return true;
+    return isNew ? "added" : "updated";
   }
 
   get(key: Uint8Array): NewestRecord | undefined {

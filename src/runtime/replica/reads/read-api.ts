@@ -95,6 +95,13 @@ export interface KeyIndexApi {
    *   UNAVAILABLE when it takes long: another node may have read the log already
    */
   reached(offset: Offset, options?: CallOptions): Promise<void>;
+  /** Everything below it is known. */
+  readonly position: Offset;
+  /**
+   * Where the keys that begin with `prefix` have their newest records below `position`, in order
+   * and without tombstones. Absent: there are too many keys to tell, and the log must be searched.
+   */
+  offsetsOf(prefix: Uint8Array): readonly Offset[] | undefined;
 }
 
 /** Where the newest record of a key is. */

@@ -232,6 +232,12 @@ export class RecordSource {
   }
 }
 
+/** The frames in one piece of memory, copied only if necessary. */
+export function bytesOfRun({ chunks }: FrameRun): Uint8Array {
+  const [only] = chunks;
+  return chunks.length === 1 && only !== undefined ? only : Buffer.concat(chunks);
+}
+
 function isCorruption(thrown: unknown): thrown is LogError {
   return thrown instanceof LogError && thrown.code === "CORRUPT";
 }

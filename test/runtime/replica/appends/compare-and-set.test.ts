@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { type Frame, payloadOf } from "../../../../src/common/frame.ts";
-import { readNewest } from "../../../../src/runtime/replica/reads/key-index.ts";
+import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../../../../src/wire/record-batch.ts";
@@ -43,7 +43,8 @@ function refused(actualOffset: number | null) {
 /** The newest record of the key, which may be a deletion. */
 async function frameOf(cluster: SmallCluster, key: string): Promise<Frame | undefined> {
   const leader = await cluster.leader();
-  const reading = readNewest(leader.log(), Buffer.from(key), "linearizable", {});
+  const reads = new KeyReads(cluster.host(leader.nodeId).process.scheduler);
+  const reading = readNewest(leader.log(), reads, Buffer.from(key), "linearizable", {});
   return (await cluster.result(reading)).frame;
 }
 

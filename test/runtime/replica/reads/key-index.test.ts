@@ -4,8 +4,9 @@ import { LogError } from "../../../../src/common/errors.ts";
 import { encodeFrame } from "../../../../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";
 import { systemScheduler } from "../../../../src/common/system-ports.ts";
-import { KeyIndex, readNewest } from "../../../../src/runtime/replica/reads/key-index.ts";
+import { KeyIndex, type KeyLimits } from "../../../../src/runtime/replica/reads/key-index.ts";
 import { KeyHash, NewestRecords } from "../../../../src/runtime/replica/reads/newest-records.ts";
+import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../../src/statemachine/settings.ts";
 import { encodeRecordBatch } from "../../../../src/wire/record-batch.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
@@ -55,8 +56,8 @@ describe("the newest records", () => {
     const records = new NewestRecords(seededRandom(1), 10_000, ({ isTombstone }) => !isTombstone);
     let refused = 0;
     for (let i = 0; i < 100_000; i++) {
-      if (!records.set(bytes(`session ${i}`), 2 * i, false)) refused++;
-      if (!records.set(bytes(`session ${i}`), 2 * i + 1, true)) refused++;
+      if (records.set(bytes(`session ${i}`), 2 * i, false) === "refused") refused++;
+      if (records.set(bytes(`session ${i}`), 2 * i + 1, true) === "refused") refused++;
     }
     expect(refused).toBe(0);
     expect(records.size).toBeLessThanOrEqual(10_000);
@@ -65,11 +66,11 @@ describe("the newest records", () => {
   it("refuse a key beyond the limit, and still take newer records of the others", () => {
     const records = new NewestRecords(seededRandom(1), 2, needAll);
     expect([records.set(bytes("a"), 0, false), records.set(bytes("b"), 1, false)]).toEqual([
-      true,
-      true,
+      "added",
+      "added",
     ]);
-    expect(records.set(bytes("c"), 2, false)).toBe(false);
-    expect(records.set(bytes("a"), 3, false)).toBe(true);
+    expect(records.set(bytes("c"), 2, false)).toBe("refused");
+    expect(records.set(bytes("a"), 3, false)).toBe("updated");
     expect(records.get(bytes("a"))).toEqual({ offset: 3, isTombstone: false });
   });
 });
@@ -94,11 +95,11 @@ class KeyedLog {
   readonly #frames: Uint8Array[] = [];
   readonly #dropped = new Set<number>();
 
-  constructor(maxKeys?: number) {
+  constructor(limits?: KeyLimits) {
     const { compacted, state } = this;
     const random = seededRandom(3);
     const context = testReplicaContext({ compacted, random, scheduler: systemScheduler, state });
-    this.index = new KeyIndex(context, this, () => void this.wakes++, maxKeys);
+    this.index = new KeyIndex(context, this, () => void this.wakes++, limits);
   }
 
   /** Appends `key=value`, or `key` for a tombstone. */
@@ -166,6 +167,17 @@ describe("the key index", () => {
     ]);
     log.append("b=2");
     expect([await log.newest("b"), await log.newest("d")]).toEqual([5, "absent"]);
+  });
+
+  it("finds the keys of a prefix, until they take too much memory", async () => {
+    const log = new KeyedLog({ maxOrderedBytes: 8192 });
+    log.append("a0=1", "a1=1", "b=1", "a2=1", "a3=1", "a1=2", "a2");
+    log.logStartOffset = Offset(1);
+    await log.newest("b");
+    expect(log.index.offsetsOf(bytes("a"))).toEqual([4, 5]);
+    log.append(`${"long".repeat(2048)}=1`);
+    expect(await log.newest("a1")).toBe(5);
+    expect(log.index.offsetsOf(bytes("a"))).toBeUndefined();
   });
 
   it("does not show what is trimmed", async () => {
@@ -237,7 +249,7 @@ describe("the key index", () => {
   });
 
   it("gives up where there are too many keys, until a compaction has dropped some", async () => {
-    const log = new KeyedLog(2);
+    const log = new KeyedLog({ maxKeys: 2 });
     log.append("a=1", "b=1", "c=1");
     await expect(log.newest("a")).rejects.toThrow("the log has more than 2 keys");
     log.append("c");
@@ -269,6 +281,7 @@ describe("a read by key", () => {
     };
     const { frame } = await readNewest(
       { keyIndex: log.index, reader },
+      new KeyReads(systemScheduler),
       bytes("a"),
       "linearizable",
       {},

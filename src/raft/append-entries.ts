@@ -1,6 +1,6 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
-import { advanceCommitIndex, commitTo } from "./commit.ts";
+import { advanceCommitIndex, commitTo, notifyReaders } from "./commit.ts";
 import { larger, type RaftLog, next, plus, smaller, ZERO_INDEX } from "./log.ts";
 import type { AppendConflict, AppendEntries, AppendEntriesResult } from "./messages.ts";
 import type { Progress } from "./progress.ts";
@@ -28,9 +28,11 @@ export function recvAppendEntries(state: RaftState, from: NodeId, message: Appen
   // Only verified entries: the rest of this log may come from another leader (Figure 2).
   const follower = { commitIndex: state.commitIndex, lastIndex: state.log.lastIndex };
   const committed = followerCommit(follower, message.leaderCommit, leader.verifiedIndex);
-  if (committed > state.commitIndex) commitTo(state, committed as LogIndex);
-  if (message.entries.length === 0 || newRound) acknowledge(state, leader);
-  else acknowledgeAppend(state, leader, last);
+  const isNewCommit = committed > state.commitIndex;
+  if (isNewCommit) commitTo(state, committed as LogIndex);
+  if (newRound) acknowledge(state, leader);
+  else if (message.entries.length > 0) acknowledgeAppend(state, leader, last);
+  else if (!isNewCommit || hasNews(state, leader)) acknowledge(state, leader);
 }
 
 /** Where this log differs from the leader's at prevLogIndex; absent if it does not. */
@@ -132,6 +134,7 @@ export function acknowledge(
       readRound: leader.readRound,
       diskLow: disk.low,
       firstFaulty: installing === undefined ? log.firstFaulty : undefined,
+      readersWait: state.readersWait || undefined,
     },
     hardState,
   );
@@ -147,10 +150,17 @@ function durableMatch({ log }: RaftState, { verifiedIndex }: FollowedLeader): Lo
  * answer before that only shows that this node is alive, so one for each heartbeat is enough.
  */
 function acknowledgeAppend(state: RaftState, leader: FollowedLeader, last: LogIndex): void {
-  const { config, nowMs } = state;
-  const silentMs = nowMs - (leader.repliedMs ?? Number.NEGATIVE_INFINITY);
-  if (durableMatch(state, leader) >= last || silentMs >= config.heartbeatIntervalMs)
+  if (durableMatch(state, leader) >= last || isLongSilent(state, leader))
     acknowledge(state, leader);
+}
+
+/** Whether the notice of a commit is worth an answer. Usually it follows the last one closely. */
+function hasNews(state: RaftState, leader: FollowedLeader): boolean {
+  return durableMatch(state, leader) > leader.repliedMatch || isLongSilent(state, leader);
+}
+
+function isLongSilent({ config, nowMs }: RaftState, { repliedMs }: FollowedLeader): boolean {
+  return nowMs - (repliedMs ?? Number.NEGATIVE_INFINITY) >= config.heartbeatIntervalMs;
 }
 
 /** Acknowledges entries that have been synced since the last answer. */
@@ -190,6 +200,7 @@ export function recvAppendEntriesResult(
   advanceCommitIndex(state, role);
   confirmReads(state, role);
   replicateTo(state, role, from, follower);
+  notifyReaders(state, role);
 }
 
 function recordConflict(

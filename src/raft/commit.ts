@@ -2,6 +2,7 @@ import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
 import type { Proposal } from "./events.ts";
 import { larger, next, ZERO_INDEX } from "./log.ts";
+import type { Progress } from "./progress.ts";
 import { noopCommitted } from "./reads.ts";
 import { configure, mayChangeTo } from "./reconfiguration.ts";
 import { isStorageFull, replicateToAll, sendHeartbeat } from "./replication.ts";
@@ -10,8 +11,8 @@ import { counts, leaderIdOf, type LeaderState, membershipOf, type RaftState } fr
 import type { Membership, RejectReason } from "./types.ts";
 
 /**
- * How long the newest commitIndex waits for a message that would carry it to a follower anyway.
- * Much shorter than a heartbeat interval, so that readers on followers see new entries soon.
+ * How long the newest commitIndex waits for a message that would carry it to a follower anyway,
+ * unless readers wait there. Much shorter than a heartbeat interval, so that local reads are fresh.
  */
 const COMMIT_NOTICE_MS = 5;
 
@@ -117,9 +118,19 @@ export function commitTo(state: RaftState, index: LogIndex): void {
 /** Sends the new commitIndex to the followers that no message in flight will bring it to. */
 export function sendCommitNotices(state: RaftState, leader: LeaderState): void {
   leader.commitNoticeDueMs = undefined;
-  if (state.commitIndex < state.log.lastIndex) return;
   for (const [to, follower] of leader.followers)
-    if (follower.commitSent < state.commitIndex) sendHeartbeat(state, leader, to, follower);
+    if (needsNotice(state, follower)) sendHeartbeat(state, leader, to, follower);
+}
+
+/** The same, without any delay, for followers at which readers wait. */
+export function notifyReaders(state: RaftState, leader: LeaderState): void {
+  for (const [to, follower] of leader.followers)
+    if (follower.readersWait && needsNotice(state, follower))
+      sendHeartbeat(state, leader, to, follower);
+}
+
+function needsNotice({ commitIndex, log }: RaftState, { commitSent }: Progress): boolean {
+  return commitIndex === log.lastIndex && commitSent < commitIndex;
 }
 
 /** Entries up to `index` are applied. A leader accepts appends once its no-op is among them. */

@@ -101,6 +101,8 @@ export type RaftEvent =
     }
   /** Whether the free space on this node's disk is below the limit. */
   | { readonly type: "diskSpaceChanged"; readonly low: boolean }
+  /** Whether readers wait at this node for the next commit. */
+  | { readonly type: "readersChanged"; readonly waiting: boolean }
   /** A linearizable read needs an index. Always answered, by `readReady` or `readRejected`. */
   | { readonly type: "readRequested"; readonly requestId: number }
   /**

@@ -62,6 +62,8 @@ export interface AppendEntriesResult {
   readonly diskLow: boolean;
   /** The follower's lowest corrupt entry; absent while it installs a snapshot. */
   readonly firstFaulty?: LogIndex | undefined;
+  /** Readers wait at the follower: the leader tells it of a commit at once. */
+  readonly readersWait?: true | undefined;
 }
 
 /** The leader asks an up-to-date follower to campaign at once (thesis 3.10). */

@@ -44,6 +44,8 @@ export class Progress {
   readRound = 0;
   /** Highest commitIndex sent to it. */
   commitSent = ZERO_INDEX;
+  /** Readers wait there for the next commit, by its last answer. */
+  readersWait = false;
   #state: PeerProgressStatus["state"] = "probe";
   #matchIndex = ZERO_INDEX;
   /** Highest ReadIndex round that had begun when matchIndex was received. */
@@ -109,9 +111,10 @@ export class Progress {
   }
 
   /** Records what every answer contains, whether the logs match or not. */
-  answered(nowMs: number, { diskLow, readRound }: AppendEntriesResult): void {
+  answered(nowMs: number, { diskLow, readersWait, readRound }: AppendEntriesResult): void {
     this.lastContactMs = nowMs;
     this.readRound = Math.max(this.readRound, readRound);
+    this.readersWait = readersWait === true;
     this.#diskLow = diskLow;
     if (!diskLow) this.#bytesSentWhileLow = 0;
   }

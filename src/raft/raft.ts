@@ -7,7 +7,13 @@ import {
   recvAppendEntriesResult,
 } from "./append-entries.ts";
 import { checkMessage, isNearTerm } from "./check-message.ts";
-import { advanceCommitIndex, propose, recordApplied, sendCommitNotices } from "./commit.ts";
+import {
+  advanceCommitIndex,
+  notifyReaders,
+  propose,
+  recordApplied,
+  sendCommitNotices,
+} from "./commit.ts";
 import type { Effect } from "./effects.ts";
 import { countOwnVote, recvRequestVote, recvRequestVoteResult, startPreVote } from "./election.ts";
 import type { RaftEvent } from "./events.ts";
@@ -132,6 +138,9 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "diskSpaceChanged":
       state.disk.low = event.low;
       return;
+    case "readersChanged":
+      state.readersWait = event.waiting;
+      return;
     case "readRequested":
       return requestRead(state, event.requestId);
     case "transferRequested":
@@ -170,6 +179,7 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     hardState,
     role: { role: "follower", leader: undefined, electionDeadlineMs: 0 },
     mayVote: config.mayVote,
+    readersWait: false,
     nowMs: 0,
     confirmedTerm: hardState.currentTerm,
     commitIndex,
@@ -258,8 +268,9 @@ function dispatch(state: RaftState, from: NodeId, message: ReceivedMessage): voi
 /** Entries are synced: a follower acknowledges them, a leader counts its own copy. */
 function entriesPersisted(state: RaftState, last: EntryId): void {
   if (!state.log.persisted(last)) return;
-  if (state.role.role === "leader") advanceCommitIndex(state, state.role);
-  else acknowledgeDurable(state);
+  if (state.role.role !== "leader") return acknowledgeDurable(state);
+  advanceCommitIndex(state, state.role);
+  notifyReaders(state, state.role);
 }
 
 /** Followers that lose their leader at the same moment ask for pre-votes at different times. */

@@ -114,6 +114,8 @@ export interface RaftState {
   readonly role: RoleState;
   /** Whether this node votes and counts itself: it runs on the disk that the cluster knows. */
   mayVote: boolean;
+  /** Readers wait at this node for the next commit. */
+  readersWait: boolean;
   nowMs: number;
   /**
    * The term found on disk, or confirmed by a peer. Messages cannot raise the term far above it.

@@ -31,8 +31,16 @@ export function toAppendEntriesResponse(
   result: AppendEntriesResult,
   wallMs = 0,
 ): AppendEntriesResponse {
-  const { term, matchIndex, readRound, conflict, diskLow, firstFaulty } = result;
-  const whole = { term, matchIndex, readRound, conflict: conflict ?? null, diskLow, wallMs };
+  const { term, matchIndex, readRound, conflict, diskLow, firstFaulty, readersWait } = result;
+  const whole = {
+    term,
+    matchIndex,
+    readRound,
+    conflict: conflict ?? null,
+    diskLow,
+    wallMs,
+    readersWait,
+  };
   return firstFaulty === undefined ? whole : { ...whole, firstFaulty };
 }
 
@@ -52,6 +60,7 @@ export function fromAppendEntriesResponse(response: AppendEntriesResponse): Peer
           },
     readRound,
     diskLow,
+    readersWait: response.readersWait || undefined,
     ...(firstFaulty === undefined ? {} : { firstFaulty: firstFaulty as LogIndex }),
   };
   return { message, frames: [], prevChain: 0, clockMs: unlessZero(response.wallMs) };

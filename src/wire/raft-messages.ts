@@ -130,6 +130,8 @@ export interface AppendEntriesResponse {
   readonly firstFaulty?: number | undefined;
   /** The follower's wall clock, milliseconds since 1970; 0: unknown. */
   readonly wallMs: number;
+  /** Readers wait at the follower: the leader tells it of a commit at once. */
+  readonly readersWait?: boolean | undefined;
 }
 
 /** Set when prev_log_index did not match: where the leader continues. */

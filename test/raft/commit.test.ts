@@ -90,6 +90,19 @@ describe("a new commitIndex", () => {
     }
   });
 
+  it("is sent at once to a follower at which readers wait, and only to that one", () => {
+    const solo = leader();
+    const waits = (match: number) => ({ ...appended(1, match), readersWait: true });
+    solo.receive("n3", waits(1));
+    solo.sync();
+    solo.node.propose(["a"]);
+    solo.sync();
+    const notice = { entries: [], leaderCommit: 2 };
+    expect(solo.receive("n2", appended(1, 2))).toMatchObject([notice]);
+    expect(solo.receive("n3", waits(2))).toEqual([]);
+    expect(solo.receive("n2", waits(2))).toMatchObject([notice]);
+  });
+
   it("is sent once", () => {
     const solo = leader();
     const noticeMs = solo.node.deadlineMs;

@@ -202,6 +202,7 @@ describe("a plain AppendEntries response", () => {
     conflict: fc.constant(null),
     diskLow: fc.boolean(),
     wallMs: counted,
+    readersWait: fc.option(fc.boolean(), { nil: undefined }),
   });
 
   it("is encoded to the bytes of protobufjs, and decoded again", () => {

@@ -110,15 +110,18 @@ const MATCH_INDEX = 0x10;
 const READ_ROUND = 0x18;
 const DISK_LOW = 0x28;
 const WALL_MS = 0x38;
+const READERS_WAIT = 0x40;
 
 /** An AppendEntriesResponse that reports neither a conflict nor a corrupt entry. */
 export function encodePlainResult(message: AppendEntriesResponse): Buffer | undefined {
-  const { term, matchIndex, readRound, conflict, diskLow, firstFaulty, wallMs } = message;
+  const { term, matchIndex, readRound, conflict, diskLow, firstFaulty, wallMs, readersWait } =
+    message;
   if (conflict !== null || firstFaulty !== undefined) return undefined;
   if (!isPlain(term) || !isPlain(matchIndex)) return undefined;
   if (!isPlain(readRound) || !isPlain(wallMs)) return undefined;
   const numbers = varintSize(term) + varintSize(matchIndex) + varintSize(readRound);
-  const bytes = Buffer.allocUnsafe(5 + numbers + 1 + varintSize(wallMs));
+  const readersBytes = readersWait === undefined ? 0 : 2;
+  const bytes = Buffer.allocUnsafe(5 + numbers + 1 + varintSize(wallMs) + readersBytes);
   bytes[0] = RESULT_TERM;
   let at = writeVarint(bytes, 1, term);
   bytes[at] = MATCH_INDEX;
@@ -128,7 +131,10 @@ export function encodePlainResult(message: AppendEntriesResponse): Buffer | unde
   bytes[at] = DISK_LOW;
   at = writeVarint(bytes, at + 1, diskLow ? 1 : 0);
   bytes[at] = WALL_MS;
-  writeVarint(bytes, at + 1, wallMs);
+  at = writeVarint(bytes, at + 1, wallMs);
+  if (readersWait === undefined) return bytes;
+  bytes[at] = READERS_WAIT;
+  bytes[at + 1] = readersWait ? 1 : 0;
   return bytes;
 }
 
@@ -142,6 +148,7 @@ export function decodePlainResult(bytes: Uint8Array): AppendEntriesResponse | un
       conflict: null,
       diskLow: false,
       wallMs: 0,
+      readersWait: undefined as boolean | undefined,
     };
     while (reader.at < reader.end) {
       const tag = reader.tag();
@@ -150,6 +157,7 @@ export function decodePlainResult(bytes: Uint8Array): AppendEntriesResponse | un
       else if (tag === READ_ROUND) message.readRound = counted(reader);
       else if (tag === DISK_LOW) message.diskLow = uint32(reader) !== 0;
       else if (tag === WALL_MS) message.wallMs = counted(reader);
+      else if (tag === READERS_WAIT) message.readersWait = uint32(reader) !== 0;
       else return undefined;
     }
     return message;

@@ -123,6 +123,8 @@ export function describeEvent(event: RaftEvent): string {
       return `hears from ${event.peer} in term ${event.term} that it has no ${id(event.entry)}`;
     case "diskSpaceChanged":
       return event.low ? "runs out of disk space" : "has disk space again";
+    case "readersChanged":
+      return event.waiting ? "has readers that wait" : "has no readers that wait";
     case "readRequested":
       return `is asked for read ${event.requestId}`;
     case "transferRequested":

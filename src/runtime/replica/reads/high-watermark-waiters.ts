@@ -19,6 +19,10 @@ export class HighWatermarkWaiters {
     this.#highWatermark = highWatermark;
   }
 
+  get isEmpty(): boolean {
+    return this.#waiters.size === 0;
+  }
+
   wait(beyond: Offset, options: CallOptions = {}): Promise<void> {
     if (this.#closed) return Promise.reject(closing());
     if (this.#highWatermark > beyond) return Promise.resolve();

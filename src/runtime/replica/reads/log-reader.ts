@@ -33,6 +33,8 @@ export class LogReader {
   readonly #waiters: HighWatermarkWaiters;
   /** A commit in the current leader's own term is known: nothing here can be truncated any more. */
   #readable = false;
+  /** What the core was last told: a reader has waited since the last commit, or for it. */
+  #readersWait = false;
 
   constructor(context: ReplicaContext) {
     const { core, scheduler, state } = context;
@@ -48,6 +50,8 @@ export class LogReader {
   applied(ownTerm: boolean): void {
     this.gate.applied(this.#context.state.appliedIndex);
     this.#readable ||= ownTerm;
+    // A reader that is woken now will most likely wait again.
+    if (this.#waiters.isEmpty) this.#reportReaders(false);
     this.#waiters.advance(this.#context.state.highWatermark);
   }
 
@@ -167,12 +171,19 @@ export class LogReader {
 
   /** Resolves once the high watermark is above `offset`. Rejects when aborted or closing. */
   waitBeyond(offset: Offset, options: CallOptions = {}): Promise<void> {
+    if (offset >= this.#context.state.highWatermark) this.#reportReaders(true);
     return this.#waiters.wait(offset, options);
   }
 
   close(): void {
     this.gate.close();
     this.#waiters.close();
+  }
+
+  #reportReaders(waiting: boolean): void {
+    if (waiting === this.#readersWait) return;
+    this.#readersWait = waiting;
+    this.#context.core.post({ type: "readersChanged", waiting });
   }
 
   #emptyRun(appliedIndex: LogIndex): FrameRun {

@@ -12,6 +12,7 @@
  * - 5: `control: open`, `position` and `forget`: named producers and groups.
  * - 6: `control: open` with `forgets`: names do not expire.
  * - 7: `control: createLog` and `deleteLog`: named logs, and members that are leaving.
+ * - 7: `control: open` with `source`, and `stop`: groups that read another log.
  */
 export const CLUSTER_VERSION = 7;
 

@@ -1,5 +1,6 @@
 import type { LogIndex, Offset, Term } from "../common/brand.ts";
 import { FIRST_NAMED_ID, type FrameHeader } from "../common/frame.ts";
+import { isLogId, type LogId } from "../common/log-id.ts";
 
 /** So many named producers, and so many groups, are remembered at the same time. */
 export const MAX_NAMES = 2048;
@@ -15,6 +16,9 @@ export const MAX_NAME_BYTES = 200;
 
 const NAME_KINDS = ["producer", "group"] as const;
 export type CursorKind = (typeof NAME_KINDS)[number];
+
+/** The log that a group reads, where that is not the one that has the group. "": the default log. */
+export type SourceId = LogId;
 
 /** A named producer or a group, as an entry opened it. */
 export interface OpenedCursor {
@@ -37,6 +41,8 @@ export interface OpenedCursor {
    * Of a producer: the sequence after its last record. Of a group: the offset that it reads next.
    */
   readonly next: number;
+  /** Of a group whose offsets are those of another log. It never changes. */
+  readonly source?: SourceId | undefined;
 }
 
 /** A named producer or a consumer group: a name with an epoch and a position. */
@@ -45,6 +51,8 @@ export interface Cursor extends OpenedCursor {
   readonly usedMs: number;
   /** Oldest first. */
   readonly latest: readonly RememberedAppend[];
+  /** The source has lost records that the group had passed. Only a seek opens it again. */
+  readonly stopped?: true | undefined;
 }
 
 /** The entries without records that change the table. */
@@ -64,7 +72,9 @@ export type CursorControl =
       readonly next: number;
     }
   /** The named producer or group of this id is deleted. */
-  | { readonly control: "forget"; readonly id: number };
+  | { readonly control: "forget"; readonly id: number }
+  /** The group of this id is stopped, and its member fenced. */
+  | { readonly control: "stop"; readonly id: number };
 
 type Opening = Extract<CursorControl, { control: "open" }>;
 
@@ -132,6 +142,7 @@ export class CursorTable {
   apply(change: CursorControl, timestamp: number): void {
     if (change.control === "open") this.#open(change, timestamp);
     else if (change.control === "forget") this.#cursors.delete(change.id);
+    else if (change.control === "stop") this.#stop(change.id);
     else {
       const name = this.#cursors.get(change.id);
       if (name?.epoch === change.epoch)
@@ -146,6 +157,12 @@ export class CursorTable {
     this.#lastEpoch = Math.max(this.#lastEpoch, opened.epoch);
     const { latest = [] } = this.#cursors.get(opened.id) ?? {};
     this.#cursors.set(opened.id, { ...opened, usedMs: timestamp, latest });
+  }
+
+  #stop(id: number): void {
+    const group = this.#cursors.get(id);
+    if (group === undefined) return;
+    this.#cursors.set(id, { ...group, epoch: ++this.#lastEpoch, stopped: true });
   }
 
   /** Takes over a data entry of a named producer or group. */
@@ -166,8 +183,23 @@ export class CursorTable {
   }
 }
 
+/**
+ * The entries that a restore or a rescue adds to a log: they stop the groups that are beyond the
+ * end of their sources. New records get those offsets, and such a group would skip them.
+ * @param endOf the offset after the last record of a log; absent: there is no such log
+ */
+export function stopsOfGroups(
+  table: CursorTable,
+  endOf: (source: SourceId) => number | undefined,
+): readonly Extract<CursorControl, { control: "stop" }>[] {
+  const isBeyond = ({ next, source, stopped }: Cursor): boolean =>
+    source !== undefined && stopped !== true && next > (endOf(source) ?? Infinity);
+  const ids = table.all().flatMap((group) => (isBeyond(group) ? [group.id] : []));
+  return ids.toSorted((one, other) => one - other).map((id) => ({ control: "stop", id }));
+}
+
 export function isCursorControl(control: { readonly control: string }): control is CursorControl {
-  return ["open", "position", "forget"].includes(control.control);
+  return ["open", "position", "forget", "stop"].includes(control.control);
 }
 
 /** The fields of an entry, with sorted keys. */
@@ -178,7 +210,7 @@ export function nameControlFields({ forgets, opened }: Opening): object {
 /** Absent where the fields of an entry are none of a {@link CursorControl}. */
 export function nameControlOf(fields: Record<string, unknown>): CursorControl | undefined {
   const { control, epoch, forgets, id, next } = fields;
-  if (control === "forget" && isCount(id)) return { control, id };
+  if ((control === "forget" || control === "stop") && isCount(id)) return { control, id };
   if (control === "position" && isCount(id) && isCount(epoch) && isCount(next))
     return { control, id, epoch, next };
   const opened = control === "open" ? openedOf(fields["opened"]) : undefined;
@@ -188,28 +220,35 @@ export function nameControlOf(fields: Record<string, unknown>): CursorControl | 
 }
 
 function openedFields(opened: OpenedCursor): OpenedCursor {
-  const { encrypted, epoch, hash, holder, id, kind, name, next } = opened;
-  return { encrypted, epoch, hash, holder, id, kind, name, next };
+  const { encrypted, epoch, hash, holder, id, kind, name, next, source } = opened;
+  return { encrypted, epoch, hash, holder, id, kind, name, next, ...sourceField(source) };
+}
+
+function sourceField(source: SourceId | undefined): Pick<OpenedCursor, "source"> {
+  return source === undefined ? {} : { source };
 }
 
 function openedOf(value: unknown): OpenedCursor | undefined {
   const fields = (value ?? {}) as Record<string, unknown>;
-  const { encrypted, epoch, hash, holder, id, kind, name, next } = fields;
+  const { encrypted, epoch, hash, holder, id, kind, name, next, source } = fields;
   const isKind = NAME_KINDS.some((known) => known === kind);
   const isNamed = isCount(id) && id >= FIRST_NAMED_ID;
   if (!isKind || !isNamed || !isCount(epoch) || epoch > 0xffff_ffff) return undefined;
   if (!isCount(next) || !isCount(holder)) return undefined;
   if (typeof hash !== "string" || typeof name !== "string" || typeof encrypted !== "boolean")
     return undefined;
-  return { kind: kind as CursorKind, id, epoch, hash, name, encrypted, holder, next };
+  if (source !== undefined && source !== "" && !isLogId(source)) return undefined;
+  const opened = { kind: kind as CursorKind, id, epoch, hash, name, encrypted, holder, next };
+  return { ...opened, ...sourceField(source) };
 }
 
 /** The table in a checkpoint: sorted, so that equal tables have equal bytes. */
 export function namesFields(table: CursorTable): object {
   const sorted = table.all().toSorted((one, other) => one.id - other.id);
-  const cursors = sorted.map(({ latest, usedMs, ...opened }) => ({
+  const cursors = sorted.map(({ latest, stopped, usedMs, ...opened }) => ({
     ...openedFields(opened),
     latest: latest.map((one) => [one.sequence, one.next, one.offset, one.index, one.term]),
+    ...(stopped && { stopped }),
     usedMs,
   }));
   return { lastEpoch: table.lastEpoch, names: cursors };
@@ -226,8 +265,10 @@ export function namesOfFields(value: unknown): CursorTable | undefined {
 }
 
 function nameOf(value: unknown): Cursor | undefined {
-  const opened = openedOf(value);
-  const { latest, usedMs } = (value ?? {}) as Record<string, unknown>;
+  const { latest, stopped, usedMs } = (value ?? {}) as Record<string, unknown>;
+  const found = openedOf(value);
+  const opened: (OpenedCursor & Pick<Cursor, "stopped">) | undefined =
+    found && stopped === true ? { ...found, stopped } : found;
   if (opened === undefined || !isCount(usedMs) || !Array.isArray(latest)) return undefined;
   if (!latest.every((row) => Array.isArray(row) && row.length === 5 && row.every(isCount)))
     return undefined;

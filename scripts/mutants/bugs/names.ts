@@ -60,7 +60,7 @@ export const NAME_BUGS: readonly Mutant[] = [
       {
         file: "runtime/replica/appends/cursors.ts",
         find: "      const epoch = cursors.lastEpoch + 1;",
-        replace: "      const epoch = known?.epoch ?? names.lastEpoch + 1;",
+        replace: "      const epoch = known?.epoch ?? cursors.lastEpoch + 1;",
       },
     ],
     simulation: NAMES,

@@ -132,7 +132,8 @@ export class AppendChecks {
   /** The answer to a group's append whose position follows records that the log does not have. */
   #beyondEnd({ id, sequence }: ProducerStamp, records: number): DeferredAnswer | undefined {
     const end = this.#baseOffset + records;
-    if (sequence <= end || this.#cursors.get(id)?.kind !== "group") return undefined;
+    const { kind, source } = this.#cursors.get(id) ?? {};
+    if (sequence <= end || kind !== "group" || source !== undefined) return undefined;
     return () => commitBeyondEnd(sequence, end);
   }
 

@@ -1,7 +1,7 @@
 import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
 import type { ProducerStamp } from "../../../common/frame.ts";
-import type { Cursor, CursorKind } from "../../../statemachine/cursors.ts";
+import type { Cursor, CursorKind, SourceId } from "../../../statemachine/cursors.ts";
 import type { AppendSpan } from "../../../wire/tracing.ts";
 
 /** Takes appends on the leader. */
@@ -60,7 +60,7 @@ export interface CursorsApi {
   /**
    * Opens a name, and makes it if it is new.
    * @throws LogError BACKPRESSURE when the log has too many names, PRODUCER_FENCED when another
-   *   program has taken the name
+   *   program has taken the name, INVALID_ARGUMENT when the group has another source
    */
   open(kind: CursorKind, name: string, opening?: CursorOpening): Promise<CursorOpened>;
   /**
@@ -69,7 +69,7 @@ export interface CursorsApi {
    */
   move(id: number, epoch: number, next: Offset, mayGoBack?: boolean): Promise<void>;
   /** Sets the position of a group; its members have to join again. */
-  seek(group: string, next: Offset): Promise<void>;
+  seek(group: string, next: Offset, source?: SourceId): Promise<void>;
   /** Deletes a name. Its appends are refused from now on. */
   forget(kind: CursorKind, name: string): Promise<void>;
   /** @throws LogError off the leader */
@@ -102,6 +102,8 @@ export interface CursorOpening {
   readonly first?: number | undefined;
   /** In any case. */
   readonly next?: number | undefined;
+  /** What a group reads; absent: this log. */
+  readonly source?: SourceId | undefined;
 }
 
 /** A program that wants to read for a group. One member of each group is active. */
@@ -115,6 +117,8 @@ export interface GroupMember {
   readonly epoch: number;
   /** Where a new group begins. */
   readonly first: Offset;
+  /** What it reads; absent: this log. */
+  readonly source?: SourceId | undefined;
   /** It is the active member from now on. */
   activated(opened: CursorOpened): void;
   /** It is no member any more. `PRODUCER_FENCED`: another one has taken its place. */

@@ -12,6 +12,7 @@ import {
   MAX_NAME_BYTES,
   MAX_NAMES,
   type OpenedCursor,
+  type SourceId,
 } from "../../../statemachine/cursors.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -58,7 +59,9 @@ export class Cursors implements CursorsApi {
     let opened: OpenedCursor | undefined;
     const { offset, term } = await this.#proposals.changeCursors((cursors) => {
       const known = cursors.find(kind, hash);
-      const { first = 0, holder = 0, resumes = false } = opening;
+      const { first = 0, holder = 0, resumes = false, source } = opening;
+      checkSource(name, known, source);
+      if (known?.stopped === true && opening.next === undefined) throw stopped(name, known.next);
       if (resumes && known !== undefined && known.holder !== holder) throw taken(name);
       const forgets = known === undefined ? this.#makeRoom(cursors, kind) : [];
       if (cursors.lastEpoch >= MAX_EPOCH)
@@ -67,7 +70,7 @@ export class Cursors implements CursorsApi {
       const id = known?.id ?? FIRST_NAMED_ID + epoch;
       const text = this.#textOf(name, hash);
       const next = opening.next ?? known?.next ?? first;
-      opened = { kind, id, epoch, hash, holder, ...text, next };
+      opened = { kind, id, epoch, hash, holder, ...text, next, source };
       return { control: "open", opened, ...(this.#namesLast && { forgets }) };
     });
     const { id, epoch, next: continues } = opened as OpenedCursor;
@@ -77,13 +80,15 @@ export class Cursors implements CursorsApi {
 
   async move(id: number, epoch: number, next: Offset, mayGoBack = false): Promise<void> {
     const { log } = this.#context;
+    // The offsets of a source say nothing about this log.
+    const isBounded = !mayGoBack && this.#context.state.cursors.get(id)?.source === undefined;
     // A leader that was replaced and does not know it may lack records that the member has read.
-    if (!mayGoBack && next > log.tail.nextOffset) await this.#gate.pass();
+    if (isBounded && next > log.tail.nextOffset) await this.#gate.pass();
     await this.#proposals.changeCursors((cursors) => {
       const name = cursors.get(id);
       if (name?.epoch !== epoch) throw replaced();
       // A seek may have put the group beyond the end.
-      if (!mayGoBack && next > Math.max(name.next, log.tail.nextOffset))
+      if (isBounded && next > Math.max(name.next, log.tail.nextOffset))
         throw commitBeyondEnd(next, log.tail.nextOffset);
       // A commit may be late: results that were appended since have moved the group further.
       const position = mayGoBack ? next : Math.max(next, name.next);
@@ -103,7 +108,10 @@ export class Cursors implements CursorsApi {
   join(name: string, member: GroupMember): GroupPlace {
     if (!this.#proposals.open) throw this.#context.leader.refusal();
     this.#checkName("group", name);
-    const { epoch = 0 } = this.find("group", name) ?? {};
+    const known = this.find("group", name);
+    checkSource(name, known ?? this.#groups.get(name)?.firstMember, member.source);
+    if (known?.stopped === true) throw stopped(name, known.next);
+    const { epoch = 0 } = known ?? {};
     if (member.epoch !== 0 && member.epoch !== epoch) throw replaced();
     const inheritedMs = epoch < this.#firstOwnEpoch ? this.#ledSinceMs : undefined;
     const group =
@@ -117,8 +125,8 @@ export class Cursors implements CursorsApi {
     return { ...place, leave };
   }
 
-  async seek(group: string, next: Offset): Promise<void> {
-    await this.open("group", group, { next });
+  async seek(group: string, next: Offset, source?: SourceId): Promise<void> {
+    await this.open("group", group, { next, source });
     this.#endGroup(group, `the position of the group ${group} was set to ${next}`);
   }
 
@@ -198,6 +206,25 @@ export class Cursors implements CursorsApi {
 
 function hashOf(kind: CursorKind, name: string): string {
   return createHash("sha256").update(`${kind} ${name}`).digest("hex").slice(0, 32);
+}
+
+/** Its position would be taken for an offset of another log. */
+function checkSource(
+  name: string,
+  known: Pick<Cursor, "source"> | undefined,
+  source: SourceId | undefined,
+): void {
+  if (known === undefined || known.source === source) return;
+  throw new LogError("INVALID_ARGUMENT", `the group ${name} has another source`, {
+    hint: "`balsa group list` shows it: give that source, or choose another name for the group",
+  });
+}
+
+function stopped(name: string, next: number): LogError {
+  const message = `the group ${name} is stopped: its source lost records before offset ${next}`;
+  return new LogError("OFFSET_BEYOND_END", message, {
+    hint: "a restore or a rescue did that: say where it continues, with `balsa group seek`",
+  });
 }
 
 function unknownName(kind: CursorKind, name: string): LogError {

@@ -63,6 +63,10 @@ export class GroupCoordinator {
     return this.#seats.length === 0;
   }
 
+  get firstMember(): GroupMember | undefined {
+    return this.#seats[0]?.member;
+  }
+
   join(member: GroupMember): GroupPlace {
     const seat: Seat = { member, heardMs: this.#context.clock.nowMs() };
     this.#seats.push(seat);
@@ -129,7 +133,8 @@ export class GroupCoordinator {
 
   #open(next: Seat): void {
     this.#next = next;
-    this.#cursors.open("group", this.#name, { first: next.member.first }).then(
+    const { first, source } = next.member;
+    this.#cursors.open("group", this.#name, { first, source }).then(
       (opened) => this.#opened(next, opened),
       (thrown: unknown) => {
         if (this.#next === next) this.end(LogError.from(thrown));

@@ -21,8 +21,9 @@ const RANDOM_BYTES = 8;
 const LOG_ID = /^[1-9]\d{0,14}-[0-9a-f]{16}$/;
 const LOG_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
 
-export function newLogId(sequence: number, random: Random): LogId {
-  return `${sequence}-${randomHex(random, RANDOM_BYTES)}`;
+/** @param token the random part, if the caller has drawn it */
+export function newLogId(sequence: number, random: Random, token?: string): LogId {
+  return `${sequence}-${token ?? randomHex(random, RANDOM_BYTES)}`;
 }
 
 export function isLogId(value: unknown): value is LogId {

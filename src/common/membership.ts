@@ -13,6 +13,8 @@ export interface Membership {
   readonly promotions?: readonly Promotion[] | undefined;
   /** Who should lead: the first of them that can. */
   readonly preferred?: readonly NodeId[] | undefined;
+  /** Learners that were removed, and stay until they have left the named logs. */
+  readonly leaving?: readonly NodeId[] | undefined;
 }
 
 export interface Promotion {
@@ -74,6 +76,24 @@ export function withoutMember(membership: Membership, nodeId: NodeId): Membershi
     promotions: promotions
       .filter((promotion) => isOther(promotion.nodeId))
       .map((one) => (one.replaces === nodeId ? { nodeId: one.nodeId } : one)),
+  };
+}
+
+/**
+ * `wanted`, with those that it removes kept as learners that are leaving. One that is leaving stays
+ * so, unless it is to become a voter again.
+ */
+export function withLeaving(present: Membership, wanted: Membership): Membership {
+  const { learners = [], nodes = [], promotions = [], voters } = wanted;
+  const removed = [...membersOf(present)].filter((nodeId) => !membersOf(wanted).has(nodeId));
+  const comesBack = (nodeId: NodeId): boolean =>
+    voters.includes(nodeId) || promotions.some((one) => one.nodeId === nodeId);
+  const leaving = new Set([...(present.leaving ?? []).filter((id) => !comesBack(id)), ...removed]);
+  return {
+    ...wanted,
+    learners: [...learners, ...removed],
+    nodes: [...nodes, ...(present.nodes ?? []).filter(({ nodeId }) => removed.includes(nodeId))],
+    leaving: leaving.size === 0 ? undefined : [...leaving],
   };
 }
 

@@ -16,10 +16,12 @@ interface MemberOptions {
 /**
  * Who the members of the cluster are, and where: the voters in this node's options at its first
  * start, then those with which the cluster was founded, then those that the log names. Everything
- * in the runtime that concerns other nodes asks here, each time.
+ * in the runtime that concerns other nodes asks here, each time. A named log has members of its
+ * own, and takes from the default log where they are and who else may be one.
  */
 export class ClusterMembers {
   readonly #options: MemberOptions;
+  readonly #cluster: ClusterMembers | undefined;
   readonly #listeners: (() => void)[] = [];
   #membership: Membership;
   /** What the latest change did, in words. */
@@ -31,7 +33,9 @@ export class ClusterMembers {
   /** Where to call a member instead, as long as this log has the address `logged`. */
   readonly #alternatives = new Map<NodeId, { readonly logged: string; readonly address: string }>();
 
-  constructor(options: MemberOptions) {
+  /** @param cluster the members of the default log, if these are a named log's */
+  constructor(options: MemberOptions, cluster?: ClusterMembers) {
+    this.#cluster = cluster;
     this.#options = options;
     this.#membership = { voters: options.voters };
     this.#follow(this.#membership);
@@ -57,7 +61,7 @@ export class ClusterMembers {
   /** Whom to ask about the cluster: also those that this log does not name yet, but others do. */
   get contacts(): readonly NodeId[] {
     const named = [...this.#introduced.values()].flat().map(({ nodeId }) => nodeId);
-    const all = new Set([...this.#peers, ...named]);
+    const all = new Set([...this.#peers, ...named, ...(this.#cluster?.contacts ?? [])]);
     all.delete(this.#options.nodeId);
     return [...all];
   }
@@ -70,13 +74,14 @@ export class ClusterMembers {
   /** Whether `nodeId` is another member by this log, or by the newer one of a member. */
   isMember(nodeId: NodeId): boolean {
     if (nodeId === this.#options.nodeId) return false;
+    if (this.#cluster?.isMember(nodeId) === true) return true;
     return this.#peers.includes(nodeId) || this.#introducedAt(nodeId).length > 0;
   }
 
   /** Where the other members reach one: by the log, else by the options, else by a member. */
   peerAddress(nodeId: NodeId): string | undefined {
     const { nodeId: self, peerAddress, voterAddresses } = this.#options;
-    const known = this.#nodes.get(nodeId)?.peerAddress;
+    const known = this.#cluster?.peerAddress(nodeId) ?? this.#nodes.get(nodeId)?.peerAddress;
     if (known !== undefined) return known;
     if (nodeId === self) return peerAddress;
     const configured = this.#peers.includes(nodeId) ? voterAddresses?.get(nodeId) : undefined;
@@ -104,6 +109,7 @@ export class ClusterMembers {
 
   /** Of this node: by its options, which the log follows. */
   clientAddress(nodeId: NodeId): string | undefined {
+    if (this.#cluster !== undefined) return this.#cluster.clientAddress(nodeId);
     const configured = this.#options.clientAddresses.get(nodeId);
     if (nodeId === this.#options.nodeId) return configured;
     return this.#nodes.get(nodeId)?.clientAddress ?? configured;
@@ -137,6 +143,20 @@ export class ClusterMembers {
     };
   }
 
+  /** The members that this node names in a handshake. Those of the default log are enough. */
+  toIntroduce(): readonly MemberAddress[] {
+    if (this.#cluster !== undefined) return [];
+    return [this.#options.nodeId, ...this.#peers].flatMap((nodeId) => {
+      const peerAddress = this.peerAddress(nodeId);
+      return peerAddress === undefined ? [] : [{ nodeId, peerAddress }];
+    });
+  }
+
+  /** The members of the default log, or their addresses, have changed. */
+  clusterChanged(): void {
+    this.#notify();
+  }
+
   /** `contact` answered at its address, which the log or the options name, and named these. */
   introduced(contact: NodeId, members: readonly MemberAddress[], isConfigured = false): void {
     if (!isConfigured && this.#peers.length > 0 && !this.#peers.includes(contact)) return;
@@ -158,9 +178,10 @@ export class ClusterMembers {
    * This node belongs to `cluster`. If it did not found it, only the log can say who the members
    * are.
    */
-  joined({ voters }: ClusterIdentity): void {
+  joined({ voters }: ClusterIdentity, preferred: readonly NodeId[] = []): void {
     const founders = voters.map(({ nodeId }) => nodeId);
-    this.#follow({ voters: founders.includes(this.#options.nodeId) ? founders : [] });
+    if (!founders.includes(this.#options.nodeId)) return this.#follow({ voters: [] });
+    this.#follow({ voters: founders, ...(preferred.length > 0 && { preferred }) });
   }
 
   /** Another configuration of the log is in effect. */

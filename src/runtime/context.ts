@@ -1,6 +1,7 @@
 import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
 import type { CompressionType } from "../common/limits.ts";
+import type { LogId, NamedLog } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { Effect, RaftEvent, RaftStatus } from "../raft/index.ts";
@@ -10,7 +11,7 @@ import type { FileSystem } from "../storage/disk/file-system.ts";
 import type { PayloadCipher } from "../storage/encryption/payload-cipher.ts";
 import type { SpaceMarks } from "../storage/index.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
-import type { PeerTransport } from "../transport/peer-transport.ts";
+import type { LogTransport, PeerTransport } from "../transport/peer-transport.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
@@ -68,7 +69,6 @@ interface Surroundings {
   readonly scheduler: Scheduler;
   readonly random: Random;
   readonly fileSystem: FileSystem;
-  readonly transport: PeerTransport;
   /** Encrypts and decrypts records. Absent: the node has no keys. */
   readonly encryption?: PayloadCipher | undefined;
   /** Where old segments are kept. Absent: only on the nodes. */
@@ -82,11 +82,12 @@ interface Surroundings {
    * every step before its effects are carried out, and may throw to halt the node. For checkers:
    * each step costs a status.
    */
-  readonly observe?: (unstarted: RaftStatus) => StepObserver;
+  readonly observe?: ((unstarted: RaftStatus, logId?: LogId) => StepObserver) | undefined;
 }
 
 /** What starts a node. */
 export interface NodePorts extends Surroundings {
+  readonly transport: PeerTransport;
   /** Where the node registers its metrics. Absent: the node makes its own registry. */
   readonly metrics?: NodeMetrics;
   /** Receives every trace event as it happens. Must not throw. */
@@ -99,10 +100,15 @@ export interface NodePorts extends Surroundings {
 
 /**
  * What all parts of a node work with: its options, the world around it, its trace, and the way to
- * end it. Made once, where the node starts.
+ * end it. Each log has one, with its own directory, members, transport, trace and metrics.
  */
 export interface NodeContext extends Surroundings {
   readonly nodeId: NodeId;
+  /** Absent: the default log. */
+  readonly named?: NamedLog | undefined;
+  /** What a named log takes from the default one. */
+  readonly defaultLog?: DefaultLog | undefined;
+  readonly transport: LogTransport & Partial<Pick<PeerTransport, "contact">>;
   readonly options: NodeOptions;
   readonly members: ClusterMembers;
   readonly compactionWorkers: CompactionWorkers;
@@ -110,6 +116,12 @@ export interface NodeContext extends Surroundings {
   readonly metrics: RuntimeMetrics;
   /** Ends the node because of an error that it cannot survive. */
   readonly fail: (thrown: unknown) => void;
+}
+
+interface DefaultLog {
+  readonly members: ClusterMembers;
+  /** The key that it encrypts with. Every member has it, or cannot run. */
+  keyId(): string | undefined;
 }
 
 export function pause(scheduler: Scheduler, delayMs: number): Promise<void> {

@@ -3,7 +3,7 @@ import type { LogId, NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
-import type { MetricFamily } from "./metrics/metrics.ts";
+import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type { LogApi, LogStatus } from "./replica/log-api.ts";
 
 /** The status of a node and of one of its logs. */
@@ -26,6 +26,8 @@ export interface NodeLogApi {
   readonly nodeId: NodeId;
   /** Absent: the default log. */
   readonly named: NamedLog | undefined;
+  /** The metrics of this log. */
+  readonly registry: NodeMetrics;
   /** Aborts with `LOG_NOT_FOUND` when the log is deleted. */
   readonly deleted: AbortSignal;
   /** @throws LogError UNAVAILABLE before the log is recovered, LOG_NOT_FOUND once it is deleted */
@@ -51,6 +53,8 @@ export interface NodeApi extends NodeLogApi {
   /** The logs that are open here, the default log first. */
   logs(): readonly NodeLogApi[];
   readonly catalogue: CatalogueApi;
+  /** Names of the logs in which a member does not vote yet, or which it has not left yet. */
+  logsAwaiting(nodeId: NodeId): readonly string[];
   /** Counters, gauges and histograms of this node and all its logs, each time as they are now. */
   metrics(): readonly MetricFamily[];
 }
@@ -63,9 +67,10 @@ export interface CatalogueApi {
   /**
    * Settings that are not given are those with which this node was started. Refused unless this
    * node leads the default log.
+   * @param token 16 random hex digits, by which a call that is made again is recognised
    * @throws LogError LOG_EXISTS, INVALID_ARGUMENT
    */
-  create(name: string, settings: Partial<LogSettings>): Promise<NamedLog>;
+  create(name: string, settings: Partial<LogSettings>, token?: string): Promise<NamedLog>;
   /** Refused unless this node leads the default log. @throws LogError LOG_NOT_FOUND */
   delete(id: LogId): Promise<void>;
   /** Without the default log. */

@@ -1,56 +1,57 @@
 import { AssertionError } from "../common/assert.ts";
-import { type NodeId, Offset, type Term } from "../common/brand.ts";
+import type { NodeId, Term } from "../common/brand.ts";
 import { FatalError, LogError } from "../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
-import { inlineWorkers } from "../storage/compaction/index.ts";
 import { type DataDirectory, openDataDirectory, withNewDisk } from "../storage/data-directory.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
-import type { FetchAnswer, FetchRequest, PeerHandler } from "../transport/peer-transport.ts";
-import { batchCodec } from "../wire/record-batch.ts";
-import { ClusterMembers } from "./cluster-members.ts";
-import { type NodeContext, type NodeOptions, type NodePorts, pause } from "./context.ts";
+import type { LogOptions } from "../storage/log-directory.ts";
+import { NamedDirectories } from "../storage/named-directories.ts";
+import type { PeerHandler } from "../transport/peer-transport.ts";
+import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
-import { type MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
+import { LocalLog, type LogHost } from "./local-log.ts";
+import { CatalogueChanges } from "./logs/catalogue-changes.ts";
+import { LogMembers } from "./logs/log-members.ts";
+import { NamedLogs } from "./logs/named-logs.ts";
+import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics.ts";
 import { addNodeGauges } from "./metrics/node-gauges.ts";
-import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
 import type { CatalogueApi, NodeApi, NodeLogApi, NodeStatus } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
-import { PeerValidation } from "./peers/peer-validation.ts";
-import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
-import type { LogApi, LogStatus } from "./replica/log-api.ts";
-import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
-import { Replica } from "./replica/replica.ts";
-import { Tracer } from "./tracer.ts";
+import type { LogApi } from "./replica/log-api.ts";
+import type { Replica } from "./replica/replica.ts";
 
 /** A node that waits to be added says so again after this. */
 const REMIND_EVERY_MS = 600_000;
 
 /**
- * One node: a process with its data directory, its identity, its peers, and a replica of the log.
- * It starts in this order: it locks the directory and reads its records; the transport listens; the
- * node founds or joins the cluster (once in the life of a disk); the replica recovers the log and
- * starts. Calls that come earlier fail with the reason why the node is not ready.
+ * One node: a process with its data directory, its identity, its peers, and its logs. It starts in
+ * this order: it locks the directory and reads its records; the transport listens; the node founds
+ * or joins the cluster (once in the life of a disk); the default log is recovered and starts; then
+ * the named logs. Calls that come earlier fail with the reason why the node is not ready.
  */
 export class LogNode implements NodeApi {
   readonly nodeId: NodeId;
+  readonly named = undefined;
+  readonly deleted: AbortSignal;
+  readonly registry: NodeMetrics;
+  readonly catalogue: CatalogueApi;
   readonly #ports: NodePorts;
-  readonly #context: NodeContext;
   readonly #directory: DataDirectory;
-  readonly #validation: PeerValidation;
+  readonly #default: LocalLog;
+  /** That of the default log. */
+  readonly #context: NodeContext;
+  readonly #named: NamedLogs;
+  readonly #members: LogMembers;
   readonly #bootstrap: ClusterBootstrap;
   readonly #space: DiskSpaceMonitor;
-  readonly #metrics: NodeMetrics;
-  readonly #listeners = new Set<() => void>();
-  readonly #startedAtMs: number;
   /** Resolves when the node has joined its cluster and opened the log, or was stopped before. */
   #joined = Promise.resolve();
-  #replica: Replica | undefined;
-  #waiting: string | undefined = "starting";
   #waitingSaidMs = 0;
   #halted = false;
-  /** The disk is getting another id: the node sends nothing until that is durable. */
-  #silent = false;
+  /** Present while the disk gets another id: the node sends nothing until that is durable. */
+  #disowning: Promise<void> | undefined;
   #isUnreached = false;
   /** What to do about a log that came from a leader which lost the entry that added this node. */
   #notAdded: string | undefined;
@@ -59,31 +60,55 @@ export class LogNode implements NodeApi {
   #closed = false;
 
   private constructor(options: NodeOptions, ports: NodePorts, directory: DataDirectory) {
-    const metrics = ports.metrics ?? new NodeMetrics();
-    const context = this.#makeContext(options, ports, new RuntimeMetrics(metrics, ports.clock));
+    const { clock, fileSystem, transport } = ports;
+    const host: LogHost = {
+      ports,
+      startedAtMs: clock.nowMs(),
+      isSilent: () => this.#disowning !== undefined,
+      apartBecause: () => this.#apartBecause(),
+      diskForgot: (reason) => this.#diskForgot(reason),
+      fail: (thrown) => this.#halt(thrown),
+    };
     this.nodeId = options.nodeId;
+    this.registry = ports.metrics ?? new NodeMetrics();
     this.#ports = ports;
-    this.#context = context;
     this.#directory = directory;
-    this.#metrics = metrics;
-    this.#startedAtMs = ports.clock.nowMs();
-    this.#space = new DiskSpaceMonitor(context, directory.space, (low) =>
-      this.#replica?.diskSpaceChanged(low),
-    );
-    const status = () => this.status();
-    addNodeGauges(metrics, status, () => this.#space.freeBytes);
-    addStatusGauges(metrics, status);
-    addLogGauges(metrics, () => this.#replica?.maintenance.statistics());
-    addReplicaGauges(metrics, () => this.#replica?.statistics());
-    this.#validation = new PeerValidation(context, directory, {
-      admissionChanged: (peer, admitted) =>
-        this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),
-      diskForgot: (reason) => void this.#diskForgot(reason).catch(context.fail),
+    this.#default = new LocalLog(host, {
+      options,
+      directory,
+      registry: this.registry,
+      connect: () => transport,
       removed: (leader, term) => this.#removed(leader, term),
       unreached: (peer) => this.#unreached(peer),
     });
-    context.members.onChange(() => (this.#notAdded = undefined));
-    this.#bootstrap = new ClusterBootstrap(context, directory.identity, this.#validation);
+    const { context, deleted, validation } = this.#default;
+    this.deleted = deleted;
+    this.#context = context;
+    const directories = new NamedDirectories(fileSystem, options.dataDirectory, directory, {
+      ...logOptions(options, ports),
+      diskForgot: host.diskForgot,
+    });
+    this.#named = new NamedLogs(host, this.#default, directories);
+    this.#members = new LogMembers(this.#default, this.#named);
+    this.catalogue = new CatalogueChanges(this.#default);
+    this.#space = new DiskSpaceMonitor(context, directory.space, (low) => {
+      this.#default.replica?.diskSpaceChanged(low);
+      this.#named.diskSpaceChanged(low);
+    });
+    addNodeGauges(
+      this.registry,
+      () => this.status(),
+      () => this.#space.freeBytes,
+    );
+    context.members.onChange(() => {
+      this.#notAdded = undefined;
+      for (const log of this.#named.all()) log.context.members.clusterChanged();
+    });
+    this.#bootstrap = new ClusterBootstrap(
+      { ...context, transport },
+      directory.identity,
+      validation,
+    );
   }
 
   /**
@@ -92,14 +117,13 @@ export class LogNode implements NodeApi {
    * @throws FatalError when the directory or the address cannot be used
    */
   static async start(options: NodeOptions, ports: NodePorts): Promise<LogNode> {
-    const { fileSystem, random, scheduler, transport } = ports;
+    const { fileSystem, random, transport } = ports;
     const { nodeId, dataDirectory, space = DEFAULT_SPACE_MARKS } = options;
     const directory = await openDataDirectory(fileSystem, dataDirectory, {
       nodeId,
       random,
       space,
-      scheduler,
-      cacheBytes: Math.min(2 * options.maxAppendEntriesBytes, MAX_TAIL_CACHE_BYTES),
+      ...logOptions(options, ports),
     });
     const node = new LogNode(options, ports, directory);
     try {
@@ -114,71 +138,55 @@ export class LogNode implements NodeApi {
     return node;
   }
 
-  readonly named = undefined;
-  readonly deleted: AbortSignal = new AbortController().signal;
-
-  get catalogue(): CatalogueApi {
-    throw new LogError("UNAVAILABLE", "this node has only the default log");
-  }
-
-  of(logId: string | undefined): NodeLogApi {
-    if (logId === undefined) return this;
-    throw new LogError("UNAVAILABLE", "this node has only the default log");
+  of(logId: LogId | undefined): NodeLogApi {
+    return logId === undefined ? this : this.#named.get(logId);
   }
 
   logs(): readonly NodeLogApi[] {
-    return [this];
+    return [this, ...this.#named.all()];
+  }
+
+  logsAwaiting(nodeId: NodeId): readonly string[] {
+    return this.#members.awaitedBy(nodeId);
   }
 
   get healthy(): boolean {
-    return this.#replica?.healthy ?? false;
+    return this.#default.healthy;
   }
 
   log(): LogApi {
-    return this.#ready();
+    return this.#default.log();
   }
 
   get recoveredLog(): LogApi | undefined {
-    return this.#replica;
+    return this.#default.recoveredLog;
   }
 
   status(): NodeStatus {
-    const { clock, members } = this.#context;
-    const replica = this.#replica;
-    return {
-      clusterId: this.#directory.identity.current.cluster?.clusterId,
-      waiting: this.#waiting ?? this.#apartBecause(),
-      clusterVersion: this.#validation.clusterVersion,
-      uptimeMs: clock.nowMs() - this.#startedAtMs,
-      clientAddresses: members.addresses((nodeId) => members.clientAddress(nodeId)),
-      peerAddresses: members.addresses((nodeId) => members.peerAddress(nodeId)),
-      ...(replica?.status() ?? NOT_RECOVERED),
-      get segments() {
-        return replica?.segments() ?? [];
-      },
-    };
+    return this.#default.status();
   }
 
   metrics(): readonly MetricFamily[] {
-    return this.#metrics.collect();
+    const ofLogs = new Map<string, readonly MetricFamily[]>();
+    for (const { named, registry } of this.#named.all())
+      if (named !== undefined) ofLogs.set(named.name, registry.collect());
+    return withNamedLogs(this.registry.collect(), ofLogs);
   }
 
   trace(afterSeq?: number): readonly TraceEvent[] {
-    return this.#context.tracer.recorded(afterSeq);
+    return this.#default.trace(afterSeq);
   }
 
   onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    return this.#default.onChange(listener);
   }
 
   /**
-   * Prepares the end of the node: if it leads, another node takes over first, so that no client
+   * Prepares the end of the node: where it leads, another node takes over first, so that no client
    * waits for an election. If none can, the others elect a leader when this node has closed.
    */
   async resign(): Promise<void> {
-    if (this.#replica?.leader.role !== "leader") return;
-    await this.#replica.transfer.request(undefined).catch(() => undefined);
+    await Promise.all(this.#all().map((log) => log.resign()));
   }
 
   /**
@@ -188,77 +196,69 @@ export class LogNode implements NodeApi {
     if (this.#closed) return;
     this.#closed = true;
     this.#stop(new LogError("CLOSED", `${this.nodeId} is shutting down`));
-    await this.#context.transport.close();
-    // Recovery writes files. None may be written when another process has locked the directory.
+    await this.#ports.transport.close();
     await this.#joined;
-    await this.#replica?.close();
-    await this.#directory.close();
+    await this.#named.close();
+    // Last, for its directory has the lock.
+    await this.#default.close();
     this.#context.tracer.trace("node.stopped");
   }
 
-  #makeContext(options: NodeOptions, ports: NodePorts, metrics: RuntimeMetrics): NodeContext {
-    const { nodeId } = options;
-    const { clock, encryption, fileSystem, random, scheduler, traceDetails = false } = ports;
-    const trace = (event: TraceEvent) => {
-      metrics.trace.traced(event);
-      ports.trace(event);
-    };
-    const runPorts = {
-      fileSystem,
-      codec: batchCodec,
-      encryption: encryption && { cipher: encryption, random },
-      pause: (delayMs: number) => pause(scheduler, delayMs),
-    };
-    return {
-      ...ports,
-      nodeId,
-      options,
-      members: new ClusterMembers(options),
-      compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
-      tracer: new Tracer(nodeId, clock, trace, traceDetails),
-      metrics,
-      fail: (thrown) => this.#halt(thrown),
-    };
+  #all(): readonly LocalLog[] {
+    return [this.#default, ...this.#named.all()];
   }
 
   async #join(): Promise<void> {
     const { members, tracer } = this.#context;
+    const { handshakes, marks } = this.#default.validation;
     const formedBefore = this.#directory.identity.current.cluster?.formed === true;
     const cluster = await this.#bootstrap.join((reason) => this.#wait(reason));
     if (cluster === undefined || this.#closed) return;
     members.joined(cluster);
     if (!formedBefore)
-      tracer.trace(this.#validation.marks.ownDiskIsVoter ? "cluster.formed" : "cluster.joined", {
+      tracer.trace(marks.ownDiskIsVoter ? "cluster.formed" : "cluster.joined", {
         clusterId: cluster.clusterId,
       });
-    this.#validation.handshakes.start();
+    handshakes.start();
     this.#wait("recovering the log");
-    const replica = await Replica.open(this.#context, this.#directory, this.#validation);
-    if (this.#closed) return replica.close();
-    this.#replica = replica;
-    this.#waiting = undefined;
-    replica.leader.onChange(() => this.#changed());
-    replica.start();
+    const replica = await this.#default.start();
+    if (replica === undefined) return;
     this.#space.start();
-    this.#changed();
+    this.#followCluster(replica);
+    this.#default.changed();
     await this.#bootstrap.introduce(cluster);
-    this.#validation.handshakes.start();
+    handshakes.start();
+  }
+
+  /** The default log says which other logs there are, and who their members should be. */
+  #followCluster(replica: Replica): void {
+    const { state } = replica;
+    let { catalogue, configuration } = state;
+    replica.onApplied(() => {
+      if (catalogue === state.catalogue && configuration === state.configuration) return;
+      ({ catalogue, configuration } = state);
+      this.#named.catalogueChanged();
+      this.#members.wake();
+    });
+    this.#named.start();
+    this.#members.wake();
   }
 
   #peerHandler(): PeerHandler {
-    const { tracer, clock, members, metrics } = this.#context;
-    const validation = this.#validation;
+    const { tracer, members } = this.#context;
+    const { peerHandler, validation } = this.#default;
     return {
+      ...peerHandler,
       identity: () => validation.ours(),
       isMember: (peer) => members.isMember(peer),
       // No log is newer than the leader's.
       addressOf: (peer) =>
-        this.#replica?.leader.role === "leader"
+        this.#default.replica?.leader.role === "leader"
           ? members.peerAddress(peer)
           : members.likelyAddress(peer),
       strangerCalled: () => validation.handshakes.askAll(),
       checkPeer: (peer, answered) => {
-        if (this.#silent) return `${this.nodeId} is getting another disk id`;
+        if (this.#disowning !== undefined) return `${this.nodeId} is getting another disk id`;
         const refusal = validation.refusal(peer);
         if (refusal !== undefined) {
           if (validation.isNews(peer, refusal))
@@ -266,72 +266,48 @@ export class LogNode implements NodeApi {
           return refusal;
         }
         if (answered) this.#refusedBy.delete(peer.nodeId);
-        validation.heard(peer, answered);
+        for (const log of this.#all()) log.validation.heard(peer, answered);
         return undefined;
       },
       refusedBy: (peer, reason) => this.#refusedBy.set(peer, reason),
-      received: (from, message) => {
-        metrics.peers.received(from, message);
-        return this.#replica?.messages.received(from, message);
-      },
-      streamOpened: (peer) => {
-        metrics.peers.streamOpened(peer);
-        tracer.trace("stream.opened", { peer });
-      },
-      streamBusy: (peer) => this.#replica?.core.post({ type: "streamBusy", peer }),
-      streamClosed: (peer) => {
-        metrics.peers.streamClosed(peer);
-        tracer.trace("stream.closed", { peer });
-        this.#replica?.core.post({ type: "streamClosed", peer });
-      },
-      meet: (theirs) => {
-        const { nodeId } = theirs.identity;
-        const wallMs = clock.wallMs();
-        validation.called(theirs);
-        const isRemoved = this.#replica?.hasRemoved(nodeId) === true;
-        const standing = isRemoved ? "removed" : validation.standing(theirs.identity);
-        return Promise.resolve({ ...validation.handshake(nodeId), wallMs, standing });
-      },
-      fetch: (from, request) => this.#fetch(from, request),
-      piece: async (from, request) => this.#ready().fileServer.piece(from, request),
-      snapshotStaged: async () => this.#ready().snapshotReceiver.staged(),
-      snapshotOffered: async (from, offer) => this.#ready().snapshotReceiver.offered(from, offer),
     };
   }
 
-  async #fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer> {
-    const { diskId } = this.#validation.ours();
-    const answer = await this.#ready().fetch(from, request);
-    // The peer takes the answer as one of the disk that this node had when it was asked.
-    if (!this.#silent && this.#validation.ours().diskId === diskId) return answer;
-    throw new LogError("UNAVAILABLE", `${this.nodeId} has another disk id now`);
+  #diskForgot(reason: string): Promise<void> {
+    if (this.#closed || this.#halted) return this.#saveNewDisk(reason);
+    this.#disowning ??= this.#disown(reason);
+    return this.#disowning;
   }
 
   /** Gives the disk another id before anything else leaves this node (docs/internals/repair.md). */
-  async #diskForgot(reason: string): Promise<void> {
-    if (this.#silent || this.#closed || this.#halted) return;
-    const { random, transport, tracer, metrics } = this.#context;
-    this.#silent = true;
-    this.#replica?.core.hold();
-    const { identity } = this.#directory;
-    await identity.save(withNewDisk(identity.current, random, reason));
+  async #disown(reason: string): Promise<void> {
+    const { tracer, metrics } = this.#context;
+    for (const { replica } of this.#all()) replica?.core.hold();
+    await this.#saveNewDisk(reason);
     if (this.#closed || this.#halted) return;
     metrics.peers.steppedDown();
-    transport.introduceAgain();
-    this.#silent = false;
+    this.#ports.transport.introduceAgain();
+    this.#disowning = undefined;
     tracer.trace("disk.forgot", { reason });
-    this.#replica?.core.release({ type: "disowned" });
-    this.#changed();
+    for (const log of this.#all()) {
+      log.replica?.core.release({ type: "disowned" });
+      log.changed();
+    }
+  }
+
+  #saveNewDisk(reason: string): Promise<void> {
+    const { random } = this.#context;
+    return this.#directory.identity.update((current) => withNewDisk(current, random, reason));
   }
 
   /** `leader`, which was elected in `term`, says that this node is no member: it ends or waits. */
   #removed(leader: NodeId, term: Term): void {
-    const { lastIndex = 0, lastTerm = 0 } = this.#replica?.core.status() ?? {};
+    const { lastIndex = 0, lastTerm = 0 } = this.#default.replica?.core.status() ?? {};
     // One without a log waits anyway. And a later leader than this one may have added it again.
     if (lastIndex === 0 || term < lastTerm) return;
     const { peerAddress = "HOST:PORT" } = this.#context.options;
     const add = `balsa members add ${this.nodeId} ${peerAddress}`;
-    if (this.#replica?.wasMember === false) {
+    if (this.#default.replica?.wasMember === false) {
       this.#notAdded = `is not added yet: run \`${add}\``;
       return;
     }
@@ -353,16 +329,7 @@ export class LogNode implements NodeApi {
     tracer.trace("node.unreached", { peer, address, repair });
   }
 
-  /** Why this node does not take part, or not fully, although it runs. */
   #apartBecause(): string | undefined {
-    const { forgot } = this.#directory.identity.current;
-    const { members } = this.#context;
-    const { stoppedBy } = this.#replica?.leader ?? {};
-    if (stoppedBy !== undefined) return `${stoppedBy.message}; ${stoppedBy.hint}`;
-    if (members.voters.includes(this.nodeId) && !this.#validation.marks.ownDiskIsVoter) {
-      const reason = forgot ?? "its disk is not the one that the cluster knows";
-      return `does not vote: ${reason}; \`balsa members replace ${this.nodeId}\` changes that`;
-    }
     if (this.#notAdded !== undefined) return this.#notAdded;
     const [refused] = this.#refusedBy;
     if (refused === undefined) return undefined;
@@ -373,23 +340,10 @@ export class LogNode implements NodeApi {
   #wait(reason: string): void {
     const nowMs = this.#context.clock.nowMs();
     if (this.#closed) return;
-    if (this.#waiting === reason && nowMs - this.#waitingSaidMs < REMIND_EVERY_MS) return;
-    this.#waiting = reason;
+    if (this.#default.waiting === reason && nowMs - this.#waitingSaidMs < REMIND_EVERY_MS) return;
     this.#waitingSaidMs = nowMs;
     this.#context.tracer.trace("cluster.waiting", { reason });
-    this.#changed();
-  }
-
-  #changed(): void {
-    for (const listener of this.#listeners) listener();
-  }
-
-  /** @throws LogError UNAVAILABLE before the log is recovered */
-  #ready(): Replica {
-    if (this.#replica !== undefined) return this.#replica;
-    throw new LogError("UNAVAILABLE", `${this.nodeId} is not ready: ${this.#waiting}`, {
-      hint: "try again, or ask another node",
-    });
+    this.#default.wait(reason);
   }
 
   #halt(thrown: unknown): void {
@@ -404,19 +358,19 @@ export class LogNode implements NodeApi {
   /** Starts nothing from now on; all calls that wait end with `error`. */
   #stop(error: LogError): void {
     this.#bootstrap.stop();
-    this.#validation.handshakes.stop();
     this.#space.stop();
-    this.#replica?.stop(error);
+    this.#members.stop();
+    this.#default.stop(error);
+    this.#named.stop(error);
   }
 }
 
-const NOT_RECOVERED: LogStatus = {
-  raft: undefined,
-  voter: false,
-  logStartOffset: Offset(0),
-  highWatermark: Offset(0),
-  nextOffset: Offset(0),
-};
+function logOptions(options: NodeOptions, { scheduler }: NodePorts): LogOptions {
+  return {
+    scheduler,
+    cacheBytes: Math.min(2 * options.maxAppendEntriesBytes, MAX_TAIL_CACHE_BYTES),
+  };
+}
 
 /** The error that ends the node, with the exit code for its kind. */
 function asFatal(thrown: unknown): FatalError {

@@ -1,4 +1,5 @@
 import { LogIndex, type NodeId, Term } from "../common/brand.ts";
+import type { NamedLog } from "../common/log-id.ts";
 import type { Membership } from "../common/membership.ts";
 import type { Clock } from "../common/ports.ts";
 import type { TraceEvent, TraceEventName, TraceFacts } from "../common/trace.ts";
@@ -6,21 +7,33 @@ import type { LogTerms } from "../raft/types.ts";
 
 /** How many events are kept: an election or two, and what led to them. */
 const RECORDED_EVENTS = 4096;
+/** A node may have a hundred named logs. */
+const RECORDED_EVENTS_OF_NAMED = 256;
 
-/** Records what happens on one node as numbered trace events. */
+/** Records what happens in one log of one node as numbered trace events. */
 export class Tracer {
   readonly #node: NodeId;
   readonly #clock: Clock;
   readonly #sink: (event: TraceEvent) => void;
   /** Whether events for every group of entries are traced, not only state changes. */
   readonly detailed: boolean;
-  /** A ring: event `seq` is at `seq % RECORDED_EVENTS`. */
+  readonly #log: Pick<TraceEvent, "log" | "logId"> | undefined;
+  readonly #size: number;
+  /** A ring: event `seq` is at `seq % size`. */
   readonly #recorder: TraceEvent[] = [];
   #seq = 0;
   /** The current term, part of every event. */
   term = Term(0);
 
-  constructor(node: NodeId, clock: Clock, sink: (event: TraceEvent) => void, detailed: boolean) {
+  constructor(
+    node: NodeId,
+    clock: Clock,
+    sink: (event: TraceEvent) => void,
+    detailed: boolean,
+    named?: NamedLog,
+  ) {
+    this.#log = named && { log: named.name, logId: named.id };
+    this.#size = named === undefined ? RECORDED_EVENTS : RECORDED_EVENTS_OF_NAMED;
     this.detailed = detailed;
     this.#node = node;
     this.#clock = clock;
@@ -34,16 +47,24 @@ export class Tracer {
 
   trace(event: TraceEventName, facts: TraceFacts = {}): void {
     const time = this.#clock.nowMs();
-    const traced = { seq: ++this.#seq, node: this.#node, time, term: this.term, event, facts };
-    this.#recorder[traced.seq % RECORDED_EVENTS] = traced;
+    const traced = {
+      seq: ++this.#seq,
+      node: this.#node,
+      time,
+      term: this.term,
+      event,
+      facts,
+      ...this.#log,
+    };
+    this.#recorder[traced.seq % this.#size] = traced;
     this.#sink(traced);
   }
 
   /** The latest events after `afterSeq`, oldest first. */
   recorded(afterSeq = 0): readonly TraceEvent[] {
     const events: TraceEvent[] = [];
-    for (let seq = Math.max(afterSeq, this.#seq - RECORDED_EVENTS) + 1; seq <= this.#seq; seq++) {
-      const event = this.#recorder[seq % RECORDED_EVENTS];
+    for (let seq = Math.max(afterSeq, this.#seq - this.#size) + 1; seq <= this.#seq; seq++) {
+      const event = this.#recorder[seq % this.#size];
       if (event !== undefined) events.push(event);
     }
     return events;

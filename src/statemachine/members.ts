@@ -17,9 +17,10 @@ export function encodeMembers(membership: Membership): Uint8Array {
 }
 
 export function membersFields(membership: Membership): Membership {
-  const { learners, nodes = [], outgoing, preferred, promotions, voters } = membership;
+  const { learners, leaving, nodes = [], outgoing, preferred, promotions, voters } = membership;
   return {
     learners,
+    leaving,
     nodes: nodes.map(({ nodeId, diskId, peerAddress, clientAddress }) => ({
       clientAddress,
       diskId,
@@ -56,13 +57,21 @@ export function configurationIn(frame: Frame): Configuration | undefined {
 /** @throws LogError CORRUPT when it names no members, or one twice */
 export function membersOfFields(fields: unknown): Membership {
   if (typeof fields !== "object" || fields === null) throw unreadable();
-  const { learners, nodes, outgoing, preferred, promotions, voters } = fields as Readonly<
+  const { learners, leaving, nodes, outgoing, preferred, promotions, voters } = fields as Readonly<
     Record<string, unknown>
   >;
-  const lists = [voters, learners ?? [], outgoing ?? [], preferred ?? []];
+  const lists = [voters, learners ?? [], leaving ?? [], outgoing ?? [], preferred ?? []];
   if (!lists.every(isNames)) throw unreadable();
   if (!isListOf(nodes, isMember) || !isListOf(promotions ?? [], isPromotion)) throw unreadable();
-  const membership = { learners, nodes, outgoing, preferred, promotions, voters } as Membership;
+  const membership = {
+    learners,
+    ...(leaving !== undefined && { leaving }),
+    nodes,
+    outgoing,
+    preferred,
+    promotions,
+    voters,
+  } as Membership;
   if (!isMembership(membership)) throw unreadable();
   return membership;
 }

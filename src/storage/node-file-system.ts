@@ -90,6 +90,10 @@ const bareFileSystem: FileSystem = {
     await failing("remove", file, fs.unlink(file));
   },
 
+  async removeDirectory(directory) {
+    await failing("remove", directory, fs.rm(directory, { recursive: true, force: true }));
+  },
+
   syncDirectory,
 
   async freeBytes(at) {

@@ -2,6 +2,7 @@ import type { LogIndex, NodeId, Offset, Term } from "../common/brand.ts";
 import type { DiskMark, DiskProgress } from "../common/disk-mark.ts";
 import type { FatalError } from "../common/errors.ts";
 import type { EntryType, ProducerStamp } from "../common/frame.ts";
+import type { NamedLog } from "../common/log-id.ts";
 import type { EntryId } from "../raft/types.ts";
 
 /** Names a segment; the file name is made from these integers only. */
@@ -25,6 +26,18 @@ export interface DiskIdentity {
   readonly forgot?: string | undefined;
   /** Why no node may start here: the cluster goes on from another directory. */
   readonly retired?: string | undefined;
+  /** The disk has a list of named logs. */
+  readonly hasLogs?: true | undefined;
+  /** In the directory of a named log. Its disk id is then that of the data directory above it. */
+  readonly log?: NamedIdentity | undefined;
+}
+
+/** Which named log a directory holds, and how that began. */
+export interface NamedIdentity extends NamedLog {
+  /** Who should lead, until an entry says it. */
+  readonly preferred: readonly NodeId[];
+  /** The fields of its first settings. */
+  readonly settings: Readonly<Record<string, unknown>>;
 }
 
 export interface ClusterIdentity {

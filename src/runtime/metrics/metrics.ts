@@ -149,3 +149,19 @@ function seriesOf(read: number | undefined | readonly Series[]): readonly Series
   if (read === undefined) return [];
   return typeof read === "number" ? [{ labels: {}, value: read }] : read;
 }
+
+/** One family for each name. The samples of a named log have its name as the label `log`. */
+export function withNamedLogs(
+  ofNode: readonly MetricFamily[],
+  ofLogs: ReadonlyMap<string, readonly MetricFamily[]>,
+): readonly MetricFamily[] {
+  const merged = new Map(ofNode.map((one) => [one.name, { ...one, samples: [...one.samples] }]));
+  for (const [log, families] of ofLogs)
+    for (const family of families) {
+      const all = merged.get(family.name) ?? { ...family, samples: [] };
+      merged.set(family.name, all);
+      for (const one of family.samples)
+        all.samples.push({ ...one, labels: { log, ...one.labels } });
+    }
+  return [...merged.values()];
+}

@@ -7,7 +7,7 @@ import type { PairedRecord } from "../../storage/disk/paired-record.ts";
 import { initialChain } from "../../storage/index.ts";
 import type { ClusterIdentity, DiskIdentity, Voter } from "../../storage/types.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
-import type { NodeContext, NodeOptions } from "../context.ts";
+import type { NodeContext, NodeOptions, NodePorts } from "../context.ts";
 import type { PeerValidation } from "./peer-validation.ts";
 
 /** How often the voters are asked, and how long each may take to answer. */
@@ -15,6 +15,8 @@ const ASK_EVERY_MS = 50;
 const ASK_TIMEOUT_MS = 1000;
 /** A node that joins may wait for hours until somebody adds it. */
 const JOIN_EVERY_MS = 500;
+
+type BootstrapContext = NodeContext & Pick<NodePorts, "transport">;
 
 /** What came of the question to an address: the node there, or why there is none. */
 export type Contact =
@@ -31,7 +33,7 @@ export type Contact =
  * address with which it was added.
  */
 export class ClusterBootstrap {
-  readonly #context: NodeContext;
+  readonly #context: BootstrapContext;
   readonly #identity: PairedRecord<DiskIdentity>;
   readonly #validation: PeerValidation;
   readonly #voters: readonly NodeId[];
@@ -39,7 +41,7 @@ export class ClusterBootstrap {
   #stopped = false;
 
   constructor(
-    context: NodeContext,
+    context: BootstrapContext,
     identity: PairedRecord<DiskIdentity>,
     validation: PeerValidation,
   ) {

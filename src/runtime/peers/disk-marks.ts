@@ -2,7 +2,7 @@ import type { NodeId, Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { type DiskMark, type DiskProgress, isBehind } from "../../common/disk-mark.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
-import type { DataDirectory } from "../../storage/data-directory.ts";
+import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { KnownDisks } from "../../storage/types.ts";
 import type { Handshake, PeerIdentity } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
@@ -42,9 +42,9 @@ interface WaitingAnswer {
  */
 export class DiskMarks {
   readonly #context: NodeContext;
-  readonly #identity: DataDirectory["identity"];
+  readonly #identity: LogDirectory["identity"];
   /** The marks that this node keeps of the others' disks. */
-  readonly #disks: DataDirectory["disks"];
+  readonly #disks: LogDirectory["disks"];
   readonly #held: DiskProgress;
   readonly #answering: ReadonlyMap<NodeId, PeerIdentity>;
   readonly #events: MarkListener;
@@ -59,7 +59,7 @@ export class DiskMarks {
   /** @param answering the process that answered last at each member's address */
   constructor(
     context: NodeContext,
-    directory: Pick<DataDirectory, "identity" | "disks" | "held">,
+    directory: Pick<LogDirectory, "identity" | "disks" | "held">,
     answering: ReadonlyMap<NodeId, PeerIdentity>,
     events: MarkListener,
   ) {

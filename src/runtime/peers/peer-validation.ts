@@ -2,7 +2,7 @@ import type { NodeId, Term } from "../../common/brand.ts";
 import { CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import type { Member } from "../../common/membership.ts";
 import { randomHex } from "../../common/ports.ts";
-import type { DataDirectory } from "../../storage/data-directory.ts";
+import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Handshake, PeerIdentity, Standing } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
 import { DiskMarks, type MarkEvents } from "./disk-marks.ts";
@@ -14,7 +14,7 @@ const BOOT_ID_BYTES = 8;
 /** A peer calls back at once. After so long this node is not where the cluster looks for it. */
 const UNREACHED_MS = 3000;
 
-interface ValidationEvents extends MarkEvents {
+export interface ValidationEvents extends MarkEvents {
   /** This node is no member any more, as `leader` of `term` says at its address. */
   readonly removed: (leader: NodeId, term: Term) => void;
   /** `peer` answers, and has not reached this node for a while at its address in the log. */
@@ -29,9 +29,9 @@ export class PeerValidation {
   readonly handshakes: Handshakes;
   readonly marks: DiskMarks;
   readonly #context: NodeContext;
-  readonly #identity: DataDirectory["identity"];
-  readonly #hardState: DataDirectory["hardState"];
-  readonly #disks: DataDirectory["disks"];
+  readonly #identity: LogDirectory["identity"];
+  readonly #hardState: LogDirectory["hardState"];
+  readonly #disks: LogDirectory["disks"];
   readonly #events: ValidationEvents;
   /** Tells this process from every other one on the same disk. */
   readonly #bootId: string;
@@ -48,7 +48,7 @@ export class PeerValidation {
 
   constructor(
     context: NodeContext,
-    directory: Pick<DataDirectory, "identity" | "hardState" | "disks" | "held">,
+    directory: Pick<LogDirectory, "identity" | "hardState" | "disks" | "held">,
     events: ValidationEvents,
   ) {
     this.#context = context;
@@ -94,10 +94,7 @@ export class PeerValidation {
       term: this.#hardState.current.currentTerm,
       mark: this.marks.of(peer),
       compared: this.marks.hasComparedWith(peer),
-      members: [self, ...members.peers].flatMap((nodeId) => {
-        const peerAddress = members.peerAddress(nodeId);
-        return peerAddress === undefined ? [] : [{ nodeId, peerAddress }];
-      }),
+      members: members.toIntroduce(),
       clientAddress: members.clientAddress(self),
       isMember: this.marks.ownDiskIsVoter,
     };

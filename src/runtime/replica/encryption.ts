@@ -23,17 +23,21 @@ import type { ReplicaContext } from "./replica-context.ts";
  * @returns nothing while the present key stays, or the names of those who lack the next
  */
 export function nextKey({
+  defaultLog,
   encryption,
   nodeId,
   state,
   validation,
-}: Pick<ReplicaContext, "encryption" | "nodeId" | "state" | "validation">):
+}: Pick<ReplicaContext, "defaultLog" | "encryption" | "nodeId" | "state" | "validation">):
   | { readonly keyId: string; readonly lackedBy: readonly string[] }
   | undefined {
   const own = encryption?.keyIds ?? [];
   const others = [...validation.peerIdentities];
+  // So a log that is created while a member is down need not wait for it.
   const lackingMembers = (id: string) =>
-    others.flatMap(([other, peer]) => (peer?.keyIds?.includes(id) === true ? [] : other));
+    id === defaultLog?.keyId()
+      ? []
+      : others.flatMap(([other, peer]) => (peer?.keyIds?.includes(id) === true ? [] : other));
   // The first key may be an older one: a new log need not wait until all members have the newest.
   const first =
     state.encryptionKeys.length === 0

@@ -1,7 +1,7 @@
 import type { LogIndex } from "../../common/brand.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { CompactedLog } from "../../storage/compaction/index.ts";
-import type { DataDirectory } from "../../storage/data-directory.ts";
+import type { LogDirectory } from "../../storage/log-directory.ts";
 import {
   join,
   LOG_DIRECTORY,
@@ -30,7 +30,7 @@ interface RecoveredLog {
  */
 export async function recoverLog(
   context: NodeContext,
-  directory: DataDirectory,
+  directory: LogDirectory,
   listener: LogListener,
   corruptFileFound: () => void,
 ): Promise<RecoveredLog> {
@@ -61,7 +61,7 @@ export async function recoverLog(
 /** Reads through a cache on this node's disk. */
 export function remoteLogOf(
   { fileSystem, options, remoteStore, scheduler }: NodeContext,
-  { space }: DataDirectory,
+  { space }: LogDirectory,
   state: LogState,
 ): RemoteLog {
   const segments = () => state.remote?.segments ?? [];

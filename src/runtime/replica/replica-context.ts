@@ -3,7 +3,7 @@ import type { Proposal } from "../../raft/events.ts";
 import type { RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { CompactedLog } from "../../storage/compaction/index.ts";
-import type { DataDirectory } from "../../storage/data-directory.ts";
+import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { StampInput } from "../../storage/types.ts";
@@ -24,7 +24,7 @@ export interface ReplicaContext extends NodeContext {
   readonly validation: PeerValidation;
   readonly time: LogTime;
   readonly leader: Leadership;
-  readonly directory: DataDirectory;
+  readonly directory: LogDirectory;
   readonly log: WriteAheadLog;
   readonly compacted: CompactedLog;
   readonly remote: RemoteLog;

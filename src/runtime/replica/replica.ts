@@ -3,9 +3,9 @@ import type { FatalError, LogError } from "../../common/errors.ts";
 import { membersOf } from "../../common/membership.ts";
 import { Raft } from "../../raft/index.ts";
 import type { Configuration, EntryId, LogTerms } from "../../raft/types.ts";
-import { decodeStateImage, type KeyInForce } from "../../statemachine/log-state.ts";
+import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
-import type { DataDirectory } from "../../storage/data-directory.ts";
+import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
@@ -49,6 +49,8 @@ import { Unrepaired } from "./unrepaired.ts";
 export class Replica implements LogApi {
   readonly core: CoreLoop;
   readonly leader: Leadership;
+  /** The meaning of the entries that are applied. */
+  readonly state: LogState;
   readonly messages: PeerMessages;
   readonly proposals: ProposalQueue;
   readonly cursors: Cursors;
@@ -77,6 +79,7 @@ export class Replica implements LogApi {
   #encryptionKeys: readonly KeyInForce[] = [];
   /** The corruption that was last traced as not repaired. */
   #unrepaired: string | undefined;
+  #onApplied: (() => void) | undefined;
   #started = false;
   #ended: Promise<void> = Promise.resolve();
 
@@ -87,6 +90,7 @@ export class Replica implements LogApi {
     this.#encryptionKeys = restored.state.encryptionKeys;
     this.core = core;
     this.leader = context.leader;
+    this.state = context.state;
     this.reader = new LogReader(context);
     this.keyIndex = new KeyIndex(context, this.reader, () => this.#cleaner.wake());
     this.proposals = new ProposalQueue(context, this.reader.gate, this.keyIndex);
@@ -126,7 +130,7 @@ export class Replica implements LogApi {
   /** Recovers the log. The replica sends nothing before `start`. */
   static async open(
     node: NodeContext,
-    directory: DataDirectory,
+    directory: LogDirectory,
     validation: PeerValidation,
   ): Promise<Replica> {
     const { members, options, tracer, random } = node;
@@ -211,6 +215,11 @@ export class Replica implements LogApi {
     this.fileRepair.repairIfCorrupt();
     this.#scrubber?.start();
     tracer.trace("node.ready", { lastIndex: last.index, term: currentTerm });
+  }
+
+  /** Calls `listener` whenever `state` may have changed. It must be cheap. */
+  onApplied(listener: () => void): void {
+    this.#onApplied = listener;
   }
 
   /** Whether appends succeed here, or this node knows the leader. */
@@ -355,6 +364,7 @@ export class Replica implements LogApi {
     core.post({ type: "applied", index });
     this.maintenance.applied();
     this.proposals.openSoon();
+    this.#onApplied?.();
   }
 
   /** Reports corruption that the other nodes could not repair, whenever that changes. */
@@ -422,6 +432,7 @@ export class Replica implements LogApi {
     this.reader.applied(false);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     if (keepSuffix) this.#applier.compactedLogReplaced(last.index);
+    this.#onApplied?.();
   }
 }
 

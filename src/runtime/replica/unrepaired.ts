@@ -4,7 +4,7 @@ import { listed } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { CompactedLog } from "../../storage/compaction/index.ts";
-import type { DataDirectory } from "../../storage/data-directory.ts";
+import type { LogDirectory } from "../../storage/log-directory.ts";
 import { LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
@@ -24,7 +24,7 @@ export interface FailedSearch {
 interface Parts {
   readonly nodeId: NodeId;
   readonly members: ClusterMembers;
-  readonly directory: DataDirectory;
+  readonly directory: LogDirectory;
   readonly log: WriteAheadLog;
   readonly compacted: CompactedLog;
   readonly remote: RemoteLog;

@@ -103,6 +103,16 @@ export class SimMount implements FileSystem {
     });
   }
 
+  removeDirectory(path: string): Promise<void> {
+    return this.#disk.operations.change(this.#owner, {
+      kind: "unlink",
+      path,
+      begin: (record) =>
+        this.#parent(path).change({ operation: record, removed: nameOf(path), added: undefined }),
+      finish: () => undefined,
+    });
+  }
+
   syncDirectory(path: string): Promise<void> {
     let directory: SimDirectory | undefined;
     let last: PendingEntry | undefined;

@@ -19,6 +19,8 @@ export interface FileSystem {
   rename(from: string, to: string): Promise<void>;
   /** Durable after `syncDirectory`. */
   unlink(path: string): Promise<void>;
+  /** Removes a directory with all in it, if it exists. Durable after `syncDirectory`. */
+  removeDirectory(path: string): Promise<void>;
   /** Makes creations, renames and unlinks in `path` durable. */
   syncDirectory(path: string): Promise<void>;
   /** Bytes that an ordinary process may still write below `path`. */
@@ -144,6 +146,7 @@ export function altered(beneath: FileSystem, changes: Partial<FileSystem>): File
     makeDirectory: (path) => beneath.makeDirectory(path),
     rename: (from, to) => beneath.rename(from, to),
     unlink: (path) => beneath.unlink(path),
+    removeDirectory: (path) => beneath.removeDirectory(path),
     syncDirectory: (path) => beneath.syncDirectory(path),
     freeBytes: (path) => beneath.freeBytes(path),
     lock: (directory) => beneath.lock(directory),

@@ -1,6 +1,7 @@
 import { crc32 } from "node:zlib";
 import { FatalError } from "../../common/errors.ts";
-import type { ClusterIdentity, DiskIdentity, Voter } from "../types.ts";
+import { isLogId, isLogName } from "../../common/log-id.ts";
+import type { ClusterIdentity, DiskIdentity, NamedIdentity, Voter } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
 import { IDENTITY_FILE } from "./layout.ts";
 import {
@@ -17,24 +18,38 @@ import {
 
 /**
  * The body: `{nodeId, diskId, forgot?, retired?, cluster?: {clusterId, voters: [{nodeId, diskId}],
- * formed, initialVersion?, firstChain?}}`. Its version is that of the whole data directory.
+ * formed, initialVersion?, firstChain?}, hasLogs?, log?: {id, name, preferred, settings}}`. Its
+ * version is that of the whole data directory.
  */
 export const IDENTITY_FORMAT: RecordFormat<DiskIdentity> = {
   name: IDENTITY_FILE,
   magic: "BALSA-ID",
-  version: 1,
+  version: 2,
+  // An older program would overlook the named logs.
+  versionOf: ({ hasLogs, log }) => (hasLogs === true || log !== undefined ? 2 : 1),
   // Room for more voters than a cluster should have.
   fileBytes: 4096,
   encode: (identity) => ({ ...identity }),
-  decode({ nodeId, diskId, cluster, ...reasons }) {
+  decode({ nodeId, diskId, cluster, hasLogs, log, ...reasons }) {
     if (!isText(nodeId) || !isText(diskId)) return undefined;
     const forgot = isText(reasons["forgot"]) ? reasons["forgot"] : undefined;
     const retired = isText(reasons["retired"]) ? reasons["retired"] : undefined;
     if (cluster === undefined) return { nodeId, diskId, cluster, forgot, retired };
     const known = isPlainObject(cluster) ? decodeCluster(cluster) : undefined;
-    return known && { nodeId, diskId, cluster: known, forgot, retired };
+    if (known === undefined) return undefined;
+    const identity = { nodeId, diskId, cluster: known, forgot, retired };
+    if (hasLogs === true) return { ...identity, hasLogs };
+    if (log === undefined) return identity;
+    const named = isPlainObject(log) ? decodeNamed(log) : undefined;
+    return named && { ...identity, log: named };
   },
 };
+
+function decodeNamed({ id, name, preferred, settings }: JsonFields): NamedIdentity | undefined {
+  if (!isLogId(id) || !isLogName(name) || !isPlainObject(settings)) return undefined;
+  if (!Array.isArray(preferred) || !preferred.every(isText)) return undefined;
+  return { id, name, preferred, settings };
+}
 
 function decodeCluster(fields: JsonFields): ClusterIdentity | undefined {
   const { clusterId, voters, formed, initialVersion, firstChain } = fields;

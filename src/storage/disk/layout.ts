@@ -7,6 +7,9 @@ export const HARD_STATE_FILE = "hard-state";
 export const KNOWN_DISKS_FILE = "disks";
 export const LOG_DIRECTORY = "log";
 export const SNAPSHOT_DIRECTORY = "snapshots";
+/** Has a directory for each named log, with the layout of a data directory. */
+export const LOGS_DIRECTORY = "logs";
+export const LOG_LIST_FILE = "log-list";
 /** Small groups of entries that are in no segment yet. */
 export const JOURNAL_FILE = "journal";
 /** What readers fetched from the remote store. */
@@ -24,7 +27,9 @@ const OURS: ReadonlySet<string> = new Set([
   ...pairOf(IDENTITY_FILE),
   ...pairOf(HARD_STATE_FILE),
   ...pairOf(KNOWN_DISKS_FILE),
+  ...pairOf(LOG_LIST_FILE),
   LOG_DIRECTORY,
+  LOGS_DIRECTORY,
   SNAPSHOT_DIRECTORY,
   JOURNAL_FILE,
   REMOTE_CACHE_DIRECTORY,
@@ -41,6 +46,10 @@ export function isOurs(name: string): boolean {
 /** Joins names that this program chose: no check for `..` is needed. */
 export function join(directory: string, name: string): string {
   return directory.endsWith("/") ? `${directory}${name}` : `${directory}/${name}`;
+}
+
+export function namedLogPath(dataDirectory: string, logId: string): string {
+  return join(join(dataDirectory, LOGS_DIRECTORY), logId);
 }
 
 /** The last part of a path. */

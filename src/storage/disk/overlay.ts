@@ -45,6 +45,9 @@ export function overlayOf(beneath: FileSystem): FileSystem {
     async unlink(path) {
       changed.set(path, undefined);
     },
+    async removeDirectory(path) {
+      changed.set(path, undefined);
+    },
     syncDirectory: () => Promise.resolve(),
     freeBytes: (path) => beneath.freeBytes(path),
     lock: () => Promise.resolve({ release: () => Promise.resolve() }),

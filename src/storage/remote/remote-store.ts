@@ -161,6 +161,7 @@ function oneAtATime(beneath: FileSystem, calls: ShareCalls): FileSystem {
     makeDirectory: (path) => calls.run(() => beneath.makeDirectory(path)),
     rename: (from, to) => calls.run(() => beneath.rename(from, to)),
     unlink: (path) => calls.run(() => beneath.unlink(path)),
+    removeDirectory: (path) => calls.run(() => beneath.removeDirectory(path)),
     syncDirectory: (path) => calls.run(() => beneath.syncDirectory(path)),
     freeBytes: (path) => calls.run(() => beneath.freeBytes(path)),
     lock: (directory) => calls.run(() => beneath.lock(directory)),

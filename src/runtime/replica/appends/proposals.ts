@@ -439,7 +439,9 @@ export class ProposalQueue {
 function ownEntry(entry: Control | "noop", settle: Settle | undefined): ProposedEntry {
   const payload = entry === "noop" ? new Uint8Array(0) : encodeControl(entry);
   const batch = { payload, recordCount: 0, producer: undefined };
-  const makesRoom = entry === "noop" || !(entry.control === "settings" || isCursorControl(entry));
+  const makesRoom =
+    entry === "noop" ||
+    !(entry.control === "settings" || entry.control === "createLog" || isCursorControl(entry));
   return newEntry(entry === "noop" ? "noop" : "control", batch, settle, makesRoom);
 }
 

@@ -1,3 +1,4 @@
+import { assert } from "../../../common/assert.ts";
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
@@ -6,16 +7,18 @@ import {
   membersOf,
   promoted,
   type Promotion,
+  withLeaving,
+  withoutMember,
 } from "../../../common/membership.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
 import { changeTo } from "../../../raft/membership.ts";
 import type { PeerProgressStatus } from "../../../raft/progress.ts";
-import type { SegmentStatus } from "../../../storage/types.ts";
+import type { SegmentStatus, Voter } from "../../../storage/types.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { correctedMembers, describeMembers, voterProblem } from "./member-details.ts";
+import { correctedMembers, describeMembers, diskOf, voterProblem } from "./member-details.ts";
 import type { LearnerProgress, MembersApi } from "./members-api.ts";
 import { type LeadershipTransfer, PreferredLeader } from "./transfer.ts";
 
@@ -46,6 +49,8 @@ export class MemberChanges implements MembersApi {
   readonly #sending: { transfers(): SnapshotStatus["transfers"] };
   readonly #learners = new Map<NodeId, CatchUp>();
   readonly #preference = new PreferredLeader();
+  /** Who waits for a member to have left. */
+  readonly #awaited = new Map<Deferred<void>, NodeId>();
   #ending: Ending | undefined;
   #isPromoting = false;
   #cancel: Cancel | undefined;
@@ -80,6 +85,51 @@ export class MemberChanges implements MembersApi {
     const moved = this.#movedAlone(wanted);
     if (moved !== undefined) await this.#needAddress(moved.logged, moved.configured);
     const present = this.present();
+    const mayBeNeeded = this.#context.state.catalogue.created > 0;
+    await this.#change(present, mayBeNeeded ? withLeaving(present, wanted) : wanted);
+  }
+
+  /** Removes a member that is leaving, and that no named log has any more. */
+  async drop(nodeId: NodeId): Promise<void> {
+    const present = this.present();
+    if (present.leaving?.includes(nodeId) !== true) return;
+    const leaving = present.leaving.filter((other) => other !== nodeId);
+    const rest = withoutMember(present, nodeId);
+    await this.#change(present, leaving.length === 0 ? rest : { ...rest, leaving });
+  }
+
+  left(nodeId: NodeId): Promise<void> {
+    const done = deferred<void>();
+    this.#awaited.set(done, nodeId);
+    this.#followLeaving();
+    return done.promise;
+  }
+
+  #followLeaving(): void {
+    const { leader, state } = this.#context;
+    const { leaving = [] } = state.configuration?.membership ?? {};
+    for (const [done, nodeId] of this.#awaited) {
+      if (!leaving.includes(nodeId)) done.resolve();
+      else if (leader.role === "leader") continue;
+      else done.reject(undecided(leader.lost()));
+      this.#awaited.delete(done);
+    }
+  }
+
+  diskOf(nodeId: NodeId): string | undefined {
+    return diskOf(this.#context, nodeId);
+  }
+
+  /** The founders of a log that is created now. @throws LogError as `present` */
+  votersWithDisks(): readonly Voter[] {
+    return this.present().voters.map((nodeId) => {
+      const diskId = this.diskOf(nodeId);
+      assert(diskId !== undefined, "a voter is a node with its disk");
+      return { nodeId, diskId };
+    });
+  }
+
+  async #change(present: Membership, wanted: Membership): Promise<void> {
     const described = { ...wanted, nodes: describeMembers(this.#context, wanted) };
     const problem = voterProblem(this.#context, described);
     if (problem !== undefined)
@@ -91,11 +141,8 @@ export class MemberChanges implements MembersApi {
       const { index } = await this.#proposals.changeMembers(described);
       if (isJoint) await this.#ended(index);
     } catch (thrown) {
-      const { code, leader, outcome, term } = LogError.from(thrown);
-      if (outcome !== "unknown") throw thrown;
-      const message = "the leadership was lost before the change of the members ended";
-      const hint = "`balsa members list` shows whether it was made";
-      throw new LogError(code, message, { outcome, leader, term, hint, cause: thrown });
+      const error = LogError.from(thrown);
+      throw error.outcome === "unknown" ? undecided(error) : thrown;
     }
   }
 
@@ -103,8 +150,9 @@ export class MemberChanges implements MembersApi {
   #movedAlone(
     wanted: Membership,
   ): { readonly logged: string; readonly configured: string } | undefined {
-    const { members, nodeId, options } = this.#context;
-    if (members.peers.length > 0 || membersOf(wanted).size === 1) return undefined;
+    const { members, named, nodeId, options } = this.#context;
+    if (named !== undefined || members.peers.length > 0 || membersOf(wanted).size === 1)
+      return undefined;
     const [logged, configured] = [members.node(nodeId)?.peerAddress, options.peerAddress];
     if (logged === undefined || configured === undefined || logged === configured) return undefined;
     return { logged, configured };
@@ -131,6 +179,7 @@ export class MemberChanges implements MembersApi {
 
   /** Entries were applied: the last one of a change may be among them. */
   applied(): void {
+    this.#followLeaving();
     const { configuration } = this.#context.state;
     if (this.#ending === undefined || configuration === undefined) return;
     if (configuration.index <= this.#ending.index) return;
@@ -143,6 +192,7 @@ export class MemberChanges implements MembersApi {
     const { core, leader } = this.#context;
     if (leader.role === "leader") return this.advance();
     this.#learners.clear();
+    this.#followLeaving();
     const ending = this.#ending;
     this.#ending = undefined;
     const { commitIndex, configuration } = core.status();
@@ -154,7 +204,9 @@ export class MemberChanges implements MembersApi {
 
   stop(error: LogError): void {
     this.#cancel?.();
-    this.#ending?.done.reject(new LogError(error.code, error.message, { outcome: "unknown" }));
+    const unknown = new LogError(error.code, error.message, { outcome: "unknown" });
+    this.#ending?.done.reject(unknown);
+    for (const done of this.#awaited.keys()) done.reject(unknown);
   }
 
   learners(): readonly LearnerProgress[] {
@@ -195,7 +247,7 @@ export class MemberChanges implements MembersApi {
   async isAt(nodeId: NodeId, address: string): Promise<boolean> {
     const { transport, validation } = this.#context;
     const ours = validation.handshake(nodeId);
-    const answer = await transport.contact(address, ours, CONTACT_MS).catch(() => undefined);
+    const answer = await transport.contact?.(address, ours, CONTACT_MS).catch(() => undefined);
     // Another disk is another node.
     const { diskId = answer?.identity.diskId } = validation.details(nodeId);
     const { identity } = answer ?? {};
@@ -208,22 +260,22 @@ export class MemberChanges implements MembersApi {
 
   /** Does what is due on a leader, and again soon if the members ask for it. */
   advance(): void {
-    const { core, scheduler } = this.#context;
+    const { core, nodeId, scheduler } = this.#context;
     this.#cancel?.();
     if (!this.#proposals.open) return;
     const { commitIndex, configuration, peers } = core.status();
     const { learners = [], outgoing, preferred = [], promotions = [] } = configuration.membership;
     // Before the first change the log names no members: nothing can be due.
-    if (configuration.index === 0) return;
-    const isQuiet = learners.length === 0 && preferred.length === 0;
+    if (configuration.index === 0 && preferred.length === 0) return;
+    const isQuiet = learners.length === 0 && (preferred[0] ?? nodeId) === nodeId;
     const everyMs = isQuiet ? CORRECT_EVERY_MS : LOOK_EVERY_MS;
     this.#cancel = scheduler.after(everyMs, () => this.advance());
     this.#observe(learners, peers);
     if (outgoing !== undefined || configuration.index > commitIndex || this.#isPromoting) return;
     const corrected = correctedMembers(this.#context);
     if (corrected !== undefined) return this.#correct(corrected);
-    const due = promotions.find(({ nodeId }) =>
-      peers.some((peer) => peer.peer === nodeId && this.#isClose(peer)),
+    const due = promotions.find((promotion) =>
+      peers.some((peer) => peer.peer === promotion.nodeId && this.#isClose(peer)),
     );
     if (due !== undefined) return this.#promote(due);
     this.#preferLeader(preferred, peers, commitIndex);
@@ -295,6 +347,13 @@ export class MemberChanges implements MembersApi {
     // If it does not take over, it has to be healthy for as long again.
     if (next !== undefined) this.#transfer.request(next).catch(() => undefined);
   }
+}
+
+function undecided(cause: LogError): LogError {
+  const { code, leader, outcome, term } = cause;
+  const message = "the leadership was lost before the change of the members ended";
+  const hint = "`balsa members list` shows whether it was made";
+  return new LogError(code, message, { outcome, leader, term, hint, cause });
 }
 
 function isConnected(

@@ -23,9 +23,7 @@ export function describeMembers(context: ReplicaContext, wanted: Membership): re
     const isVoter = voters.includes(nodeId) || outgoing.includes(nodeId);
     return {
       nodeId,
-      diskId: isVoter
-        ? (members.node(nodeId)?.diskId ?? foundingDisk(context, nodeId))
-        : (said.diskId ?? known.diskId),
+      diskId: isVoter ? diskOf(context, nodeId) : (said.diskId ?? known.diskId),
       peerAddress: known.peerAddress,
       clientAddress: said.clientAddress ?? members.clientAddress(nodeId) ?? known.clientAddress,
     };
@@ -46,6 +44,11 @@ function founder(context: ReplicaContext, nodeId: NodeId): Member {
         ? "its peer port changes with each start: start it with --listen-peer HOST:PORT"
         : `say where it is: \`balsa members update ${nodeId} HOST:PORT\``,
   });
+}
+
+/** The disk with which this log names a member; absent for a learner that has not answered. */
+export function diskOf(context: ReplicaContext, nodeId: NodeId): string | undefined {
+  return context.members.node(nodeId)?.diskId ?? foundingDisk(context, nodeId);
 }
 
 function foundingDisk({ directory }: ReplicaContext, nodeId: NodeId): string | undefined {

@@ -10,6 +10,8 @@ export interface MembersApi {
   present(): Membership;
   /** Makes these the members. Resolves when the change has ended. */
   change(wanted: Membership): Promise<void>;
+  /** Resolves when a member that was removed has left the named logs, and so the cluster. */
+  left(nodeId: NodeId): Promise<void>;
   /** The others that do not answer, or whose disk does not count. */
   unavailable(): ReadonlySet<NodeId>;
   /** Whether this member answers at the peer address `address`. */

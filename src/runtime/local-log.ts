@@ -1,0 +1,272 @@
+import { type NodeId, Offset } from "../common/brand.ts";
+import { LogError } from "../common/errors.ts";
+import type { NamedLog } from "../common/log-id.ts";
+import type { TraceEvent } from "../common/trace.ts";
+import type { LogDirectory } from "../storage/log-directory.ts";
+import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
+import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
+import { logContext } from "./log-context.ts";
+import type { NodeMetrics } from "./metrics/metrics.ts";
+import type { NodeLogApi, NodeStatus } from "./node-api.ts";
+import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
+import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
+import type { LogApi, LogStatus } from "./replica/log-api.ts";
+import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
+import { Replica } from "./replica/replica.ts";
+
+/** What a log needs of its node. */
+export interface LogHost {
+  readonly ports: NodePorts;
+  readonly startedAtMs: number;
+  /** The disk is getting another id: nothing may be sent until that is durable. */
+  isSilent(): boolean;
+  /** Why the node as a whole does not take part, although it runs. */
+  apartBecause(): string | undefined;
+  /** Gives the disk another id, and resolves when that is durable. */
+  diskForgot(reason: string): Promise<void>;
+  fail(thrown: unknown): void;
+}
+
+/** What tells one log of a node from the others. */
+export interface LocalLogParts extends Partial<Pick<ValidationEvents, "removed" | "unreached">> {
+  readonly options: NodeOptions;
+  readonly directory: LogDirectory;
+  readonly registry: NodeMetrics;
+  readonly named?: NamedLog;
+  readonly defaultLog?: NodeContext["defaultLog"];
+  /** Connects the log with its replicas on the other nodes. */
+  readonly connect: (handler: LogPeerHandler) => NodeContext["transport"];
+}
+
+/**
+ * One log on this node, from the opening of its directory to its end: its members, the marks of
+ * their disks, and its replica once that is recovered. Calls that come earlier fail with the reason.
+ */
+export class LocalLog implements NodeLogApi {
+  readonly nodeId: NodeId;
+  readonly named: NamedLog | undefined;
+  readonly registry: NodeMetrics;
+  readonly context: NodeContext;
+  readonly validation: PeerValidation;
+  readonly peerHandler: LogPeerHandler;
+  readonly #host: LogHost;
+  readonly #directory: LogDirectory;
+  readonly #listeners = new Set<() => void>();
+  readonly #deletion = new AbortController();
+  /** Aborts when the files are closed. */
+  readonly #closing = new AbortController();
+  #replica: Replica | undefined;
+  #recovered: Promise<unknown> = Promise.resolve();
+  #waiting: string | undefined = "starting";
+  #stopped = false;
+
+  constructor(host: LogHost, parts: LocalLogParts) {
+    const { defaultLog, directory, named, options, registry } = parts;
+    this.nodeId = options.nodeId;
+    this.named = named;
+    this.registry = registry;
+    this.#host = host;
+    this.#directory = directory;
+    this.peerHandler = this.#makePeerHandler();
+    this.context = logContext(host.ports, {
+      options,
+      registry,
+      named,
+      defaultLog,
+      closed: this.#closing.signal,
+      transport: parts.connect(this.peerHandler),
+      // Work that was under way finds the files of a deleted log closed or gone.
+      fail: (thrown) => (this.deleted.aborted ? undefined : host.fail(thrown)),
+    });
+    addStatusGauges(registry, () => this.status());
+    addLogGauges(registry, () => this.#replica?.maintenance.statistics());
+    addReplicaGauges(registry, () => this.#replica?.statistics());
+    this.validation = new PeerValidation(this.context, directory, {
+      admissionChanged: (peer, admitted) =>
+        this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),
+      diskForgot: (reason) => void host.diskForgot(reason).catch(this.context.fail),
+      removed: (leader, term) => parts.removed?.(leader, term),
+      unreached: (peer) => parts.unreached?.(peer),
+    });
+  }
+
+  get deleted(): AbortSignal {
+    return this.#deletion.signal;
+  }
+
+  get healthy(): boolean {
+    return this.#replica?.healthy ?? false;
+  }
+
+  /** Absent before the log is recovered. */
+  get replica(): Replica | undefined {
+    return this.#replica;
+  }
+
+  get recoveredLog(): LogApi | undefined {
+    return this.#replica;
+  }
+
+  /** @throws LogError UNAVAILABLE before the log is recovered, LOG_NOT_FOUND once it is deleted */
+  log(): Replica {
+    this.deleted.throwIfAborted();
+    if (this.#replica !== undefined) return this.#replica;
+    throw new LogError("UNAVAILABLE", `${this.nodeId} is not ready: ${this.#waiting}`, {
+      hint: "try again, or ask another node",
+    });
+  }
+
+  status(): NodeStatus {
+    const { clock, members } = this.context;
+    const replica = this.#replica;
+    return {
+      clusterId: this.#directory.identity.current.cluster?.clusterId,
+      waiting: this.#waiting ?? this.#apartBecause(),
+      clusterVersion: this.validation.clusterVersion,
+      uptimeMs: clock.nowMs() - this.#host.startedAtMs,
+      clientAddresses: members.addresses((nodeId) => members.clientAddress(nodeId)),
+      peerAddresses: members.addresses((nodeId) => members.peerAddress(nodeId)),
+      ...(replica?.status() ?? NOT_RECOVERED),
+      get segments() {
+        return replica?.segments() ?? [];
+      },
+    };
+  }
+
+  trace(afterSeq?: number): readonly TraceEvent[] {
+    return this.context.tracer.recorded(afterSeq);
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Why the log is not recovered yet. */
+  get waiting(): string | undefined {
+    return this.#waiting;
+  }
+
+  wait(reason: string): void {
+    this.#waiting = reason;
+    this.changed();
+  }
+
+  changed(): void {
+    for (const listener of this.#listeners) listener();
+  }
+
+  /**
+   * Recovers the log and starts its replica. The members must know the founders.
+   * @returns nothing if the log was stopped meanwhile
+   */
+  start(): Promise<Replica | undefined> {
+    const started = this.#start();
+    this.#recovered = started.catch(() => undefined);
+    return started;
+  }
+
+  /** If this node leads, another one takes over. If none can, this one goes on leading. */
+  async resign(): Promise<void> {
+    if (this.#replica?.leader.role !== "leader") return;
+    await this.#replica.transfer.request(undefined).catch(() => undefined);
+  }
+
+  /** Starts nothing from now on; all calls that wait end with `error`. */
+  stop(error: LogError): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.validation.handshakes.stop();
+    this.#replica?.stop(error);
+  }
+
+  /** Stops a log that was deleted: also calls that come later fail with `error`. */
+  delete(error: LogError): void {
+    this.stop(error);
+    this.#deletion.abort(error);
+  }
+
+  /** Syncs what was written, and closes the log's files. To be called after `stop`. */
+  async close(): Promise<void> {
+    // Recovery writes files. None may be written when another process has locked the directory.
+    await this.#recovered;
+    await this.#replica?.close();
+    await this.#directory.close();
+    this.#closing.abort();
+  }
+
+  async #start(): Promise<Replica | undefined> {
+    const replica = await Replica.open(this.context, this.#directory, this.validation);
+    if (this.#stopped) {
+      await replica.close();
+      return undefined;
+    }
+    this.#replica = replica;
+    this.#waiting = undefined;
+    replica.leader.onChange(() => this.changed());
+    replica.start();
+    if (this.#host.isSilent()) replica.core.hold();
+    return replica;
+  }
+
+  #makePeerHandler(): LogPeerHandler {
+    return {
+      received: (from, message) => {
+        this.context.metrics.peers.received(from, message);
+        return this.#replica?.messages.received(from, message);
+      },
+      streamOpened: (peer) => {
+        this.context.metrics.peers.streamOpened(peer);
+        this.context.tracer.trace("stream.opened", { peer });
+      },
+      streamBusy: (peer) => this.#replica?.core.post({ type: "streamBusy", peer }),
+      streamClosed: (peer) => {
+        this.context.metrics.peers.streamClosed(peer);
+        this.context.tracer.trace("stream.closed", { peer });
+        this.#replica?.core.post({ type: "streamClosed", peer });
+      },
+      meet: (theirs) => {
+        const { validation } = this;
+        const { nodeId } = theirs.identity;
+        const wallMs = this.context.clock.wallMs();
+        validation.called(theirs);
+        const isRemoved = this.#replica?.hasRemoved(nodeId) === true;
+        const standing = isRemoved ? "removed" : validation.standing(theirs.identity);
+        return Promise.resolve({ ...validation.handshake(nodeId), wallMs, standing });
+      },
+      fetch: (from, request) => this.#fetch(from, request),
+      piece: async (from, request) => this.log().fileServer.piece(from, request),
+      snapshotStaged: async () => this.log().snapshotReceiver.staged(),
+      snapshotOffered: async (from, offer) => this.log().snapshotReceiver.offered(from, offer),
+    };
+  }
+
+  async #fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer> {
+    const { diskId } = this.validation.ours();
+    const answer = await this.log().fetch(from, request);
+    // The peer takes the answer as one of the disk that this node had when it was asked.
+    if (!this.#host.isSilent() && this.validation.ours().diskId === diskId) return answer;
+    throw new LogError("UNAVAILABLE", `${this.nodeId} has another disk id now`);
+  }
+
+  /** Why this node does not take part in the log, or not fully, although it runs. */
+  #apartBecause(): string | undefined {
+    const { forgot } = this.#directory.identity.current;
+    const { members } = this.context;
+    const { stoppedBy } = this.#replica?.leader ?? {};
+    if (stoppedBy !== undefined) return `${stoppedBy.message}; ${stoppedBy.hint}`;
+    if (members.voters.includes(this.nodeId) && !this.validation.marks.ownDiskIsVoter) {
+      const reason = forgot ?? "its disk is not the one that the cluster knows";
+      return `does not vote: ${reason}; \`balsa members replace ${this.nodeId}\` changes that`;
+    }
+    return this.#host.apartBecause();
+  }
+}
+
+const NOT_RECOVERED: LogStatus = {
+  raft: undefined,
+  voter: false,
+  logStartOffset: Offset(0),
+  highWatermark: Offset(0),
+  nextOffset: Offset(0),
+};

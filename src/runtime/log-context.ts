@@ -1,0 +1,61 @@
+import type { NamedLog } from "../common/log-id.ts";
+import type { Scheduler } from "../common/ports.ts";
+import type { TraceEvent } from "../common/trace.ts";
+import { inlineWorkers } from "../storage/compaction/index.ts";
+import { batchCodec } from "../wire/record-batch.ts";
+import { ClusterMembers } from "./cluster-members.ts";
+import { type NodeContext, type NodeOptions, type NodePorts, pause } from "./context.ts";
+import type { NodeMetrics } from "./metrics/metrics.ts";
+import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
+import { Tracer } from "./tracer.ts";
+
+/** What a log has of its own, beside the ports of its node. */
+export interface LogParts extends Pick<NodeContext, "defaultLog" | "fail" | "transport"> {
+  readonly options: NodeOptions;
+  readonly registry: NodeMetrics;
+  readonly named: NamedLog | undefined;
+  /** Aborts when the files of the log are closed. */
+  readonly closed: AbortSignal;
+}
+
+/** The context of one log. What `ports` has, all logs of the node share. */
+export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
+  const { closed, defaultLog, fail, named, options, registry, transport } = parts;
+  const { clock, encryption, fileSystem, observe, random, traceDetails = false } = ports;
+  const { nodeId } = options;
+  const metrics = new RuntimeMetrics(registry, clock);
+  const trace = (event: TraceEvent): void => {
+    metrics.trace.traced(event);
+    ports.trace(event);
+  };
+  const runPorts = {
+    fileSystem,
+    codec: batchCodec,
+    encryption: encryption && { cipher: encryption, random },
+    pause: (delayMs: number) => pause(ports.scheduler, delayMs),
+  };
+  return {
+    ...ports,
+    nodeId,
+    named,
+    defaultLog,
+    options,
+    transport,
+    scheduler: named === undefined ? ports.scheduler : until(closed, ports.scheduler),
+    embedded: named === undefined ? ports.embedded : undefined,
+    observe: observe && ((unstarted) => observe(unstarted, named?.id)),
+    members: new ClusterMembers(options, defaultLog?.members),
+    compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
+    tracer: new Tracer(nodeId, clock, trace, traceDetails, named),
+    metrics,
+    fail,
+  };
+}
+
+/** The process outlives a deleted log: no timer that sets itself again may keep it in memory. */
+function until(gone: AbortSignal, scheduler: Scheduler): Scheduler {
+  return {
+    after: (delayMs, run) => (gone.aborted ? () => undefined : scheduler.after(delayMs, run)),
+    defer: (run) => scheduler.defer(run),
+  };
+}

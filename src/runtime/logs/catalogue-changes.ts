@@ -1,0 +1,121 @@
+import { crc32 } from "node:zlib";
+import type { NodeId } from "../../common/brand.ts";
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
+import { LogError } from "../../common/errors.ts";
+import { MAX_LOGS } from "../../common/limits.ts";
+import {
+  checkLogName,
+  DEFAULT_LOG_NAME,
+  isLogId,
+  type LogId,
+  type NamedLog,
+  newLogId,
+} from "../../common/log-id.ts";
+import { Sequencer } from "../../common/promises.ts";
+import type { Catalogue, LogDescriptor } from "../../statemachine/catalogue.ts";
+import { type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
+import type { LocalLog } from "../local-log.ts";
+import type { CatalogueApi, CatalogueConsistency } from "../node-api.ts";
+import type { Replica } from "../replica/replica.ts";
+import { deletedLog, unknownLog } from "./log-errors.ts";
+
+/** Reads and changes the catalogue, through the default log. */
+export class CatalogueChanges implements CatalogueApi {
+  readonly #defaultLog: LocalLog;
+  /** One change at a time, so that each is decided on a catalogue that has all earlier ones. */
+  readonly #turns = new Sequencer();
+
+  constructor(defaultLog: LocalLog) {
+    this.#defaultLog = defaultLog;
+  }
+
+  create(name: string, changes: Partial<LogSettings>, token?: string): Promise<NamedLog> {
+    return this.#change(async (replica) => {
+      const { catalogue, clusterVersion } = replica.state;
+      checkLogName(name);
+      const existing = catalogue.logs.find((log) => log.name === name);
+      if (token !== undefined && existing?.id.endsWith(`-${token}`) === true)
+        return namedOf(existing);
+      if (existing !== undefined || name === DEFAULT_LOG_NAME)
+        throw new LogError("LOG_EXISTS", `the log ${name} exists already`, {
+          hint: `\`balsa log describe ${name}\` shows it`,
+        });
+      checkRoom(catalogue, clusterVersion);
+      const settings = this.#settingsWith(changes);
+      const voters = replica.members.votersWithDisks();
+      const id = newLogId(catalogue.created + 1, this.#defaultLog.context.random, token);
+      if (!isLogId(id)) throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits");
+      const preferred = nextLeader(catalogue, voters);
+      // Entries of one log fit into no other.
+      const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
+      const log = { id, name, voters, preferred, settings, clusterVersion, firstChain };
+      await replica.proposals.appendMaintenance([{ control: "createLog", log }]);
+      return namedOf(log);
+    });
+  }
+
+  delete(id: LogId): Promise<void> {
+    return this.#change(async ({ proposals, state }) => {
+      if (!state.catalogue.logs.some((log) => log.id === id)) throw deletedLog();
+      await proposals.appendMaintenance([{ control: "deleteLog", id }]);
+    });
+  }
+
+  async list(consistency: CatalogueConsistency): Promise<readonly NamedLog[]> {
+    const { reader, state } = this.#defaultLog.log();
+    if (consistency === "linearizable") await reader.gate.pass();
+    return state.catalogue.logs.map(namedOf);
+  }
+
+  async resolve(name: string, consistency: CatalogueConsistency): Promise<NamedLog | undefined> {
+    if (checkLogName(name) === DEFAULT_LOG_NAME) return undefined;
+    const found = (await this.list(consistency)).find((log) => log.name === name);
+    if (found === undefined) throw unknownLog(name);
+    return found;
+  }
+
+  /** A refusal must be as true as a change: a leader that was replaced may not give one. */
+  #change<T>(decide: (replica: Replica) => Promise<T>): Promise<T> {
+    return this.#turns.run(async () => {
+      const replica = this.#defaultLog.log();
+      const { leader, proposals, reader } = replica;
+      if (proposals.open) await reader.gate.pass();
+      if (!proposals.open) throw leader.refusal();
+      return decide(replica);
+    });
+  }
+
+  #settingsWith(changes: Partial<LogSettings>): LogSettings {
+    const { options, remoteStore } = this.#defaultLog.context;
+    const settings = { ...options.settings, ...changes };
+    const problem =
+      settings.remoteStorageEnable && remoteStore === undefined
+        ? "this node has no remote storage: set remote.storage.location on every node first"
+        : settingsProblem(settings);
+    if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
+    return settings;
+  }
+}
+
+function checkRoom({ logs }: Catalogue, clusterVersion: number): void {
+  if (clusterVersion < SINCE_VERSION.logs)
+    throw new LogError("INVALID_ARGUMENT", "this cluster can have only one log yet", {
+      hint: "run `balsa upgrade` when every node runs this version",
+    });
+  if (logs.length + 1 >= MAX_LOGS)
+    throw new LogError(
+      "INVALID_ARGUMENT",
+      `a cluster has at most ${MAX_LOGS} logs, the default log included`,
+      { hint: "delete one, or keep many small streams as keys of one log" },
+    );
+}
+
+/** The voters take turns. A single one needs no preference. */
+function nextLeader({ created }: Catalogue, voters: LogDescriptor["voters"]): readonly NodeId[] {
+  const names = voters.map(({ nodeId }) => nodeId).sort();
+  return names.length === 1 ? [] : names.filter((_, at) => at === created % names.length);
+}
+
+function namedOf({ id, name }: NamedLog): NamedLog {
+  return { id, name };
+}

@@ -1,0 +1,154 @@
+import type { NodeId } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import { type Membership, membersOf } from "../../common/membership.ts";
+import type { Cancel } from "../../common/ports.ts";
+import type { LocalLog } from "../local-log.ts";
+import type { Replica } from "../replica/replica.ts";
+import type { NamedLogs } from "./named-logs.ts";
+import { hasMembersOf, isReplaced, nextMembers } from "./next-members.ts";
+
+/** How often the logs are looked at while their members differ from the cluster's, and otherwise. */
+const CHANGING_EVERY_MS = 100;
+const SETTLED_EVERY_MS = 1000;
+
+/**
+ * Keeps the members of all logs equal (docs/internals/logs.md). The default log names the members
+ * of the cluster, and the leader of each named log works towards them. A node enters the default log
+ * first and leaves it last, so it does not end while another log needs its vote.
+ */
+export class LogMembers {
+  readonly #defaultLog: LocalLog;
+  readonly #named: NamedLogs;
+  /** The logs that this node is changing. */
+  readonly #changing = new Set<Replica>();
+  #cancel: Cancel | undefined;
+  #stopped = false;
+
+  constructor(defaultLog: LocalLog, named: NamedLogs) {
+    this.#defaultLog = defaultLog;
+    this.#named = named;
+  }
+
+  /** The members or the logs of the cluster have changed. */
+  wake(): void {
+    if (this.#defaultLog.replica?.state.catalogue.created !== 0) this.#lookAfter(0);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#cancel?.();
+  }
+
+  /** Names of the logs in which this node is not yet what it is in the cluster, as known here. */
+  awaitedBy(nodeId: NodeId): readonly string[] {
+    const cluster = this.#cluster;
+    if (cluster === undefined) return [];
+    const isLeaving = cluster.leaving?.includes(nodeId) === true;
+    if (!isLeaving && !cluster.voters.includes(nodeId)) return [];
+    const isDone = isLeaving ? hasLeft : votes;
+    const { logs } = this.#defaultLog.log().state.catalogue;
+    return logs.flatMap(({ id, name, voters }) => {
+      const replica = this.#named.find(id)?.replica;
+      if (replica !== undefined) return isDone(replica, nodeId, cluster) ? [] : [name];
+      return !isLeaving && voters.some((voter) => voter.nodeId === nodeId) ? [] : [name];
+    });
+  }
+
+  /** The members by the applied entries; absent while the voters change, or are the founders. */
+  get #cluster(): Membership | undefined {
+    const { membership } = this.#defaultLog.replica?.state.configuration ?? {};
+    return membership?.outgoing === undefined ? membership : undefined;
+  }
+
+  #lookAfter(delayMs: number): void {
+    if (this.#stopped) return;
+    this.#cancel?.();
+    this.#cancel = this.#defaultLog.context.scheduler.after(delayMs, () => this.#look());
+  }
+
+  #look(): void {
+    const cluster = this.#cluster;
+    if (cluster === undefined) return;
+    const defaultReplica = this.#defaultLog.log();
+    const replicas = this.#named.all().flatMap(({ replica }) => replica ?? []);
+    const behind = replicas.filter((replica) => !isSettled(replica, cluster));
+    for (const replica of behind)
+      if (this.#next(replica) !== undefined) this.#change(replica, () => this.#step(replica));
+    const { leaving = [] } = cluster;
+    const gone = leaving.find((nodeId) => this.awaitedBy(nodeId).length === 0);
+    if (gone !== undefined && defaultReplica.proposals.open)
+      this.#change(defaultReplica, () => this.#drop(gone));
+    const isChanging = behind.length > 0 || leaving.length > 0;
+    this.#lookAfter(isChanging ? CHANGING_EVERY_MS : SETTLED_EVERY_MS);
+  }
+
+  #change(replica: Replica, change: () => Promise<void>): void {
+    if (this.#changing.has(replica)) return;
+    this.#changing.add(replica);
+    change()
+      .catch((thrown: unknown) => {
+        // Refused or lost: the next look shows what is still to be done.
+        if (!(thrown instanceof LogError)) this.#defaultLog.context.fail(thrown);
+      })
+      .finally(() => this.#changing.delete(replica));
+  }
+
+  /** Absent unless this node leads the log, and can take a step now. */
+  #next({ core, members, proposals }: Replica): Membership | undefined {
+    const cluster = this.#cluster;
+    const { commitIndex, configuration } = core.status();
+    const { index, membership } = configuration;
+    const isChanging = index > commitIndex || membership.outgoing !== undefined;
+    if (cluster === undefined || !proposals.open || isChanging) return undefined;
+    return nextMembers(membership, cluster, {
+      leader: this.#defaultLog.nodeId,
+      diskOf: (nodeId) => members.diskOf(nodeId),
+      close: new Set(members.learners().flatMap(({ isClose, nodeId }) => (isClose ? nodeId : []))),
+      unavailable: members.unavailable(),
+    });
+  }
+
+  async #step(replica: Replica): Promise<void> {
+    // With an old copy of the default log, this leader would undo what an earlier one did.
+    await this.#defaultLog.log().reader.gate.pass();
+    const next = this.#next(replica);
+    if (next === undefined) return;
+    const { members, transfer } = replica;
+    const down = members.unavailable();
+    const successor = members.present().voters.find((v) => next.voters.includes(v) && !down.has(v));
+    const leaves = !next.voters.includes(this.#defaultLog.nodeId);
+    // The next leader makes the change, so that no client waits for an election.
+    if (leaves && successor !== undefined) await transfer.request(successor);
+    else await members.change(next);
+  }
+
+  /** This node's replicas may be behind: each must catch up before its word counts. */
+  async #drop(nodeId: NodeId): Promise<void> {
+    const { members, state } = this.#defaultLog.log();
+    const replicas = state.catalogue.logs.map(({ id }) => this.#named.get(id).log());
+    await Promise.all(replicas.map(({ reader }) => reader.gate.pass()));
+    if (this.awaitedBy(nodeId).length === 0) await members.drop(nodeId);
+  }
+}
+
+function isSettled({ core, members }: Replica, cluster: Membership): boolean {
+  const { membership } = core.status().configuration;
+  return hasMembersOf(membership, cluster, (nodeId) => members.diskOf(nodeId));
+}
+
+/** The newest members of a log; absent until they are committed. */
+function committedOf({ core }: Replica): Membership | undefined {
+  const { commitIndex, configuration } = core.status();
+  return configuration.index <= commitIndex ? configuration.membership : undefined;
+}
+
+function hasLeft(replica: Replica, nodeId: NodeId): boolean {
+  const membership = committedOf(replica);
+  return membership !== undefined && !membersOf(membership).has(nodeId);
+}
+
+function votes(replica: Replica, nodeId: NodeId, cluster: Membership): boolean {
+  const { outgoing, voters } = replica.core.status().configuration.membership;
+  const isVoter = voters.includes(nodeId) && outgoing?.includes(nodeId) !== false;
+  return isVoter && !isReplaced(nodeId, cluster, (one) => replica.members.diskOf(one));
+}

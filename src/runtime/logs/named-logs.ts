@@ -1,0 +1,211 @@
+import { assert } from "../../common/assert.ts";
+import { FatalError, LogError } from "../../common/errors.ts";
+import { isLogId, type LogId, sequenceOf } from "../../common/log-id.ts";
+import {
+  type Catalogue,
+  EMPTY_CATALOGUE,
+  hasDeleted,
+  type LogDescriptor,
+} from "../../statemachine/catalogue.ts";
+import { settingsFields, settingsOf } from "../../statemachine/settings.ts";
+import type { LogFounding, NamedDirectories } from "../../storage/named-directories.ts";
+import type { LogChannel } from "../../transport/peer-transport.ts";
+import { LocalLog, type LogHost } from "../local-log.ts";
+import { NodeMetrics } from "../metrics/metrics.ts";
+import { deletedLog } from "./log-errors.ts";
+
+/** Each log that opens costs some syncs, behind which the votes of the others would wait. */
+const OPENED_AT_ONCE = 4;
+
+interface OpenLog {
+  readonly log: LocalLog;
+  readonly channel: LogChannel;
+}
+
+/**
+ * The named logs of this node. A start opens those on the disk; then one loop makes them equal to
+ * the catalogue. It compares states and follows no events, so it may begin at any point.
+ */
+export class NamedLogs {
+  readonly #host: LogHost;
+  readonly #defaultLog: LocalLog;
+  readonly #directories: NamedDirectories;
+  readonly #open = new Map<LogId, OpenLog>();
+  /** The catalogue that the loop last began with. */
+  #followed: Catalogue | undefined;
+  /** Absent while the loop rests. */
+  #working: Promise<void> | undefined;
+  #isDiskLow = false;
+  #started = false;
+  #stopped = false;
+
+  constructor(host: LogHost, defaultLog: LocalLog, directories: NamedDirectories) {
+    this.#host = host;
+    this.#defaultLog = defaultLog;
+    this.#directories = directories;
+  }
+
+  /** In the order of their creation. */
+  all(): readonly LocalLog[] {
+    const ids = [...this.#open.keys()].sort((a, b) => sequenceOf(a) - sequenceOf(b));
+    return ids.flatMap((id) => this.find(id) ?? []);
+  }
+
+  find(id: LogId): LocalLog | undefined {
+    return this.#open.get(id)?.log;
+  }
+
+  /** @throws LogError LOG_NOT_FOUND | UNAVAILABLE | INVALID_ARGUMENT */
+  get(id: LogId): LocalLog {
+    if (!isLogId(id)) throw new LogError("INVALID_ARGUMENT", "this is not the id of a log");
+    const log = this.find(id);
+    if (log !== undefined) return log;
+    if (hasDeleted(this.#catalogue, id)) throw deletedLog();
+    const { nodeId } = this.#defaultLog;
+    const why = this.#isDiskLow ? ", and its disk is nearly full" : "";
+    throw new LogError("UNAVAILABLE", `${nodeId} has not opened this log yet${why}`, {
+      hint: "try again, or ask another node",
+    });
+  }
+
+  /** To be called when the default log is recovered. */
+  start(): void {
+    this.#started = true;
+    this.#work(() => this.#openListed());
+  }
+
+  /** The default log has applied entries. */
+  catalogueChanged(): void {
+    if (this.#started && this.#working === undefined && this.#followed !== this.#catalogue)
+      this.#work(() => this.#follow());
+  }
+
+  diskSpaceChanged(low: boolean): void {
+    this.#isDiskLow = low;
+    for (const log of this.all()) log.replica?.diskSpaceChanged(low);
+    // Logs that were created meanwhile have waited for this.
+    if (!low) this.#followed = undefined;
+    this.catalogueChanged();
+  }
+
+  stop(error: LogError): void {
+    this.#stopped = true;
+    for (const log of this.all()) log.stop(error);
+  }
+
+  /** To be called after `stop`. */
+  async close(): Promise<void> {
+    await this.#working;
+    await Promise.all(this.all().map((log) => log.close()));
+    await this.#directories.close();
+  }
+
+  get #catalogue(): Catalogue {
+    return this.#defaultLog.replica?.state.catalogue ?? EMPTY_CATALOGUE;
+  }
+
+  #work(job: () => Promise<void>): void {
+    if (this.#stopped) return;
+    const failed = (thrown: unknown): void => {
+      this.#stopped = true;
+      this.#host.fail(thrown);
+    };
+    this.#working = job()
+      .catch(failed)
+      .then(() => {
+        this.#working = undefined;
+        this.catalogueChanged();
+      });
+  }
+
+  async #openListed(): Promise<void> {
+    const { tracer } = this.#defaultLog.context;
+    const directories = this.#directories;
+    for (const path of await directories.recover()) tracer.trace("log.unknown", { path });
+    for (const note of directories.notes) tracer.trace("log.opened", { note });
+    await this.#inTurns(directories.idsOf("ready"), (id) => this.#openLog(id));
+  }
+
+  async #follow(): Promise<void> {
+    const catalogue = this.#catalogue;
+    const directories = this.#directories;
+    this.#followed = catalogue;
+    await this.#delete([...directories.list.logs.keys()].filter((id) => hasDeleted(catalogue, id)));
+    if (this.#isDiskLow || this.#stopped) return;
+    // An old catalogue may name a log that this disk has deleted. It must not come back empty.
+    const { created, logs: listed } = directories.list;
+    const isNew = ({ id }: LogDescriptor): boolean => !listed.has(id) && sequenceOf(id) > created;
+    await directories.add(catalogue.logs.filter(isNew).map(({ id }) => id));
+    const missing = catalogue.logs.filter(({ id }) => directories.list.logs.get(id) === "creating");
+    await this.#inTurns(missing, (log) => this.#openLog(log.id, this.#foundingOf(log)));
+  }
+
+  async #delete(ids: readonly LogId[]): Promise<void> {
+    await this.#directories.markDeleted(ids);
+    if (this.#stopped) return;
+    const closing = ids.flatMap((id) => this.#open.get(id) ?? []);
+    for (const id of ids) this.#open.delete(id);
+    for (const { channel, log } of closing) {
+      log.delete(deletedLog(log.named?.name));
+      channel.close();
+    }
+    await Promise.all(closing.map(({ log }) => log.close()));
+    await this.#directories.removeDeleted();
+    for (const { log } of closing) log.context.tracer.trace("log.deleted");
+  }
+
+  async #inTurns<T>(all: readonly T[], open: (one: T) => Promise<void>): Promise<void> {
+    const waiting = all.values();
+    const takeTurns = async (): Promise<void> => {
+      for (const one of waiting) if (!this.#stopped) await open(one);
+    };
+    await Promise.all(Array.from({ length: OPENED_AT_ONCE }, takeTurns));
+  }
+
+  #foundingOf(log: LogDescriptor): LogFounding {
+    const { clusterId } = this.#defaultLog.validation.ours();
+    assert(clusterId !== undefined, "logs are created in a cluster");
+    const { id, name, preferred, settings, voters, clusterVersion, firstChain } = log;
+    return {
+      log: { id, name, preferred, settings: settingsFields(settings) },
+      cluster: { clusterId, voters, formed: true, initialVersion: clusterVersion, firstChain },
+    };
+  }
+
+  async #openLog(id: LogId, founding?: LogFounding): Promise<void> {
+    const { transport } = this.#host.ports;
+    const directory = await this.#directories.open(id, founding);
+    if (this.#stopped) return directory.close();
+    const { name, preferred } = directory.log;
+    const { cluster } = directory.identity.current;
+    const settings = settingsOf(directory.log.settings);
+    if (cluster === undefined || typeof settings === "string")
+      throw new FatalError("corruption", `${directory.path} does not say how its log began`);
+    const { members, options } = this.#defaultLog.context;
+    let channel: LogChannel | undefined;
+    const log = new LocalLog(this.#host, {
+      named: { id, name },
+      directory,
+      registry: new NodeMetrics(),
+      options: { ...options, dataDirectory: directory.path, settings, voterAddresses: undefined },
+      defaultLog: { members, keyId: () => this.#keyId() },
+      connect(handler) {
+        channel = transport.openLog(id, handler);
+        return channel;
+      },
+    });
+    assert(channel !== undefined, "a log connects when it is made");
+    this.#open.set(id, { log, channel });
+    if (founding !== undefined) log.context.tracer.trace("log.created");
+    log.context.members.joined(cluster, preferred);
+    log.validation.handshakes.start();
+    log.wait(`recovering the log ${name}`);
+    const replica = await log.start();
+    if (this.#isDiskLow) replica?.diskSpaceChanged(true);
+    log.changed();
+  }
+
+  #keyId(): string | undefined {
+    return this.#defaultLog.replica?.state.encryptionKeys.at(-1)?.keyId;
+  }
+}

@@ -1,0 +1,234 @@
+import { assert } from "../common/assert.ts";
+import { FatalError } from "../common/errors.ts";
+import { isLogId, type LogId, sequenceOf } from "../common/log-id.ts";
+import type { DataDirectory } from "./data-directory.ts";
+import type { FileSystem } from "./disk/file-system.ts";
+import { HARD_STATE_FORMAT } from "./disk/hard-state.ts";
+import { IDENTITY_FORMAT, openIdentity } from "./disk/identity.ts";
+import { join, LOG_DIRECTORY, LOGS_DIRECTORY, namedLogPath } from "./disk/layout.ts";
+import {
+  EMPTY_LOG_LIST,
+  type ListedState,
+  LOG_LIST_FORMAT,
+  type LogList,
+} from "./disk/log-list.ts";
+import { PairedRecord, readRecordPair, repairNotes, winnerOf } from "./disk/paired-record.ts";
+import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
+import type { ClusterIdentity, DiskIdentity, NamedIdentity } from "./types.ts";
+
+/** What the directory of a new named log begins with. */
+export interface LogFounding {
+  readonly log: NamedIdentity;
+  readonly cluster: ClusterIdentity;
+}
+
+/** The directory of a named log, opened. */
+export interface NamedDirectory extends LogDirectory {
+  readonly path: string;
+  readonly log: NamedIdentity;
+}
+
+export interface NamedDirectoriesOptions extends LogOptions {
+  /** Gives the disk another id, and resolves when that is durable. */
+  readonly diskForgot: (reason: string) => Promise<void>;
+}
+
+/**
+ * The directories of a disk's named logs, `logs/<id>`, and their list (docs/internals/logs.md). A
+ * node that has never had a named log has neither.
+ */
+export class NamedDirectories {
+  /** What was found and repaired at start, one sentence each. */
+  readonly notes: string[] = [];
+  readonly #fileSystem: FileSystem;
+  readonly #path: string;
+  readonly #root: DataDirectory;
+  readonly #options: NamedDirectoriesOptions;
+  #list: PairedRecord<LogList> | undefined;
+
+  /** @param root the data directory at `path`, whose cluster is known */
+  constructor(
+    fileSystem: FileSystem,
+    path: string,
+    root: DataDirectory,
+    options: NamedDirectoriesOptions,
+  ) {
+    this.#fileSystem = fileSystem;
+    this.#path = path;
+    this.#root = root;
+    this.#options = options;
+  }
+
+  get list(): LogList {
+    return this.#list?.current ?? EMPTY_LOG_LIST;
+  }
+
+  /**
+   * Reads the list, finishes deletions, and finds out what was lost.
+   * @returns the paths in `logs` that are not listed; they are kept
+   */
+  async recover(): Promise<readonly string[]> {
+    if (this.#root.identity.current.hasLogs !== true) return [];
+    const logs = join(this.#path, LOGS_DIRECTORY);
+    const names = (await this.#fileSystem.list(logs)) ?? [];
+    await this.#openList(names);
+    const lost: LogId[] = [];
+    for (const id of this.idsOf("ready")) if (!(await this.#wasUsed(id))) lost.push(id);
+    if (lost.length > 0) {
+      const paths = lost.map((id) => namedLogPath(this.#path, id)).join(", ");
+      await this.#options.diskForgot(`the files of a log are missing in ${paths}`);
+      await this.#mark(lost, "creating");
+    }
+    const unknown = names.filter((name) => !this.list.logs.has(name));
+    await this.removeDeleted();
+    return unknown.map((name) => join(logs, name));
+  }
+
+  idsOf(wanted: ListedState): readonly LogId[] {
+    return [...this.list.logs].flatMap(([id, state]) => (state === wanted ? [id] : []));
+  }
+
+  /** Lists logs that are new to this disk. Their directories are made by {@link open}. */
+  async add(ids: readonly LogId[]): Promise<void> {
+    if (ids.length === 0) return;
+    const { identity } = this.#root;
+    if (this.#list === undefined) {
+      // In this order: an identity with logs and without a list means that the list was lost.
+      await this.#openList([]);
+      await identity.update((current) => ({ ...current, hasLogs: true }));
+    }
+    await this.#fileSystem.makeDirectory(join(this.#path, LOGS_DIRECTORY));
+    await this.#mark(ids, "creating");
+  }
+
+  /**
+   * Opens the directory of a listed log, which is `ready` afterwards.
+   * @param founding for a log that is `creating`
+   * @throws FatalError as `openDataDirectory`
+   */
+  async open(id: LogId, founding?: LogFounding): Promise<NamedDirectory> {
+    const fileSystem = this.#fileSystem;
+    const path = namedLogPath(this.#path, id);
+    const notes: string[] = [];
+    await fileSystem.makeDirectory(path);
+    const { identity, log } = await this.#openIdentity(id, founding, notes);
+    const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
+    const entries = (await fileSystem.list(join(path, LOG_DIRECTORY))) ?? [];
+    const unused = founding !== undefined && entries.length === 0;
+    if (!unused && winnerOf(hardStatePair) === undefined)
+      await this.#options.diskForgot(
+        `the hard state of the log ${log.name} was lost, and with it term and vote`,
+      );
+    const { space } = this.#root;
+    const records = { identity: withDiskOf(this.#root, identity), hardStatePair, unused };
+    const opened = await openLogDirectory(
+      fileSystem,
+      path,
+      { ...records, space, notes },
+      this.#options,
+    );
+    await this.#mark([id], "ready");
+    return { ...opened, path, log };
+  }
+
+  /** From now on a start finishes the deletion of these logs. */
+  markDeleted(ids: readonly LogId[]): Promise<void> {
+    return this.#mark(ids, "deleting");
+  }
+
+  /** Removes the directories of the logs that are marked as deleted. None may be open. */
+  async removeDeleted(): Promise<void> {
+    const ids = this.idsOf("deleting");
+    if (ids.length === 0) return;
+    const logs = join(this.#path, LOGS_DIRECTORY);
+    await this.#fileSystem.makeDirectory(logs);
+    for (const id of ids) await this.#fileSystem.removeDirectory(namedLogPath(this.#path, id));
+    await this.#fileSystem.syncDirectory(logs);
+    await this.#list?.update((list) => ({
+      ...list,
+      logs: new Map([...list.logs].filter(([id]) => !ids.includes(id))),
+    }));
+  }
+
+  async close(): Promise<void> {
+    await this.#list?.close();
+  }
+
+  /** A list that was lost is made again of the directories `names`. */
+  async #openList(names: readonly string[]): Promise<void> {
+    const pair = await readRecordPair(this.#fileSystem, this.#path, LOG_LIST_FORMAT);
+    let fresh = EMPTY_LOG_LIST;
+    if (winnerOf(pair) !== undefined) this.notes.push(...repairNotes(pair));
+    else if (this.#root.identity.current.hasLogs === true) {
+      await this.#options.diskForgot("the list of its logs was lost");
+      const found = new Map<LogId, ListedState>();
+      for (const id of names.filter(isLogId)) if (await this.#isOurs(id)) found.set(id, "ready");
+      // Logs between these may have been lost as well: the catalogue says which to make again.
+      fresh = { created: 0, logs: found };
+    }
+    this.#list = await PairedRecord.open(this.#fileSystem, pair, fresh);
+  }
+
+  async #mark(ids: readonly LogId[], state: ListedState): Promise<void> {
+    if (ids.every((id) => this.list.logs.get(id) === state)) return;
+    assert(this.#list !== undefined, "logs are listed before their state changes");
+    await this.#list.update(({ created, logs }) => ({
+      created: state === "creating" ? Math.max(created, ...ids.map(sequenceOf)) : created,
+      logs: new Map([...logs, ...ids.map((id) => [id, state] as const)]),
+    }));
+  }
+
+  async #wasUsed(id: LogId): Promise<boolean> {
+    return isUsed((await this.#fileSystem.list(namedLogPath(this.#path, id))) ?? []);
+  }
+
+  async #isOurs(id: LogId): Promise<boolean> {
+    const path = namedLogPath(this.#path, id);
+    const found = winnerOf(await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT));
+    return found !== undefined && this.#misplaced(id, found.value) === undefined;
+  }
+
+  async #openIdentity(
+    id: LogId,
+    founding: LogFounding | undefined,
+    notes: string[],
+  ): Promise<{ readonly identity: DiskIdentity; readonly log: NamedIdentity }> {
+    const path = namedLogPath(this.#path, id);
+    const { nodeId, diskId } = this.#root.identity.current;
+    const pair = await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT);
+    const found = winnerOf(pair)?.value;
+    const problem = found && this.#misplaced(id, found);
+    if (problem !== undefined)
+      throw new FatalError("config", `${path} ${problem}: move it out of ${this.#path}`);
+    const isNew = founding !== undefined && !(await this.#wasUsed(id));
+    const fresh = isNew ? { nodeId, diskId, ...founding } : undefined;
+    const record = await openIdentity(this.#fileSystem, pair, fresh, notes);
+    await record.close();
+    const identity = record.current;
+    assert(identity.log !== undefined, "the directory of a named log says which it is");
+    return { identity, log: identity.log };
+  }
+
+  /** Why a directory with this identity cannot be this node's replica of the log `id`. */
+  #misplaced(id: LogId, { nodeId, cluster, log }: DiskIdentity): string | undefined {
+    const ours = this.#root.identity.current;
+    if (log?.id !== id) return "holds another log";
+    if (nodeId !== ours.nodeId) return `belongs to ${nodeId}, not ${ours.nodeId}`;
+    return cluster?.clusterId === ours.cluster?.clusterId
+      ? undefined
+      : "belongs to another cluster";
+  }
+}
+
+/** A node has one disk id for all its logs: what one of them finds out about it holds for all. */
+function withDiskOf(root: DataDirectory, identity: DiskIdentity): LogDirectory["identity"] {
+  let latest = identity;
+  return {
+    get current() {
+      const { diskId, forgot } = root.identity.current;
+      if (latest.diskId !== diskId || latest.forgot !== forgot)
+        latest = { ...identity, diskId, forgot };
+      return latest;
+    },
+  };
+}

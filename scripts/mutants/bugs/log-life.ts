@@ -346,8 +346,8 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/compaction/run.ts",
-        find: "return cipher.sealer(keyId, random);",
-        replace: "return cipher.sealer(keyId, { next: () => 1 / (order.index + 1) });",
+        find: ".sealer(keyId, encryption.random);",
+        replace: ".sealer(keyId, { next: () => 1 / (order.index + 1) });",
       },
     ],
     simulation: { faults: "encrypted", fixed: COMPACTED },

@@ -58,17 +58,20 @@ export async function runCompaction(
     ratio >= order.rules.minCleanableDirtyRatio || inputs.some((input) => hasOldKey(input, order));
   if (inputs.length > 0 && !isWorthIt) return { kind: "skipped", dirtyRatio: ratio };
   const limiter = new RateLimiter(ports.pause, task.bytesPerSecond, signal);
+  const encryption = ports.encryption && {
+    ...ports.encryption,
+    cipher: ports.encryption.cipher.forLog(order.logId),
+  };
   const newSealer = () => {
     const { keyId } = order;
-    const { cipher, random } = ports.encryption ?? {};
     if (keyId === undefined) return undefined;
-    if (cipher !== undefined && random !== undefined) return cipher.sealer(keyId, random);
+    if (encryption !== undefined) return encryption.cipher.sealer(keyId, encryption.random);
     throw missingKey(keyId);
   };
   const files = new UnfinishedFiles(ports.fileSystem, directory, order.index, newSealer);
   const covers = [...task.covers, coverOf(task)];
   try {
-    const merger = new Merger(ports, { ...task, covers }, limiter, files);
+    const merger = new Merger({ ...ports, encryption }, { ...task, covers }, limiter, files);
     const merged = await runSteps(merger, task);
     limiter.check();
     const manifest = {

@@ -35,6 +35,8 @@ export interface CompactionOrder {
   readonly rules: CompactionRules;
   /** Id of the key that encrypts what is written; absent: it stays plain. */
   readonly keyId?: string | undefined;
+  /** The id of a named log, on which its encryption depends: workers serve all logs. */
+  readonly logId?: string | undefined;
 }
 
 /** A record with its encoding inside a batch, which compaction copies unchanged. */

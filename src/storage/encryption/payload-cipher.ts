@@ -17,8 +17,8 @@ import { type Random, randomHex } from "../../common/ports.ts";
  *
  *  0 key id, 8 bytes | 8 random value, 16 bytes | 24 encrypted batch … | tag, 16 bytes
  *
- * The random value and the cluster's key make the key of the cipher, the offset of the first record
- * is the nonce, and the identity of the frame's header is authenticated.
+ * The random value, the cluster's key and the id of a named log make the key of the cipher, the
+ * offset of the first record is the nonce, and the identity of the frame's header is authenticated.
  */
 export const KEY_BYTES = 32;
 const RANDOM_BYTES = 16;
@@ -55,22 +55,34 @@ function nonceOf(offset: number): Uint8Array {
   return nonce;
 }
 
-/** The keys of a cluster, as one node has them. It encrypts and decrypts the payloads of frames. */
+/** The keys of a cluster, as one node has them. It encrypts and decrypts the payloads of one log. */
 export class PayloadCipher {
   /** Ids of the keys, oldest first. */
   readonly keyIds: readonly string[];
+  /** Absent: the default log. */
+  readonly logId: string | undefined;
   readonly #keys: ReadonlyMap<string, Uint8Array>;
   readonly #functions: CipherFunctions;
-  readonly #cipherKeys = new Map<string, Uint8Array>();
+  /** Shared by all logs of the node. */
+  #cipherKeys = new Map<string, Uint8Array>();
 
   /** @param keys the newest one last */
-  constructor(keys: readonly Uint8Array[], functions: CipherFunctions) {
+  constructor(keys: readonly Uint8Array[], functions: CipherFunctions, logId?: string) {
     // The id of a key is made from the key: another key never passes for it.
     const idOf = (key: Uint8Array) =>
       Buffer.from(functions.derive(key, NO_SALT, "balsa key id", KEY_ID_BYTES)).toString("hex");
     this.#functions = functions;
     this.#keys = new Map(keys.map((key) => [idOf(key), key]));
     this.keyIds = [...this.#keys.keys()];
+    this.logId = logId;
+  }
+
+  /** The same keys for a log. What one log has encrypted does not open in another. */
+  forLog(logId: string | undefined): PayloadCipher {
+    if (logId === this.logId) return this;
+    const cipher = new PayloadCipher(this.keys, this.#functions, logId);
+    cipher.#cipherKeys = this.#cipherKeys;
+    return cipher;
   }
 
   /** The keys themselves, for a worker thread. */
@@ -82,7 +94,8 @@ export class PayloadCipher {
   sealer(keyId: string, random: Random): PayloadSealer {
     const key = this.#keys.get(keyId);
     if (key === undefined) throw missingKey(keyId, this.keyIds);
-    return new RandomValueSealer(keyId, key, random, this.#functions);
+    const cipherKeyOf = (value: Uint8Array) => this.#derive(key, value, PAYLOAD_PURPOSE);
+    return new RandomValueSealer(keyId, cipherKeyOf, random, this.#functions);
   }
 
   /**
@@ -114,7 +127,7 @@ export class PayloadCipher {
     const randomValue = Buffer.from(randomHex(random, RANDOM_BYTES), "hex");
     const sealed = Buffer.alloc(plain.length + TAG_BYTES);
     // A name has a key of its own, so the nonce may always be 0.
-    const cipherKey = this.#functions.derive(key, randomValue, NAME_PURPOSE, KEY_BYTES);
+    const cipherKey = this.#derive(key, randomValue, NAME_PURPOSE);
     const header = Buffer.from(hash, "hex");
     this.#functions.encrypt(sealed, { key: cipherKey, nonce: nonceOf(0), header }, plain);
     return Buffer.concat([Buffer.from(keyId, "hex"), randomValue, sealed]).toString("base64");
@@ -126,14 +139,14 @@ export class PayloadCipher {
     const key = this.#keys.get(bytes.subarray(0, KEY_ID_BYTES).toString("hex"));
     if (key === undefined || bytes.length < BATCH_AT + TAG_BYTES) return undefined;
     const salt = bytes.subarray(KEY_ID_BYTES, BATCH_AT);
-    const cipherKey = this.#functions.derive(key, salt, NAME_PURPOSE, KEY_BYTES);
+    const cipherKey = this.#derive(key, salt, NAME_PURPOSE);
     const parameters = { key: cipherKey, nonce: nonceOf(0), header: Buffer.from(hash, "hex") };
     const plain = this.#functions.decrypt(bytes.subarray(BATCH_AT), parameters);
     return plain && Buffer.from(plain).toString("utf8");
   }
 
   #cipherKey(keyId: string, randomValue: Uint8Array): Uint8Array {
-    const name = `${keyId} ${Buffer.from(randomValue).toString("latin1")}`;
+    const name = `${this.logId ?? ""} ${keyId} ${Buffer.from(randomValue).toString("latin1")}`;
     const known = this.#cipherKeys.get(name);
     if (known !== undefined) return known;
     const key = this.#keys.get(keyId);
@@ -141,9 +154,14 @@ export class PayloadCipher {
     const [oldest] = this.#cipherKeys.keys();
     if (this.#cipherKeys.size >= MAX_CIPHER_KEYS && oldest !== undefined)
       this.#cipherKeys.delete(oldest);
-    const made = this.#functions.derive(key, randomValue, PAYLOAD_PURPOSE, KEY_BYTES);
+    const made = this.#derive(key, randomValue, PAYLOAD_PURPOSE);
     this.#cipherKeys.set(name, made);
     return made;
+  }
+
+  #derive(key: Uint8Array, randomValue: Uint8Array, purpose: string): Uint8Array {
+    const ofLog = this.logId === undefined ? purpose : `${purpose} ${this.logId}`;
+    return this.#functions.derive(key, randomValue, ofLog, KEY_BYTES);
   }
 }
 
@@ -166,17 +184,22 @@ function altered(index: number): LogError {
  */
 class RandomValueSealer implements PayloadSealer {
   readonly #keyId: Uint8Array;
-  readonly #key: Uint8Array;
+  readonly #cipherKeyOf: (randomValue: Uint8Array) => Uint8Array;
   readonly #random: Random;
   readonly #functions: CipherFunctions;
   #randomValue: Uint8Array = new Uint8Array(0);
   #cipherKey: Uint8Array = new Uint8Array(0);
   #offset: Offset | undefined;
 
-  constructor(keyId: string, key: Uint8Array, random: Random, functions: CipherFunctions) {
+  constructor(
+    keyId: string,
+    cipherKeyOf: (randomValue: Uint8Array) => Uint8Array,
+    random: Random,
+    functions: CipherFunctions,
+  ) {
     this.#functions = functions;
     this.#keyId = Buffer.from(keyId, "hex");
-    this.#key = key;
+    this.#cipherKeyOf = cipherKeyOf;
     this.#random = random;
   }
 
@@ -194,7 +217,6 @@ class RandomValueSealer implements PayloadSealer {
 
   #renew(): void {
     this.#randomValue = Buffer.from(randomHex(this.#random, RANDOM_BYTES), "hex");
-    const salt = this.#randomValue;
-    this.#cipherKey = this.#functions.derive(this.#key, salt, PAYLOAD_PURPOSE, KEY_BYTES);
+    this.#cipherKey = this.#cipherKeyOf(this.#randomValue);
   }
 }

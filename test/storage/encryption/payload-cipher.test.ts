@@ -55,6 +55,21 @@ describe("an encrypted payload", () => {
     expect(Buffer.from(aesCipher([NEW]).open(bytes))).toEqual(BATCH);
   });
 
+  it("opens only in the log for which it was encrypted, and so does a name", () => {
+    const logs = [undefined, "1-00000000000000aa", "2-00000000000000aa"];
+    for (const logId of logs) {
+      const own = cipher.forLog(logId);
+      const { bytes } = encodeFrame(stampAt(1), BATCH, 0, own.sealer(newId, seededRandom(1)));
+      const name = own.sealName(newId, seededRandom(1), "billing", "ab");
+      expect(Buffer.from(own.open(bytes))).toEqual(BATCH);
+      expect(aesCipher([NEW]).forLog(logId).openName(name, "ab")).toBe("billing");
+      for (const other of logs.filter((one) => one !== logId)) {
+        expect(() => own.forLog(other).open(bytes)).toThrow("is not what was encrypted");
+        expect(own.forLog(other).openName(name, "ab")).toBeUndefined();
+      }
+    }
+  });
+
   it("may hold the largest batch", () => {
     const batch = new Uint8Array(MAX_BATCH_BYTES).fill(7);
     const { bytes } = encodeFrame(stampAt(1), batch, 0, cipher.sealer(oldId, seededRandom(1)));

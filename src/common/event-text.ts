@@ -97,6 +97,10 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     `${text(lacking)} has not shown the key ${text(keyId)}`,
   "key.changed": ({ from, keyId }) =>
     `records from offset ${text(from)} on are encrypted with the key ${text(keyId)}`,
+  "log.created": () => "is created",
+  "log.deleted": () => "is deleted",
+  "log.unknown": ({ path }) =>
+    `keeps ${text(path)}, which is in no list of its logs; move it away if nobody needs it`,
   "log.opened": ({ note }) => (note === undefined ? "" : text(note)),
   "log.trimmed": ({ logStartOffset }) => `the log starts at offset ${text(logStartOffset)} now`,
   "snapshot.damaged": ({ file, reason }) => `CORRUPT: ${text(file)}: ${text(reason)}`,

@@ -40,7 +40,7 @@ export interface LocalLogParts extends Partial<Pick<ValidationEvents, "removed" 
 
 /**
  * One log on this node, from the opening of its directory to its end: its members, the marks of
- * their disks, and its replica once that is recovered. Calls that come earlier fail with the reason.
+ * their disks, and its replica once that is recovered. Earlier calls fail with the reason.
  */
 export class LocalLog implements NodeLogApi {
   readonly nodeId: NodeId;

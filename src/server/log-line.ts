@@ -8,6 +8,9 @@ export interface LogLine {
   /** A word; a number in logs of earlier versions. */
   readonly level?: string | number;
   readonly node?: string;
+  /** Name of the log; absent: the default log, or the node. */
+  readonly log?: string;
+  /** Of that log. */
   readonly term?: number;
   readonly event?: string;
   readonly msg?: string;
@@ -27,13 +30,26 @@ export const INFO_EVENTS: ReadonlySet<string> = new Set([
   "stream.closed",
 ]);
 
-/** Whether the node begins to take appends as the leader. */
-export function isLeaderReady({ event }: LogLine): boolean {
-  return event === "leader.ready";
+/** Of a named log they are only in the JSON log: a hundred elections would flood a terminal. */
+const ROUTINE_EVENTS: ReadonlySet<string | undefined> = new Set([
+  "node.ready",
+  "election.started",
+  "election.won",
+  "election.lost",
+  "leader.followed",
+  "leader.steppedDown",
+  "transfer.started",
+  "members.changed",
+]);
+
+/** Whether the node begins to take appends as the leader of the default log. */
+export function isLeaderReady({ event, log }: LogLine): boolean {
+  return event === "leader.ready" && log === undefined;
 }
 
 /** The line in words, or `undefined` when it is only for the JSON log. */
 export function describeLine(line: LogLine): string | undefined {
+  if (line.log !== undefined && ROUTINE_EVENTS.has(line.event)) return undefined;
   const words = wordsOf(line);
   // A line of a file may have anything as its message.
   return typeof words === "string" ? printableLines(words) : undefined;
@@ -41,7 +57,8 @@ export function describeLine(line: LogLine): string | undefined {
 
 function wordsOf(line: LogLine): string | undefined {
   if (line.event === undefined) return line.msg;
-  return EVENT_TEXTS[line.event]?.(line) || undefined;
+  const words = EVENT_TEXTS[line.event]?.(line) || undefined;
+  return words === undefined || line.log === undefined ? words : `log ${line.log}: ${words}`;
 }
 
 /** The message of an event in the JSON log, also of those that are not printed for people. */

@@ -80,6 +80,6 @@ function wordsLogger(stream: { readonly fd: number }): NodeLogger {
   };
 }
 
-function fieldsOf({ seq, time, term, event, facts }: TraceEvent) {
-  return { seq, atMs: Math.round(time), term, event, ...facts };
+function fieldsOf({ seq, time, log, logId, term, event, facts }: TraceEvent) {
+  return { seq, atMs: Math.round(time), ...(log !== undefined && { log, logId }), term, event, ...facts };
 }

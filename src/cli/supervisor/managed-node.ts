@@ -177,7 +177,8 @@ export class ManagedNode {
   }
 
   #updateRole(line: LogLine): void {
-    const { event, term } = line;
+    const { event, log, term } = line;
+    if (log !== undefined) return;
     if (typeof term === "number") this.#term = Math.max(this.#term, term);
     if (isLeaderReady(line)) this.#role = "leader";
     else if (event === "leader.followed") this.#role = "follower";

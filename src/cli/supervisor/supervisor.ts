@@ -143,7 +143,8 @@ export class Supervisor {
   }
 
   /** The leader that a node begins to follow, if it was started elsewhere. */
-  #leaderElsewhereIn({ event, leaderId }: LogLine): string | undefined {
+  #leaderElsewhereIn({ event, leaderId, log }: LogLine): string | undefined {
+    if (log !== undefined) return undefined;
     if (event !== "leader.followed" || typeof leaderId !== "string") return undefined;
     return this.#nodeOf(leaderId) === undefined ? leaderId : undefined;
   }

@@ -7,14 +7,14 @@ import type { Replica } from "../replica/replica.ts";
 import type { NamedLogs } from "./named-logs.ts";
 import { hasMembersOf, isReplaced, nextMembers } from "./next-members.ts";
 
-/** How often the logs are looked at while their members differ from the cluster's, and otherwise. */
+/** How often the logs are looked at while their members are not the cluster's, and otherwise. */
 const CHANGING_EVERY_MS = 100;
 const SETTLED_EVERY_MS = 1000;
 
 /**
  * Keeps the members of all logs equal (docs/internals/logs.md). The default log names the members
- * of the cluster, and the leader of each named log works towards them. A node enters the default log
- * first and leaves it last, so it does not end while another log needs its vote.
+ * of the cluster, and the leader of each named log works towards them. A node enters the default
+ * log first and leaves it last, so it does not end while another log needs its vote.
  */
 export class LogMembers {
   readonly #defaultLog: LocalLog;
@@ -47,10 +47,14 @@ export class LogMembers {
     if (!isLeaving && !cluster.voters.includes(nodeId)) return [];
     const isDone = isLeaving ? hasLeft : votes;
     const { logs } = this.#defaultLog.log().state.catalogue;
-    return logs.flatMap(({ id, name, voters }) => {
+    const isSelf = nodeId === this.#defaultLog.nodeId;
+    return logs.flatMap(({ id, name }) => {
       const replica = this.#named.find(id)?.replica;
-      if (replica !== undefined) return isDone(replica, nodeId, cluster) ? [] : [name];
-      return !isLeaving && voters.some((voter) => voter.nodeId === nodeId) ? [] : [name];
+      if (replica === undefined) return isLeaving ? [name] : [];
+      // A replica that has got nothing yet knows only that this node is not in the log.
+      const isEmpty = replica.core.status().configuration.membership.voters.length === 0;
+      if (isEmpty) return isLeaving || isSelf ? [name] : [];
+      return isDone(replica, nodeId, cluster) ? [] : [name];
     });
   }
 

@@ -1,12 +1,13 @@
 import type { LogIndex, Offset } from "./brand.ts";
 import { MAX_STORED_NUMBER } from "./limits.ts";
+import { isLogId, type LogId } from "./log-id.ts";
 
 /**
  * A sealed segment that the remote store holds: the object was read back and compared with it. The
  * log has one entry for each, and all nodes know the same ones.
  */
 export interface RemoteSegment {
-  /** Name of the object: `<cluster id>/<first index>-<random>`. */
+  /** Name of the object: `<folder of the log>/<first index>-<random>`. */
   readonly object: string;
   readonly baseOffset: Offset;
   readonly nextOffset: Offset;
@@ -20,6 +21,8 @@ export interface RemoteSegment {
   readonly sha256: string;
 }
 
+const OBJECT_NAME = /^[\w-]{1,64}\/(?:([\w-]+)\/)?\d{20}-[0-9a-f]{16}$/;
+
 const COUNTS = [
   "baseOffset",
   "bytes",
@@ -30,19 +33,25 @@ const COUNTS = [
   "nextOffset",
 ] as const satisfies readonly (keyof RemoteSegment)[];
 
-/** The first index has 20 digits, so that a listing is in the order of the log. */
-export function objectName(clusterId: string, firstIndex: LogIndex, random: string): string {
-  return `${clusterId}/${String(firstIndex).padStart(20, "0")}-${random}`;
+/** Where a log has its objects: `<cluster id>`, and for a named log `<cluster id>/<log id>`. */
+export function objectFolder(clusterId: string, logId: LogId | undefined): string {
+  return logId === undefined ? clusterId : `${clusterId}/${logId}`;
 }
 
-/** Only the cluster that has written an object may delete it. */
-export function isObjectOf(clusterId: string, object: string): boolean {
-  return object.startsWith(`${clusterId}/`);
+/** The first index has 20 digits, so that a listing is in the order of the log. */
+export function objectName(folder: string, firstIndex: LogIndex, random: string): string {
+  return `${folder}/${String(firstIndex).padStart(20, "0")}-${random}`;
+}
+
+/** An object may be deleted only by the cluster that has written it, and only for its own log. */
+export function isObjectOf(folder: string, object: string): boolean {
+  return isObjectName(object) && object.slice(0, object.lastIndexOf("/")) === folder;
 }
 
 /** A name that no store can take for a path out of its place. */
 export function isObjectName(value: unknown): value is string {
-  return typeof value === "string" && /^[\w-]{1,64}\/\d{20}-[0-9a-f]{16}$/.test(value);
+  const found = typeof value === "string" ? OBJECT_NAME.exec(value) : null;
+  return found !== null && (found[1] === undefined || isLogId(found[1]));
 }
 
 /** The fields of a remote segment, with sorted keys. */

@@ -41,6 +41,7 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     defaultLog,
     options,
     transport,
+    encryption: encryption?.forLog(named?.id),
     scheduler: named === undefined ? ports.scheduler : until(closed, ports.scheduler),
     embedded: named === undefined ? ports.embedded : undefined,
     observe: observe && ((unstarted) => observe(unstarted, named?.id)),

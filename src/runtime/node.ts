@@ -15,6 +15,7 @@ import { LocalLog, type LogHost } from "./local-log.ts";
 import { CatalogueChanges } from "./logs/catalogue-changes.ts";
 import { LogMembers } from "./logs/log-members.ts";
 import { NamedLogs } from "./logs/named-logs.ts";
+import { RemoteEraser } from "./logs/remote-eraser.ts";
 import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics.ts";
 import { addNodeGauges } from "./metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, NodeLogApi, NodeStatus } from "./node-api.ts";
@@ -44,6 +45,7 @@ export class LogNode implements NodeApi {
   readonly #context: NodeContext;
   readonly #named: NamedLogs;
   readonly #members: LogMembers;
+  readonly #eraser: RemoteEraser;
   readonly #bootstrap: ClusterBootstrap;
   readonly #space: DiskSpaceMonitor;
   /** Resolves when the node has joined its cluster and opened the log, or was stopped before. */
@@ -90,6 +92,7 @@ export class LogNode implements NodeApi {
     });
     this.#named = new NamedLogs(host, this.#default, directories);
     this.#members = new LogMembers(this.#default, this.#named);
+    this.#eraser = new RemoteEraser(this.#default);
     this.catalogue = new CatalogueChanges(this.#default);
     this.#space = new DiskSpaceMonitor(context, directory.space, (low) => {
       this.#default.replica?.diskSpaceChanged(low);
@@ -239,8 +242,10 @@ export class LogNode implements NodeApi {
       ({ catalogue, configuration } = state);
       this.#named.catalogueChanged();
       this.#members.wake();
+      this.#eraser.wake();
     });
     this.#named.start();
+    this.#eraser.wake();
     this.#members.wake();
   }
 
@@ -360,6 +365,7 @@ export class LogNode implements NodeApi {
     this.#bootstrap.stop();
     this.#space.stop();
     this.#members.stop();
+    this.#eraser.stop();
     this.#default.stop(error);
     this.#named.stop(error);
   }

@@ -1,5 +1,6 @@
 import { type Random, randomInteger } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
+import { directoryOf } from "../storage/disk/layout.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
 import type { BoundarySide, OperationRecord } from "./disk/index.ts";
 import type { SimProcess } from "./host.ts";
@@ -83,10 +84,8 @@ export class SimRemoteStore {
         this.deleting(nodeId, name);
         await call("delete", () => this.objects.delete(name));
       },
-      list: (clusterId) =>
-        call("list", () =>
-          [...this.objects.keys()].filter((name) => name.startsWith(`${clusterId}/`)),
-        ),
+      list: (folder) =>
+        call("list", () => [...this.objects.keys()].filter((name) => directoryOf(name) === folder)),
     };
   }
 

@@ -21,12 +21,17 @@ export interface Catalogue {
   readonly created: number;
   /** In the order of their sequences. */
   readonly logs: readonly LogDescriptor[];
+  /** Deleted logs that may still have objects in the remote store; absent: there are none. */
+  readonly erasing?: readonly LogId[] | undefined;
 }
 
 export type CatalogueControl =
   /** For an id that exists it replaces the descriptor: a rescued log has other founders. */
   | { readonly control: "createLog"; readonly log: LogDescriptor }
-  | { readonly control: "deleteLog"; readonly id: LogId };
+  /** With `erase` the log may have objects in the remote store. */
+  | { readonly control: "deleteLog"; readonly id: LogId; readonly erase?: true }
+  /** The remote store has no object of this deleted log any more. */
+  | { readonly control: "erasedLog"; readonly id: LogId };
 
 export const EMPTY_CATALOGUE: Catalogue = { created: 0, logs: [] };
 
@@ -36,19 +41,32 @@ export function hasDeleted({ created, logs }: Catalogue, id: LogId): boolean {
 }
 
 export function isCatalogueControl(one: { readonly control: string }): one is CatalogueControl {
-  return one.control === "createLog" || one.control === "deleteLog";
+  return ["createLog", "deleteLog", "erasedLog"].includes(one.control);
 }
 
 export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl): Catalogue {
   const { id } = control.control === "createLog" ? control.log : control;
   const others = catalogue.logs.filter((log) => log.id !== id);
-  if (control.control === "deleteLog") return { ...catalogue, logs: others };
+  const { erasing = [] } = catalogue;
+  if (control.control === "erasedLog")
+    return withErasing(
+      catalogue,
+      erasing.filter((one) => one !== id),
+    );
+  if (control.control === "deleteLog") {
+    const hasObjects = control.erase === true && others.length < catalogue.logs.length;
+    return withErasing({ ...catalogue, logs: others }, hasObjects ? [...erasing, id] : erasing);
+  }
   if (hasDeleted(catalogue, id)) return catalogue;
   return {
     ...catalogue,
     created: Math.max(catalogue.created, sequenceOf(id)),
     logs: [...others, control.log].sort((a, b) => sequenceOf(a.id) - sequenceOf(b.id)),
   };
+}
+
+function withErasing({ created, logs }: Catalogue, erasing: readonly LogId[]): Catalogue {
+  return { created, ...(erasing.length > 0 && { erasing }), logs };
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -66,20 +84,29 @@ export function descriptorFields(log: LogDescriptor): Fields {
   };
 }
 
-export function catalogueFields({ created, logs }: Catalogue): Fields {
-  return { created, logs: logs.map(descriptorFields) };
+export function catalogueFields({ created, erasing, logs }: Catalogue): Fields {
+  return { created, ...(erasing && { erasing }), logs: logs.map(descriptorFields) };
 }
 
-export function catalogueControlOf({ control, id, log }: Fields): CatalogueControl | undefined {
-  if (control === "deleteLog" && isLogId(id)) return { control, id };
+export function catalogueControlOf({
+  control,
+  erase,
+  id,
+  log,
+}: Fields): CatalogueControl | undefined {
+  if (control === "deleteLog" && isLogId(id))
+    return { control, id, ...(erase === true && { erase }) };
+  if (control === "erasedLog" && isLogId(id)) return { control, id };
   const descriptor = control === "createLog" ? descriptorOf(log) : undefined;
   return descriptor && { control: "createLog", log: descriptor };
 }
 
-export function catalogueOf({ created, logs }: Fields): Catalogue | undefined {
+export function catalogueOf({ created, erasing = [], logs }: Fields): Catalogue | undefined {
   if (!isCount(created) || !Array.isArray(logs)) return undefined;
+  if (!Array.isArray(erasing) || !erasing.every(isLogId)) return undefined;
   const read = logs.map(descriptorOf);
-  return read.every((log) => log !== undefined) ? { created, logs: read } : undefined;
+  if (!read.every((log) => log !== undefined)) return undefined;
+  return withErasing({ created, logs: read }, erasing);
 }
 
 function descriptorOf(value: unknown): LogDescriptor | undefined {

@@ -67,15 +67,15 @@ async function openS3Store(location: string): Promise<RemoteStore> {
       const client = endingWith(shared, signal);
       await client.send(new sdk.DeleteObjectCommand({ Bucket, Key: keyOf(name) }));
     },
-    async list(clusterId, signal) {
+    async list(folder, signal) {
       const client = endingWith(shared, signal);
       const names: string[] = [];
-      const Prefix = keyOf(`${clusterId}/`);
+      const Prefix = keyOf(`${folder}/`);
       for await (const { Contents = [] } of sdk.paginateListObjectsV2(
         { client },
-        { Bucket, Prefix },
+        { Bucket, Prefix, Delimiter: "/" },
       ))
-        for (const { Key = "" } of Contents) names.push(`${clusterId}/${Key.slice(Prefix.length)}`);
+        for (const { Key = "" } of Contents) names.push(`${folder}/${Key.slice(Prefix.length)}`);
       return names;
     },
   };

@@ -57,7 +57,8 @@ export class CatalogueChanges implements CatalogueApi {
   delete(id: LogId): Promise<void> {
     return this.#change(async ({ proposals, state }) => {
       if (!state.catalogue.logs.some((log) => log.id === id)) throw deletedLog();
-      await proposals.appendMaintenance([{ control: "deleteLog", id }]);
+      const erase = this.#defaultLog.context.remoteStore !== undefined;
+      await proposals.appendMaintenance([{ control: "deleteLog", id, ...(erase && { erase }) }]);
     });
   }
 

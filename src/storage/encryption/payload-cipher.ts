@@ -60,7 +60,7 @@ export class PayloadCipher {
   /** Ids of the keys, oldest first. */
   readonly keyIds: readonly string[];
   /** Absent: the default log. */
-  readonly logId: string | undefined;
+  readonly #logId: string | undefined;
   readonly #keys: ReadonlyMap<string, Uint8Array>;
   readonly #functions: CipherFunctions;
   /** Shared by all logs of the node. */
@@ -74,12 +74,12 @@ export class PayloadCipher {
     this.#functions = functions;
     this.#keys = new Map(keys.map((key) => [idOf(key), key]));
     this.keyIds = [...this.#keys.keys()];
-    this.logId = logId;
+    this.#logId = logId;
   }
 
   /** The same keys for a log. What one log has encrypted does not open in another. */
   forLog(logId: string | undefined): PayloadCipher {
-    if (logId === this.logId) return this;
+    if (logId === this.#logId) return this;
     const cipher = new PayloadCipher(this.keys, this.#functions, logId);
     cipher.#cipherKeys = this.#cipherKeys;
     return cipher;
@@ -146,7 +146,7 @@ export class PayloadCipher {
   }
 
   #cipherKey(keyId: string, randomValue: Uint8Array): Uint8Array {
-    const name = `${this.logId ?? ""} ${keyId} ${Buffer.from(randomValue).toString("latin1")}`;
+    const name = `${this.#logId ?? ""} ${keyId} ${Buffer.from(randomValue).toString("latin1")}`;
     const known = this.#cipherKeys.get(name);
     if (known !== undefined) return known;
     const key = this.#keys.get(keyId);
@@ -160,7 +160,7 @@ export class PayloadCipher {
   }
 
   #derive(key: Uint8Array, randomValue: Uint8Array, purpose: string): Uint8Array {
-    const ofLog = this.logId === undefined ? purpose : `${purpose} ${this.logId}`;
+    const ofLog = this.#logId === undefined ? purpose : `${purpose} ${this.#logId}`;
     return this.#functions.derive(key, randomValue, ofLog, KEY_BYTES);
   }
 }

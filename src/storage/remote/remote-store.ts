@@ -30,8 +30,8 @@ export interface RemoteStore {
   ): Promise<Uint8Array | undefined>;
   /** Also resolves when there is no such object. */
   delete(name: string, signal?: AbortSignal): Promise<void>;
-  /** The names of a cluster's objects. */
-  list(clusterId: string, signal?: AbortSignal): Promise<readonly string[]>;
+  /** The names in the folder of one log, without those in the folders below it. */
+  list(folder: string, signal?: AbortSignal): Promise<readonly string[]>;
 }
 
 /** A store that has not answered by then counts as away. */
@@ -93,10 +93,10 @@ export class FolderStore implements RemoteStore {
     await this.#fileSystem.syncDirectory(directoryOf(path));
   }
 
-  async list(clusterId: string): Promise<readonly string[]> {
+  async list(folder: string): Promise<readonly string[]> {
     await this.#needFolder();
-    const names = (await this.#fileSystem.list(join(this.place, clusterId))) ?? [];
-    return names.map((name) => `${clusterId}/${name.replace(PART, "")}`);
+    const names = (await this.#fileSystem.list(join(this.place, folder))) ?? [];
+    return names.map((name) => `${folder}/${name.replace(PART, "")}`);
   }
 
   async #needFolder(): Promise<void> {
@@ -179,6 +179,11 @@ async function write(content: AsyncIterable<Uint8Array>, file: File): Promise<vo
 /** An upload may be slower: so many bytes in a millisecond, and it is in time. */
 const SLOWEST_UPLOAD = 256;
 
+/** After this time an upload is given up. */
+export function uploadMs(bytes: number): number {
+  return ANSWER_MS + Math.ceil(bytes / SLOWEST_UPLOAD);
+}
+
 /** The same store, whose calls end in time, and fail with a LogError that names the place. */
 export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteStore {
   const { place } = store;
@@ -207,12 +212,10 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
   return {
     place,
     put: (name, content, bytes) =>
-      within(ANSWER_MS + Math.ceil(bytes / SLOWEST_UPLOAD), (signal) =>
-        store.put(name, content, bytes, signal),
-      ),
+      within(uploadMs(bytes), (signal) => store.put(name, content, bytes, signal)),
     get: (name, position, length) =>
       within(ANSWER_MS, (signal) => store.get(name, position, length, signal)),
     delete: (name) => within(ANSWER_MS, (signal) => store.delete(name, signal)),
-    list: (clusterId) => within(ANSWER_MS, (signal) => store.list(clusterId, signal)),
+    list: (folder) => within(ANSWER_MS, (signal) => store.list(folder, signal)),
   };
 }

@@ -244,7 +244,7 @@ export class Cleaner {
     // The index would miss the keys that the compaction drops. It wakes this later.
     if (!this.#keyIndex.covers(last.nextOffset)) return;
     // Entries that are applied during the compaction may move the snapshot.
-    const order = { ...orderOf(state, settings), logId: this.#context.encryption?.logId };
+    const order = { ...orderOf(state, settings), logId: this.#context.named?.id };
     await this.#saveCheckpoint(last);
     tracer.trace("compaction.started", { upTo: snapshot.index });
     this.#compaction = new AbortController();

@@ -3,8 +3,8 @@ import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { randomHex } from "../../../common/ports.ts";
 import {
-  isObjectName,
   isObjectOf,
+  objectFolder,
   objectName,
   type RemoteSegment,
 } from "../../../common/remote-segment.ts";
@@ -255,8 +255,8 @@ export class RemoteTier {
     if (!this.#leads || this.#listedInTerm === leader.term) return false;
     const { segments = [], leaving = [], upload: running } = state.remote ?? {};
     const named = new Set([...segments.map(({ object }) => object), ...leaving, running?.object]);
-    const listed = await store.list(this.#clusterId);
-    const unknown = listed.filter((object) => isObjectName(object) && !named.has(object));
+    const listed = await store.list(this.#folder);
+    const unknown = listed.filter((object) => this.#isOurs(object) && !named.has(object));
     const [first] = unknown;
     if (first !== undefined)
       tracer.trace("remote.unknown", { place: store.place, objects: unknown.length, first });
@@ -268,7 +268,7 @@ export class RemoteTier {
     const { random, remote, state, tracer } = this.#context;
     const { firstIndex } = segment;
     await this.#checkStore();
-    const object = objectName(this.#clusterId, firstIndex, randomHex(random, 8));
+    const object = objectName(this.#folder, firstIndex, randomHex(random, 8));
     await this.#proposals.appendMaintenance([{ control: "upload", object, firstIndex }]);
     const { segments = [], upload: named } = state.remote ?? {};
     if (named?.object !== object) return;
@@ -326,11 +326,12 @@ export class RemoteTier {
   }
 
   #isOurs(object: string): boolean {
-    return isObjectOf(this.#clusterId, object);
+    return isObjectOf(this.#folder, object);
   }
 
-  get #clusterId(): string {
-    return this.#context.directory.identity.current.cluster?.clusterId ?? "";
+  get #folder(): string {
+    const { directory, named } = this.#context;
+    return objectFolder(directory.identity.current.cluster?.clusterId ?? "", named?.id);
   }
 }
 

@@ -1,0 +1,91 @@
+import { LogError } from "../../common/errors.ts";
+import { MAX_SEGMENT_BYTES } from "../../common/limits.ts";
+import type { LogId } from "../../common/log-id.ts";
+import type { Cancel } from "../../common/ports.ts";
+import { isObjectOf, objectFolder } from "../../common/remote-segment.ts";
+import { type RemoteStore, uploadMs, withDeadlines } from "../../storage/remote/remote-store.ts";
+import type { LocalLog } from "../local-log.ts";
+
+const LOOK_EVERY_MS = 5000;
+
+/**
+ * A node that is cut off may finish an upload after its log was deleted. It has given up by then:
+ * an object is a segment, and less than as much again.
+ */
+export const LATE_UPLOAD_MS = uploadMs(2 * MAX_SEGMENT_BYTES);
+
+/**
+ * Deletes the remote objects of deleted logs, while this node leads the default log: at once, and
+ * again when no upload can be under way any more. Only then does the catalogue forget the log.
+ */
+export class RemoteEraser {
+  readonly #defaultLog: LocalLog;
+  readonly #store: RemoteStore | undefined;
+  /** When this node first emptied the folder of each log. */
+  readonly #emptiedMs = new Map<LogId, number>();
+  #delayedBy: string | undefined;
+  #cancel: Cancel | undefined;
+  #isAwake = false;
+  #stopped = false;
+
+  constructor(defaultLog: LocalLog) {
+    const { remoteStore, scheduler } = defaultLog.context;
+    this.#defaultLog = defaultLog;
+    this.#store = remoteStore && withDeadlines(remoteStore, scheduler);
+  }
+
+  /** The catalogue has changed. */
+  wake(): void {
+    if (!this.#isAwake) this.#lookAfter(0);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#cancel?.();
+  }
+
+  get #erasing(): readonly LogId[] {
+    return this.#defaultLog.replica?.state.catalogue.erasing ?? [];
+  }
+
+  #lookAfter(delayMs: number): void {
+    const { fail, scheduler } = this.#defaultLog.context;
+    const store = this.#store;
+    const erasing = new Set(this.#erasing);
+    for (const id of this.#emptiedMs.keys()) if (!erasing.has(id)) this.#emptiedMs.delete(id);
+    this.#isAwake = false;
+    if (store === undefined || this.#stopped || erasing.size === 0) return;
+    this.#isAwake = true;
+    this.#cancel = scheduler.after(delayMs, () => {
+      this.#look(store).then(() => this.#lookAfter(LOOK_EVERY_MS), fail);
+    });
+  }
+
+  async #look(store: RemoteStore): Promise<void> {
+    try {
+      for (const id of this.#erasing) await this.#erase(store, id);
+      this.#delayedBy = undefined;
+    } catch (thrown) {
+      if (!(thrown instanceof LogError)) throw thrown;
+      const reason = `the objects of a deleted log stay for now: ${thrown.message}`;
+      if (reason !== this.#delayedBy && !this.#stopped)
+        this.#defaultLog.context.tracer.trace("remote.delayed", { reason });
+      this.#delayedBy = reason;
+    }
+  }
+
+  async #erase(store: RemoteStore, id: LogId): Promise<void> {
+    const { context, validation } = this.#defaultLog;
+    const { proposals } = this.#defaultLog.log();
+    const emptiedMs = this.#emptiedMs.get(id);
+    const isTooEarly =
+      emptiedMs !== undefined && context.clock.nowMs() < emptiedMs + LATE_UPLOAD_MS;
+    if (this.#stopped || !proposals.open || isTooEarly) return;
+    const folder = objectFolder(validation.ours().clusterId ?? "", id);
+    for (const object of await store.list(folder))
+      if (isObjectOf(folder, object) && !this.#stopped) await store.delete(object);
+    if (this.#stopped) return;
+    if (emptiedMs === undefined) this.#emptiedMs.set(id, context.clock.nowMs());
+    else await proposals.appendMaintenance([{ control: "erasedLog", id }]);
+  }
+}

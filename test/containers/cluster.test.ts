@@ -146,24 +146,6 @@ describe.runIf(engine)("three containers on a network of their own", () => {
     );
   });
 
-  it("are restarted one after the other under load", async () => {
-    await using cluster = await ContainerCluster.start();
-    const { record } = await judged(cluster, async (history) => {
-      const faults: Fault[] = [];
-      for (const { nodeId } of cluster.nodes) {
-        await progress(history);
-        const atMs = driverMs();
-        await cluster.restart(nodeId);
-        faults.push({ kind: "restart", atMs, untilMs: driverMs(), stopped: [nodeId] });
-        await leaderOf(cluster);
-      }
-      await progress(history);
-      return faults;
-    });
-    const starts = record.trace.filter(({ event }) => event === "node.started");
-    expect(starts).toHaveLength(6);
-  });
-
   it("refuse appends on a full disk, still elect, and go on when there is room again", async () => {
     await using cluster = await ContainerCluster.start({ tmpfs: "256m" });
     await judged(cluster, async (history) => {

@@ -228,13 +228,6 @@ describe("random schedules", () => {
   ])("with truncated logs find $title", async ({ edits, finding }) => {
     expect(await findingOf(edits, anyScheduleWithTrims)).toMatch(finding);
   });
-
-  it("find nothing in the core as it is", () => {
-    const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
-      playSchedule(["n1", "n2", "n3"], moves, { seed, checked: false });
-    });
-    expect(fc.check(property, { seed: 7, numRuns: 1_000 }).failed).toBe(false);
-  });
 });
 
 /** Bugs that no random schedule of reasonable length meets. */

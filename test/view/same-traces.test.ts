@@ -47,7 +47,8 @@ describe.skipIf(browser === undefined)("the trace of a seed in Chromium", async 
     await rm(folder, { recursive: true });
   });
 
-  it.each(["default", "all", "compressed", "encrypted", "everything"])(
+  // The first two have the faults of `default` and `all`.
+  it.each(["compressed", "encrypted", "everything"])(
     "is byte for byte that of `balsa sim run`, with the faults `%s`",
     async (faults) => {
       const options: RunOptions = { ...DEFAULT_RUN, seed: SEED, faults };

@@ -103,10 +103,6 @@ export class ContainerCluster implements ChaosCluster, AsyncDisposable {
     await this.#of(nodeId).start();
   }
 
-  async restart(nodeId: NodeId): Promise<void> {
-    await this.#of(nodeId).restart({ t: 10 });
-  }
-
   async pause(nodeId: NodeId): Promise<void> {
     await this.#of(nodeId).pause();
   }

@@ -5,6 +5,7 @@ import type { Client } from "./log-client.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
 import { Scope, sleep, within } from "./scope.ts";
+import { TimeSlice } from "./time-slice.ts";
 
 /** Records that are written together or not at all. */
 export type Batch = readonly AppendInput[];
@@ -149,8 +150,11 @@ class Import {
     this.#startedMs = clock.nowMs();
     if (sequence !== undefined) await this.#openName();
     const input = each(batches);
+    // A pipe or a file always has more, so the input alone never lets acknowledgements in.
+    const slice = new TimeSlice(this.#options);
     try {
       for (;;) {
+        if (slice.isOver) await slice.next();
         if (signal.aborted) throw signal.reason;
         // An input that is silent must not delay the report of a failure.
         const { done, value: read } = await within(signal, input.next());

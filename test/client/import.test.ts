@@ -48,6 +48,17 @@ async function* open(batches: readonly Batch[]): AsyncGenerator<Batch> {
 }
 
 describe("An import", () => {
+  it("lets the event loop turn while the input always has more", async () => {
+    let turned = false;
+    function* input(): Generator<Batch> {
+      setImmediate(() => (turned = true));
+      // Batches without records are not sent: nothing but the input keeps the import busy.
+      for (let count = 0; !turned && count < 1e6; count++) yield [];
+      if (!turned) throw new Error("the event loop stood still");
+    }
+    expect(await importRecords(client, input(), ports)).toMatchObject({ end: "complete" });
+  });
+
   it("reports every batch in order, also when it has to wait for room", async () => {
     const offsets: number[] = [];
     const result = await run(numbers(6), {

@@ -85,8 +85,10 @@ export interface PendingAppend {
   readonly sequence: number | undefined;
   /** An append with a condition is a batch of its own. */
   readonly expect: AppendExpectation | undefined;
-  /** Its records are written, the first at `offset`; -1: the log does not know where. */
-  readonly resolve: (offset: number, term: number, index: number, duplicate: boolean) => void;
+  /** Its caller gets an array of acknowledgements. */
+  readonly isBatch: boolean;
+  /** Those of the caller's promise. */
+  readonly resolve: (acks: AppendAck | AppendAck[]) => void;
   readonly reject: (error: LogError) => void;
   /** Absent unless it is traced. */
   readonly span: AppendSpan | undefined;
@@ -99,6 +101,16 @@ export interface PendingAppend {
   state: "queued" | "unsent" | "sent" | "settled";
   /** Called once when it is settled. */
   onSettled: (() => void) | undefined;
+}
+
+/**
+ * Learns the outcome of each append, once. Functions of each append's own would double what the
+ * garbage collector copies while it waits.
+ */
+export interface AppendOutcomes {
+  /** @param first of the first record; its offset is -1 if the log does not know where it is */
+  readonly written: (append: PendingAppend, first: AppendAck) => void;
+  readonly failed: (append: PendingAppend, error: LogError) => void;
 }
 
 /** Appends that share one entry of the log. */
@@ -135,6 +147,7 @@ interface Waiter extends Deferred<void> {
  */
 export class AppendBuffer {
   readonly #limits: ProducerLimits;
+  readonly #outcomes: AppendOutcomes;
   #queue: PendingAppend[] = [];
   /** Position of the first queued append: shifting the array would cost by its length. */
   #head = 0;
@@ -153,8 +166,9 @@ export class AppendBuffer {
   #queuedRecords = 0;
   #acknowledgedEnd = 0;
 
-  constructor(limits: ProducerLimits) {
+  constructor(limits: ProducerLimits, outcomes: AppendOutcomes) {
     this.#limits = limits;
+    this.#outcomes = outcomes;
   }
 
   get bytes(): number {
@@ -223,7 +237,8 @@ export class AppendBuffer {
    */
   take(): SentBatch | undefined {
     const { batchBytes, batchRecords } = this.#limits;
-    const appends: PendingAppend[] = [];
+    let start = this.#head;
+    let first: PendingAppend | undefined;
     let bytes = 0;
     let recordCount = 0;
     let sequence = this.#nextSequence;
@@ -232,8 +247,8 @@ export class AppendBuffer {
     for (; this.#head < this.#queue.length; this.#head++) {
       const append = this.#queue[this.#head] as PendingAppend;
       if (append.state === "settled") continue;
-      const [first] = appends;
       if (first === undefined) {
+        start = this.#head;
         sequence = append.sequence ?? sequence;
         // The answer to a shorter first copy would be taken for the answer to this repetition.
         if ((this.#sent.get(sequence)?.recordCount ?? Infinity) < append.recordCount) break;
@@ -248,14 +263,14 @@ export class AppendBuffer {
       append.state = "sent";
       bytes += append.payload.length;
       recordCount += append.recordCount;
-      appends.push(append);
+      first ??= append;
       if (span === undefined) span = append.span;
       else append.span?.sharesBatchOf(span);
     }
     this.#queuedBytes -= bytes;
     this.#queuedRecords -= recordCount;
+    const appends = withoutSettled(this.#queue.slice(start, this.#head));
     this.#shrinkQueue();
-    const [first] = appends;
     if (first === undefined) return undefined;
     this.#nextSequence = sequence + recordCount;
     const { expect } = first;
@@ -294,7 +309,7 @@ export class AppendBuffer {
       this.#bytes -= append.bytes;
       if (append.state !== "settled") {
         settle(append);
-        append.resolve(isPlaced ? next : -1, term, index, duplicate);
+        this.#outcomes.written(append, { offset: isPlaced ? next : -1, term, index, duplicate });
       }
       next += append.recordCount;
     }
@@ -308,7 +323,7 @@ export class AppendBuffer {
       this.#bytes -= append.bytes;
       if (append.state === "settled") continue;
       settle(append);
-      append.reject(error);
+      this.#outcomes.failed(append, error);
     }
     this.#wakeWaiters();
   }
@@ -330,7 +345,7 @@ export class AppendBuffer {
       this.#queuedRecords -= append.recordCount;
     }
     settle(append);
-    append.reject(error);
+    this.#outcomes.failed(append, error);
     this.#wakeWaiters();
   }
 
@@ -388,6 +403,7 @@ export class AppendBuffer {
   }
 
   #wakeWaiters(): void {
+    if (this.#waiters.size === 0) return;
     for (const { condition, resolve } of this.#waiters) if (condition()) resolve();
   }
 
@@ -421,6 +437,11 @@ function remaining(batch: SentBatch): readonly SentBatch[] {
     payload: joined(run.appends),
     recordCount: run.appends.reduce((sum, { recordCount }) => sum + recordCount, 0),
   }));
+}
+
+/** An array that grows by `push` takes room for 17, and most batches of their own have one. */
+function withoutSettled(appends: PendingAppend[]): PendingAppend[] {
+  return appends.length === 1 ? appends : appends.filter(({ state }) => state !== "settled");
 }
 
 function joined(appends: readonly PendingAppend[]): Uint8Array {

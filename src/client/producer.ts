@@ -73,6 +73,9 @@ const APPEND_OVERHEAD_BYTES = 256;
 /** A numbered append that fails with one of these need not be repeated. */
 const MAY_BE_LEFT_OUT: ReadonlySet<ErrorCode> = new Set(["EXPECTATION_FAILED", "RECORD_TOO_LARGE"]);
 
+type Caller = Pick<PendingAppend, "isBatch" | "resolve" | "reject">;
+type Resolve = Caller["resolve"];
+
 /** Appends that share one signal, which has one listener for all of them. */
 interface SignalGroup {
   readonly appends: Set<PendingAppend>;
@@ -114,7 +117,10 @@ export class LogProducer<V> implements Producer<V> {
     this.#onClosed = onClosed;
     this.#codec = options.codec ?? (plainValues as unknown as Codec<V>);
     this.#limits = producerLimits(options);
-    this.#buffer = new AppendBuffer(this.#limits);
+    this.#buffer = new AppendBuffer(this.#limits, {
+      written: (append, first) => this.#written(append, first),
+      failed: (append, error) => this.#failedLate(append, error),
+    });
     this.#sender = new BatchSender(context, this.#limits, this.#buffer);
     this.#name = options.name;
     this.#stopsOnFailure = options.stopOnFailure === true;
@@ -137,22 +143,13 @@ export class LogProducer<V> implements Producer<V> {
   // One promise an append: whatever its executor throws rejects it.
   append(input: Appendable<V>, options: AppendOptions = {}): Promise<AppendAck> {
     return new Promise((resolve, reject) => {
-      this.#submit([input], options, reject, (offset, term, index, duplicate) =>
-        resolve({ offset, term, index, duplicate }),
-      );
+      this.#submit([input], options, { isBatch: false, resolve: resolve as Resolve, reject });
     });
   }
 
   appendBatch(inputs: readonly Appendable<V>[], options: AppendOptions = {}): Promise<AppendAck[]> {
     return new Promise((resolve, reject) => {
-      const length = inputs?.length;
-      const settle: PendingAppend["resolve"] = (first, term, index, duplicate) => {
-        const offsetOf = (at: number) => (first < 0 ? first : first + at);
-        resolve(
-          Array.from({ length }, (_, at) => ({ offset: offsetOf(at), term, index, duplicate })),
-        );
-      };
-      this.#submit(inputs, options, reject, settle);
+      this.#submit(inputs, options, { isBatch: true, resolve: resolve as Resolve, reject });
     });
   }
 
@@ -182,12 +179,7 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   /** An append that is refused at once has failed like any other. */
-  #submit(
-    inputs: readonly Appendable<V>[],
-    options: AppendOptions,
-    reject: PendingAppend["reject"],
-    resolve: PendingAppend["resolve"],
-  ): void {
+  #submit(inputs: readonly Appendable<V>[], options: AppendOptions, caller: Caller): void {
     const ended = this.#closed ?? this.#session.ended ?? this.#stopped;
     if (ended !== undefined) throw ended;
     let sequence: number | undefined;
@@ -195,7 +187,7 @@ export class LogProducer<V> implements Producer<V> {
       sequence = this.#checkedSequence(options?.sequence);
       checkAppendOptions(options);
       if (sequence !== undefined) this.#checkNoneIsMissing(sequence);
-      this.#enqueue(encodeInputs(inputs, this.#codec), inputs.length, options, reject, resolve);
+      this.#enqueue(encodeInputs(inputs, this.#codec), inputs.length, options, caller);
     } catch (thrown) {
       this.#noteFailure(sequence, LogError.from(thrown));
       throw thrown;
@@ -206,8 +198,7 @@ export class LogProducer<V> implements Producer<V> {
     payload: Uint8Array,
     recordCount: number,
     options: AppendOptions,
-    reject: PendingAppend["reject"],
-    resolve: PendingAppend["resolve"],
+    { isBatch, resolve, reject }: Caller,
   ): void {
     checkCallOptions(options);
     const { sequence } = options;
@@ -230,20 +221,9 @@ export class LogProducer<V> implements Producer<V> {
       isPatient: options.timeoutMs === undefined,
       sequence,
       expect,
-      resolve: (offset, term, index, duplicate) => {
-        if (sequence !== undefined) this.#sequencesUsed(sequence + recordCount);
-        sawEnd(this.#context, offset + recordCount);
-        span?.end();
-        resolve(offset, term, index, duplicate);
-      },
-      reject:
-        span === undefined && sequence === undefined && !this.#stopsOnFailure
-          ? reject
-          : (error) => {
-              span?.end(error);
-              reject(error);
-              this.#failedLate(append, error);
-            },
+      isBatch,
+      resolve,
+      reject,
       span,
       serial: 0,
       state: "queued",
@@ -254,6 +234,14 @@ export class LogProducer<V> implements Producer<V> {
     this.#setTimer(append.deadlineMs);
     this.#session.wake();
     this.#sender.schedule();
+  }
+
+  #written(append: PendingAppend, first: AppendAck): void {
+    const { isBatch, recordCount, sequence, span } = append;
+    if (sequence !== undefined) this.#sequencesUsed(sequence + recordCount);
+    sawEnd(this.#context, first.offset + recordCount);
+    span?.end();
+    append.resolve(isBatch ? acksFrom(first, recordCount) : first);
   }
 
   async #findLastSequence(): Promise<number | undefined> {
@@ -313,7 +301,10 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   /** An append in the buffer has failed. Later ones fail at once, before they can be sent again. */
-  #failedLate({ recordCount, sequence, serial }: PendingAppend, error: LogError): void {
+  #failedLate(append: PendingAppend, error: LogError): void {
+    const { recordCount, sequence, serial, span } = append;
+    span?.end(error);
+    append.reject(error);
     if (sequence !== undefined && error.outcome === "unknown") {
       this.#sequencesUsed(sequence);
       this.#buffer.mayBeWritten(sequence + recordCount);
@@ -415,6 +406,14 @@ export class LogProducer<V> implements Producer<V> {
     using scope = openScope(this.#context, options);
     await this.#buffer.when(condition, scope.signal);
   }
+}
+
+/** One for each record of a batch. */
+function acksFrom({ offset, term, index, duplicate }: AppendAck, count: number): AppendAck[] {
+  const acks: AppendAck[] = [];
+  for (let at = 0; at < count; at++)
+    acks.push({ offset: offset < 0 ? offset : offset + at, term, index, duplicate });
+  return acks;
 }
 
 /** More than a full buffer holds. A program that ignores its errors must not fill the memory. */

@@ -32,14 +32,12 @@ export class ProtoReader {
   at: number;
   readonly end: number;
   readonly #code: MalformedCode;
-  /** The memory of `bytes`. It is slow to ask for it each time. */
-  readonly #memory: ArrayBufferLike;
-  readonly #byteOffset: number;
+  /** The memory of `bytes`, from the first view on. It is slow to ask for it. */
+  #memory: ArrayBufferLike | undefined;
+  #byteOffset = 0;
 
   constructor(bytes: Uint8Array, at: number, end: number, code: MalformedCode) {
     this.bytes = bytes;
-    this.#memory = bytes.buffer;
-    this.#byteOffset = bytes.byteOffset;
     this.at = at;
     this.end = end;
     this.#code = code;
@@ -94,6 +92,10 @@ export class ProtoReader {
     const length = this.length();
     const from = this.at;
     this.at = from + length;
+    if (this.#memory === undefined) {
+      this.#memory = this.bytes.buffer;
+      this.#byteOffset = this.bytes.byteOffset;
+    }
     return new BufferView(this.#memory, this.#byteOffset + from, length);
   }
 

@@ -59,19 +59,14 @@ export function recordSize(record: BatchRecord): number {
 
 /** Encodes a batch in one allocation. It does not check the limits. */
 export function encodeRecordBatch(records: readonly BatchRecord[]): Buffer {
-  const sizes = new Uint32Array(records.length);
   let total = 0;
-  for (let i = 0; i < records.length; i++) {
-    const size = recordSize(records[i] as BatchRecord);
-    sizes[i] = size;
-    total += fieldSize(size);
-  }
+  for (const record of records) total += fieldSize(recordSize(record));
   const bytes = Buffer.allocUnsafe(total);
   let at = 0;
-  for (let i = 0; i < records.length; i++) {
+  for (const record of records) {
     bytes[at] = FIRST_FIELD;
-    at = writeVarint(bytes, at + 1, sizes[i] as number);
-    at = writeRecord(bytes, at, records[i] as BatchRecord);
+    at = writeVarint(bytes, at + 1, recordSize(record));
+    at = writeRecord(bytes, at, record);
   }
   return bytes;
 }
@@ -172,14 +167,14 @@ function readHeader(reader: ProtoReader, end: number): RecordHeader {
  * kept. Then every reader can decode it, as long as it is in the log.
  * @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE
  */
-export function countRecords(batch: Uint8Array): number {
-  if (batch.length > MAX_BATCH_BYTES)
+export function countRecords(bytes: Uint8Array, from = 0, to = bytes.length): number {
+  if (to - from > MAX_BATCH_BYTES)
     throw new LogError(
       "RECORD_TOO_LARGE",
-      `the batch has ${batch.length} bytes; the limit is ${MAX_BATCH_BYTES}`,
+      `the batch has ${to - from} bytes; the limit is ${MAX_BATCH_BYTES}`,
       { hint: "append fewer records in one batch" },
     );
-  const reader = new ProtoReader(batch, 0, batch.length, "INVALID_ARGUMENT");
+  const reader = new ProtoReader(bytes, from, to, "INVALID_ARGUMENT");
   let count = 0;
   while (reader.at < reader.end) {
     if (reader.tag() !== FIRST_FIELD) reader.fail("a field that is no record");

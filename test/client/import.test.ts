@@ -172,6 +172,8 @@ describe("An import", () => {
       n1.commitAll();
     }
     const result = run(input(), {
+      // No time passes, so the event loop gets no turn between the second batch and the commit.
+      clock: { ...systemClock, nowMs: () => 0 },
       scheduler: { ...systemScheduler, after },
       silenceMs: 1000,
       onAcknowledged: () => acknowledged.resolve(),

@@ -1,6 +1,6 @@
 import type { Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import { ENCRYPTED_FLAG, type FrameBlock } from "../../common/frame.ts";
+import { ENCRYPTED_FLAG, FRAME_HEADER_BYTES, type FrameBlock } from "../../common/frame.ts";
 import { ENCRYPTION_BYTES, MAX_BATCH_RECORDS, MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import type { AppendEntries, Message } from "../../raft/messages.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
@@ -91,10 +91,14 @@ function checkContents(frames: FrameBlock): readonly Configuration[] | undefined
       checkControl(frame);
       const configuration = configurationIn(frame);
       if (configuration !== undefined) (configurations ??= []).push(configuration);
-    } else if (countRecords(frames.payload(at)) !== frames.recordCount(at))
+    } else if (recordsIn(frames, at) !== frames.recordCount(at))
       throw corrupt(`entry ${frames.index(at)} holds another number of records than it says`);
   }
   return configurations;
+}
+
+function recordsIn(frames: FrameBlock, at: number): number {
+  return countRecords(frames.bytes, frames.start(at) + FRAME_HEADER_BYTES, frames.start(at + 1));
 }
 
 function checkEncrypted(frames: FrameBlock, at: number): void {

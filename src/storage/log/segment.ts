@@ -154,6 +154,19 @@ const CHAIN_AT = 4;
 const OFFSET_AT = 8;
 const TIMESTAMP_AT = 16;
 
+type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
+
+const NO_INDEX_ENTRY = {
+  index: 0,
+  position: 0,
+  length: 0,
+  offset: 0,
+  recordCount: 0,
+  term: 0,
+  timestamp: 0,
+  chain: 0,
+} as IndexEntry;
+
 /** The index entries of a segment that is not sealed, in memory, in half the bytes of the file. */
 export class IndexEntryTable {
   readonly start: SegmentStart;
@@ -234,8 +247,10 @@ export class IndexEntryTable {
   encode(first: LogIndex, last: LogIndex, knownCommit: number): Uint8Array {
     const bytes = Buffer.allocUnsafe((last - first + 1) * INDEX_ENTRY_BYTES);
     const view = viewOf(bytes);
+    // One object serves all: one for each would be a third of what a follower allocates.
+    const indexEntry = { ...NO_INDEX_ENTRY };
     for (let index = first, at = 0; index <= last; index++, at += INDEX_ENTRY_BYTES) {
-      writeIndexEntry(view, at, this.start, this.indexEntry(index));
+      writeIndexEntry(view, at, this.start, this.#readInto(indexEntry, index));
       signIndexEntry(view, at, index - knownCommit, this.#seed);
     }
     return bytes;
@@ -263,20 +278,23 @@ export class IndexEntryTable {
   }
 
   indexEntry(index: LogIndex): IndexEntry {
-    const position = this.#position(index);
+    return this.#readInto({ ...NO_INDEX_ENTRY }, index);
+  }
+
+  #readInto(into: Writable<IndexEntry>, index: LogIndex): IndexEntry {
+    const page = this.#page(index);
+    const at = this.#at(index);
     const isLast = index === this.lastIndex;
     const end = isLast ? this.#frameBytes : this.#position((index + 1) as LogIndex);
-    const offset = this.#offset(index);
-    return {
-      index,
-      position,
-      length: end - position,
-      offset,
-      recordCount: this.offsetAfter(index) - offset,
-      term: this.term(index),
-      timestamp: this.timestamp(index),
-      chain: this.chain(index),
-    };
+    into.index = index;
+    into.position = page.getUint32(at, true);
+    into.length = end - into.position;
+    into.offset = page.getFloat64(at + OFFSET_AT, true) as Offset;
+    into.recordCount = this.offsetAfter(index) - into.offset;
+    into.term = this.term(index);
+    into.timestamp = page.getFloat64(at + TIMESTAMP_AT, true);
+    into.chain = page.getUint32(at + CHAIN_AT, true);
+    return into;
   }
 
   #position(index: LogIndex): number {

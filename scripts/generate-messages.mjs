@@ -39,6 +39,9 @@ const SOMETIMES_OMITTED = new Set([
   "TailRequest.newestOnly",
 ]);
 
+/** Services that repeat the calls of another one: src/wire/log-routing.ts. */
+const TWINS = new Set(["NamedLog", "NamedLogAdmin"]);
+
 const SCALARS = {
   bool: "boolean",
   bytes: "Uint8Array",
@@ -98,7 +101,8 @@ function itemsOf({ nestedArray = [] }) {
 function moduleOf(name) {
   const file = `proto/balsa/${name}/v1/${name}.proto`;
   const schema = new protobuf.Root().loadSync(join(root, file), { alternateCommentMode: true });
-  const items = itemsOf(schema.resolveAll().lookup(`balsa.${name}.v1`));
+  const all = itemsOf(schema.resolveAll().lookup(`balsa.${name}.v1`));
+  const items = all.filter((item) => !TWINS.has(item.name));
   return `// Generated from ${file} by \`npm run messages\`. Do not edit.
 // Numbers are safe integers and not negative. A message that is not set is \`null\`; an \`optional\`
 // field that is not set is absent. Received bytes are views of the message's memory.

@@ -1,6 +1,7 @@
 import { notReachable } from "../common/address.ts";
 import type { Client, ClientOptions } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import { parseAddress, parseDurationMs } from "../runtime/config/quantity.ts";
 import { variablesIn } from "../runtime/config/variables.ts";
 import type { Access } from "../wire/identity.ts";
@@ -115,6 +116,7 @@ const DIAGNOSIS_TIMEOUT_MS = 2_000;
 export async function withClient<T>(
   args: ClusterArguments,
   use: (client: Client) => Promise<T>,
+  usedLog: () => LogId | undefined = () => undefined,
 ): Promise<T> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
@@ -127,7 +129,7 @@ export async function withClient<T>(
     );
     return await use(client);
   } catch (thrown) {
-    throw await explained(thrown, endpoints);
+    throw await explained(thrown, endpoints, usedLog());
   }
 }
 
@@ -135,11 +137,11 @@ export async function withClient<T>(
  * The error that names the reason. The client reports the last address that it tried, which may be
  * that of a node that is down; if the other nodes know no leader, that is the reason.
  */
-async function explained(thrown: unknown, endpoints: readonly string[]): Promise<unknown> {
+async function explained(thrown: unknown, endpoints: readonly string[], logId: LogId | undefined): Promise<unknown> {
   if (!(thrown instanceof LogError) || thrown.outcome === "unknown") return thrown;
   if (thrown.code !== "UNAVAILABLE" && thrown.code !== "TIMEOUT") return thrown;
   try {
-    const nodes = await askStatus(endpoints, DIAGNOSIS_TIMEOUT_MS);
+    const nodes = await askStatus(endpoints, DIAGNOSIS_TIMEOUT_MS, logId);
     if (nodes.some(({ role }) => role === "leader")) return thrown;
     const up = nodes.filter(({ role }) => role !== "down").map(({ nodeId }) => nodeId);
     const message = `no node leads: ${up.join(", ")} of ${nodes.length} up`;
@@ -161,15 +163,15 @@ type Nodes = readonly WireNodeStatus[];
  * The status of all nodes, without their segments.
  * @throws LogError of the last endpoint when none answers
  */
-export async function askStatus(endpoints: readonly string[], timeoutMs: number): Promise<Nodes> {
-  return (await askAll(endpoints, timeoutMs, { cluster: true, brief: true })).nodes;
+export async function askStatus(endpoints: readonly string[], timeoutMs: number, logId?: LogId): Promise<Nodes> {
+  return (await askAll(endpoints, timeoutMs, { cluster: true, brief: true }, logId)).nodes;
 }
 
 /** As {@link askStatus}, with all segments: its cost grows with the log. */
-export function askFullStatus(endpoints: readonly string[], timeoutMs: number): Promise<Nodes> {
+export function askFullStatus(endpoints: readonly string[], timeoutMs: number, logId?: LogId): Promise<Nodes> {
   let asked = endpoints;
   return statusWithSegments(async (request) => {
-    const answer = await askAll(asked, timeoutMs, request);
+    const answer = await askAll(asked, timeoutMs, request, logId);
     asked = [answer.endpoint];
     return answer;
   });
@@ -188,10 +190,11 @@ async function askAll(
   endpoints: readonly string[],
   timeoutMs: number,
   request: StatusRequest,
+  logId: LogId | undefined,
 ): Promise<StatusAnswer> {
   const { callNode } = await import("../wire/calls.ts");
   const { logService } = await import("../wire/protos.ts");
-  const caller = { ...(await clusterAccess()), clusterId: undefined };
+  const caller = { ...(await clusterAccess()), clusterId: undefined, logId };
   const answer = await new Promise<StatusAnswer>((resolve, reject) => {
     let open = endpoints.length;
     let withoutLeader: StatusAnswer | undefined;

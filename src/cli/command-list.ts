@@ -7,6 +7,7 @@ const leader = () => import("./commands/leader.ts");
 const segments = () => import("./commands/segments.ts");
 const members = () => import("./commands/members.ts");
 const snapshot = () => import("./commands/snapshot.ts");
+const log = () => import("./commands/log.ts");
 const group = () => import("./commands/group.ts");
 const producer = () => import("./commands/producer.ts");
 const context = () => import("./commands/context.ts");
@@ -90,6 +91,32 @@ export const BALSA: CommandGroup = {
     get: {
       summary: "Show one record, and its place in a segment file",
       load: async () => (await import("./commands/get.ts")).get,
+    },
+    log: {
+      summary: "More logs in one cluster",
+      details:
+        "Each log has its own offsets, leader, settings, groups and rights. Commands mean the\n" +
+        "default log, unless --log or $BALSA_LOG names another: `balsa append --log orders hi`.",
+      commands: {
+        create: {
+          summary: "Create a log",
+          load: async () => (await log()).create,
+        },
+        list: {
+          summary: "List the logs with their leaders, offsets and sizes",
+          alias: "ls",
+          load: async () => (await log()).list,
+        },
+        describe: {
+          summary: "Show one log and its settings",
+          load: async () => (await log()).describe,
+        },
+        delete: {
+          summary: "Delete a log with all its records, for good",
+          alias: "rm",
+          load: async () => (await log()).remove,
+        },
+      },
     },
     kv: {
       summary: "The log as a map from keys to values",

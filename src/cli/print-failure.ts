@@ -1,4 +1,5 @@
 import { type FailureReport, reportOf } from "./failure.ts";
+import { withLogOption } from "./log-flag.ts";
 import { printableLines } from "../common/printable.ts";
 import { paint, say, wantsColor } from "./terminal.ts";
 
@@ -17,7 +18,7 @@ function asJson({ code, message, hint, retryable, outcome, details }: FailureRep
 
 function asText({ message, hint }: FailureReport): readonly string[] {
   const color = wantsColor(process.stderr);
-  const linesOf = (text: string) => printableLines(text).split("\n");
+  const linesOf = (text: string) => printableLines(withLogOption(text)).split("\n");
   const lines = linesOf(message).map((line) => `${paint(color, "red", "balsa:")} ${line}`);
   if (hint === undefined) return lines;
   return [...lines, ...linesOf(hint).map((line) => `  ${paint(color, "dim", line)}`)];

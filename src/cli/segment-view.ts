@@ -3,7 +3,7 @@ import { keysOf } from "../runtime/replica/encryption.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { listCompacted, listSegments } from "../storage/recovery/list.ts";
 import type { WireSegmentOutlook } from "../wire/admin-messages.ts";
-import { type ClusterArguments, withClient } from "./cluster-client.ts";
+import { type LogCommandArguments, withLog } from "./cluster-logs.ts";
 import { stateIn } from "./directory-state.ts";
 import { untilText } from "./numbers.ts";
 
@@ -33,7 +33,7 @@ export interface FoundSegments {
 
 /** The compacted segments, then those of the log, oldest first. */
 export async function findSegments(
-  args: ClusterArguments & { readonly where: string | undefined },
+  args: LogCommandArguments & { readonly where: string | undefined },
 ): Promise<FoundSegments> {
   const { where } = args;
   if (where !== undefined && isPath(where)) {
@@ -43,7 +43,7 @@ export async function findSegments(
     const all = [...views, ...segments.map(withRecords)];
     return { where, segments: await withKeys(where, all), live: undefined };
   }
-  return withClient(args, async ({ admin }) => {
+  return withLog(args, async ({ admin }) => {
     const { nodeId, segments, ...live } = await admin.segments({ member: where });
     return { where: nodeId, segments: segments.map(withRecords), live };
   });

@@ -89,3 +89,16 @@ function definitionOf(name: SettingName): ConfigKey {
   if (found === undefined) throw new Error(`no key for ${name}`);
   return found;
 }
+
+/** @throws Failure when the text is no `key=value` of a setting */
+export function assignment(text: string): readonly [SettingName, LogSettings[SettingName]] {
+  const at = text.indexOf("=");
+  if (at <= 0)
+    throw invalidValue(
+      "<setting>",
+      `"${text}" is not key=value`,
+      "such as retention.bytes=1GiB, or retention.ms=unlimited",
+    );
+  const name = settingNamed(text.slice(0, at).trim());
+  return [name, parseSetting(name, text.slice(at + 1).trim())];
+}

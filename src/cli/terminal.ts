@@ -1,6 +1,7 @@
 import { createInterface } from "node:readline/promises";
 import { styleText } from "node:util";
 import { EXIT, Failure } from "./failure.ts";
+import { withLogOption } from "./log-flag.ts";
 import { printableLines } from "../common/printable.ts";
 
 type Style = Parameters<typeof styleText>[0];
@@ -20,7 +21,7 @@ export function paint(wanted: boolean, style: Style, text: string): string {
 
 /** Prints a message to stderr. */
 export function say(line: string): void {
-  process.stderr.write(`${printableLines(line)}\n`);
+  process.stderr.write(`${printableLines(withLogOption(line))}\n`);
 }
 
 /** Ends the process when its output cannot be written. */

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type {
   ChangeMemberRequest,
   ChangeSettingsRequest,
@@ -98,6 +99,7 @@ export interface Names {
   readonly groups: readonly ConsumerGroup[];
 }
 
+/** Of one log. `upgrade` and the changes of members concern the whole cluster. */
 export interface Admin {
   /** The status of all members. One that does not answer is `down`. */
   status(options?: CallOptions): Promise<ClusterStatus>;
@@ -176,6 +178,7 @@ export interface Admin {
 }
 
 export function createAdmin(context: ClientContext): Admin {
+  const cluster = context.forLog(DEFAULT_LOG_NAME);
   return {
     async status(options) {
       using scope = openScope(context, options ?? {});
@@ -202,22 +205,22 @@ export function createAdmin(context: ClientContext): Admin {
     },
     triggerSnapshot: (options) => callCluster(context, "change", "TriggerSnapshot", {}, options),
     roll: (options) => callCluster(context, "change", "Roll", {}, options),
-    upgrade: (options) => callCluster(context, "change", "Upgrade", {}, options),
+    upgrade: (options) => callCluster(cluster, "change", "Upgrade", {}, options),
     async members(options = {}) {
       return (await callMember(context, "Members", {}, options)).members;
     },
     addMember: (member, options = {}) => {
       const { autoPromote = false } = options;
-      return changeMember(context, { ...member, change: "add", autoPromote }, options);
+      return changeMember(cluster, { ...member, change: "add", autoPromote }, options);
     },
     updateMember: (member, options) =>
-      changeMember(context, { ...member, change: "update" }, options),
+      changeMember(cluster, { ...member, change: "update" }, options),
     promoteMember: (nodeId, options) =>
-      changeMember(context, { change: "promote", nodeId }, options),
-    removeMember: (nodeId, options) => changeMember(context, { change: "remove", nodeId }, options),
+      changeMember(cluster, { change: "promote", nodeId }, options),
+    removeMember: (nodeId, options) => changeMember(cluster, { change: "remove", nodeId }, options),
     replaceMember: (nodeId, by = "", options) => {
       const next = typeof by === "string" ? { by } : { ...by, by: by.nodeId };
-      return changeMember(context, { ...next, change: "replace", nodeId }, options);
+      return changeMember(cluster, { ...next, change: "replace", nodeId }, options);
     },
     preferLeaders: async (nodeIds, options) => {
       await callCluster(context, "change", "PreferLeaders", { nodeIds }, options);
@@ -328,7 +331,7 @@ function fromWireSettings(wire: WireLogSettings): LogSettings {
 }
 
 /** The members check the values. @throws LogError INVALID_ARGUMENT for what cannot be sent */
-function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequest {
+export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequest {
   const wire: Record<string, number | string | boolean> = {};
   const unlimited: string[] = [];
   for (const [key, value] of Object.entries(changes)) {

@@ -1,5 +1,6 @@
 import { ADVERTISE_HINT, isRefused, notReachable } from "../common/address.ts";
 import { LogError, type LogErrorDetails } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { type CallNetwork, type Channel, clusterMismatch } from "../wire/call-port.ts";
 import type { Endpoints } from "./endpoints.ts";
@@ -50,14 +51,14 @@ export class ClusterBinding {
    * The calls to the node at `address`. Each of them names the cluster, and the node checks it.
    * Older nodes do not, so a new connection begins with the question which cluster is there.
    */
-  async channel(address: string, signal: AbortSignal): Promise<Channel> {
+  async channel(address: string, signal: AbortSignal, logId?: LogId): Promise<Channel> {
     if (!this.#own.has(address)) {
       using scope = new Scope()
         .follow(signal)
         .limit(this.#options.scheduler, CHECK_TIMEOUT_MS, this.congestion(address));
       await this.check(address, scope.signal);
     }
-    return this.#options.network.channel(address, this.#clusterId);
+    return this.#options.network.channel(address, this.#clusterId, logId);
   }
 
   /** For time limits of calls to `address` (absent: to any node), which a slow link extends. */

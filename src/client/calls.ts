@@ -1,9 +1,12 @@
 import { LogError } from "../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
+import type { OffsetsRequest } from "../wire/log-messages.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
-import { type ClusterBinding, changed } from "./binding.ts";
+import { changed } from "./binding.ts";
 import type { Endpoints } from "./endpoints.ts";
+import type { LogBinding } from "./log-binding.ts";
 import { Scope, sleep } from "./scope.ts";
 
 /** All that a client gets from the world: from the machine, or from a simulation. */
@@ -20,11 +23,13 @@ export interface ClientPorts {
   readonly startSpan?: (recordCount: number) => AppendSpan | undefined;
 }
 
-/** What every part of a client shares. */
+/** What the parts of a client share that work on one log. */
 export interface ClientContext extends Omit<ClientPorts, "network"> {
   readonly view: Endpoints;
   /** The only way to a node. */
-  readonly binding: ClusterBinding;
+  readonly binding: LogBinding;
+  /** That of the default log, or a new one for another name, which must have `id` if given. */
+  readonly forLog: (name: string, id?: string) => ClientContext;
   readonly policy: RetryPolicy;
   /**
    * The highest end of the log that this client knows, from acknowledgements and reads. A local
@@ -70,6 +75,8 @@ export async function callCluster<Name extends UnaryName>(
 ): Promise<ResponseOf<Name>> {
   const { view, binding, clock, policy, scheduler } = context;
   const isChange = kind === "change";
+  const isLocal =
+    name === "Status" || (request as Partial<OffsetsRequest>).consistency === "CONSISTENCY_LOCAL";
   const startedMs = clock.nowMs();
   using scope = openScope(context, options);
   const backoff = new Backoff(policy, context.random);
@@ -87,7 +94,7 @@ export async function callCluster<Name extends UnaryName>(
       using attempt = new Scope().follow(scope.signal);
       // A leader may have to seal a large segment first; one that is gone is found by pings.
       if (!isChange) attempt.limit(scheduler, READ_TIMEOUT_MS, binding.congestion(address));
-      const channel = await binding.channel(address, attempt.signal);
+      const channel = await binding.channel(address, attempt.signal, isLocal);
       isSent = true;
       return await channel.unary(name, request, attempt.signal, isChange);
     } catch (thrown) {
@@ -105,6 +112,17 @@ export async function callCluster<Name extends UnaryName>(
     const pauseMs = Math.max(backoff.next(), last?.retryAfterMs ?? 0);
     if (!hinted) await sleep(scheduler, pauseMs, scope.signal).catch(() => undefined);
   }
+}
+
+/** The id of the context's log; empty for the default log. @throws LogError LOG_NOT_FOUND */
+export async function logIdOf(context: ClientContext, options?: CallOptions): Promise<string> {
+  const { binding, forLog } = context;
+  if (!binding.isResolved) {
+    const request = { name: binding.name, consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+    const cluster = forLog(DEFAULT_LOG_NAME);
+    binding.resolved((await callCluster(cluster, "read", "ResolveLog", request, options)).id);
+  }
+  return binding.id ?? "";
 }
 
 /**

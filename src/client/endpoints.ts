@@ -13,6 +13,12 @@ const LEADER_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "PRODUCER_FENCED",
 ]);
 
+interface Members {
+  addresses: string[];
+  /** Position of the one to read from. */
+  next: number;
+}
+
 /**
  * The members' addresses, and which of them leads. Those that members name are added, so one
  * reachable endpoint is enough to begin, and all of them may be replaced later.
@@ -20,29 +26,35 @@ const LEADER_ERRORS: ReadonlySet<ErrorCode> = new Set([
 export class Endpoints {
   /** The addresses that the program gave. */
   readonly endpoints: readonly string[];
-  #addresses: string[];
+  /** Shared by all logs of a client. */
+  readonly #members: Members;
   readonly #listeners = new Set<(leader: LeaderInfo) => void>();
-  #next: number;
   #leaderAddress: string | undefined;
   #leader: LeaderInfo | undefined;
 
   /** `first` is the endpoint to begin with: clients spread over the members. */
-  constructor(endpoints: readonly string[], first: number) {
+  constructor(endpoints: readonly string[], first: number, members?: Members) {
     this.endpoints = endpoints;
-    this.#addresses = [...endpoints];
-    this.#next = first % endpoints.length;
+    this.#members = members ?? { addresses: [...endpoints], next: first % endpoints.length };
+  }
+
+  /** The same members for another log, which has a leader of its own. */
+  forLog(): Endpoints {
+    return new Endpoints(this.endpoints, 0, this.#members);
   }
 
   get addresses(): readonly string[] {
-    return this.#addresses;
+    return this.#members.addresses;
   }
 
   /** Replaces what was learned before. Known addresses keep their order. */
   learned(members: readonly string[]): void {
     const present = this.anyMember();
     const known = new Set([...this.endpoints, ...members]);
-    this.#addresses = [...new Set([...this.#addresses.filter((one) => known.has(one)), ...known])];
-    this.#next = Math.max(0, this.#addresses.indexOf(present));
+    this.#members.addresses = [
+      ...new Set([...this.#members.addresses.filter((one) => known.has(one)), ...known]),
+    ];
+    this.#members.next = Math.max(0, this.#members.addresses.indexOf(present));
   }
 
   /** The leader's address when it is known, else the next member's. */
@@ -52,12 +64,13 @@ export class Endpoints {
 
   /** A member to read from; stays the same until {@link avoid}. */
   anyMember(): string {
-    return this.#addresses[this.#next] as string;
+    return this.#members.addresses[this.#members.next] as string;
   }
 
   /** Moves on to the next member after a failure at `address`. */
   avoid(address: string): void {
-    if (address === this.anyMember()) this.#next = (this.#next + 1) % this.#addresses.length;
+    if (address === this.anyMember())
+      this.#members.next = (this.#members.next + 1) % this.#members.addresses.length;
   }
 
   /**
@@ -69,7 +82,8 @@ export class Endpoints {
     const { leader } = error;
     const named = leader !== undefined && leader !== address && leader !== this.#leaderAddress;
     this.#leaderAddress = leader === address ? undefined : leader;
-    if (leader !== undefined && !this.#addresses.includes(leader)) this.#addresses.push(leader);
+    if (leader !== undefined && !this.#members.addresses.includes(leader))
+      this.#members.addresses.push(leader);
     if (leader === undefined) this.avoid(address);
     return named;
   }

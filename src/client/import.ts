@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import type { Client } from "./log-client.ts";
+import type { Log } from "./log.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
 import { Scope, sleep, within } from "./scope.ts";
@@ -75,7 +75,7 @@ const INTERRUPT_GRACE_MS = 2_000;
  * @throws LogError CLOSED | INVALID_ARGUMENT before anything is read
  */
 export async function importRecords(
-  client: Pick<Client, "producer">,
+  client: Pick<Log, "producer">,
   batches: AsyncIterable<Batch> | Iterable<Batch>,
   options: ImportOptions,
 ): Promise<ImportResult> {

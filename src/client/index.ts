@@ -20,7 +20,9 @@ export type {
 } from "./admin.ts";
 export type { AppendAck, AppendExpectation, ProducerOptions } from "./append-buffer.ts";
 export type { LeaderInfo } from "./endpoints.ts";
-export type { Client, LogOffsets } from "./log-client.ts";
+export type { Log, LogOffsets } from "./log.ts";
+export type { Client } from "./log-client.ts";
+export type { CreateLogOptions, LogInfo, LogOptions, Logs } from "./logs.ts";
 export { type ClientOptions, connect } from "./client.ts";
 export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./group.ts";
 export type { AppendOptions, Producer } from "./producer.ts";

@@ -1,28 +1,23 @@
 import { setMaxListeners } from "node:events";
 import { isRefused } from "../common/address.ts";
 import { LogError, NO_TLS } from "../common/errors.ts";
+import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
-import { type Admin, createAdmin } from "./admin.ts";
-import type { ProducerOptions } from "./append-buffer.ts";
 import { ClusterBinding } from "./binding.ts";
 import {
   Backoff,
-  callCluster,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
   type ClientPorts,
   type RetryOptions,
   retryPolicy,
-  sawEnd,
 } from "./calls.ts";
 import { Endpoints, type LeaderInfo } from "./endpoints.ts";
-import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
-import { LogProducer, type Producer } from "./producer.ts";
+import { type Log, LogHandle, OpenWriters } from "./log.ts";
+import { LogBinding } from "./log-binding.ts";
+import { createLogs, type LogOptions, type Logs } from "./logs.ts";
 import { Scope, sleep } from "./scope.ts";
-import { type Tail, TailIterator } from "./tail.ts";
-import type { TailOptions } from "./read-options.ts";
-import { KeyValueView, type View, type ViewOptions } from "./view.ts";
 
 /** How a client behaves, whatever carries its calls. */
 export interface ClientSettings {
@@ -35,30 +30,20 @@ export interface ClientSettings {
   readonly retry?: RetryOptions | false | undefined;
 }
 
-export interface LogOffsets {
-  /** First offset that may be read. */
-  readonly logStartOffset: number;
-  /** Offset after the last committed record. */
-  readonly highWatermark: number;
-}
-
-/** A connection to a cluster. */
-export interface Client extends AsyncDisposable {
+/** A connection to a cluster. As a {@link Log} it is the default log. */
+export interface Client extends Log, AsyncDisposable {
   /**
    * All calls go to this cluster and to no other. A restored or rescued cluster has a new id.
    * Undefined until the nodes have formed a cluster.
    */
   readonly clusterId: string | undefined;
-  producer<V = string | Uint8Array>(options?: ProducerOptions<V>): Producer<V>;
-  tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
-  /** The log as a map, where it is compacted by key. */
-  view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
-  /** Reads for a group, whose position is in the log. */
-  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V>;
-  /** Where the log begins and ends, as a majority confirms it. */
-  offsets(options?: CallOptions): Promise<LogOffsets>;
-  readonly admin: Admin;
-  /** Calls `listener` whenever a producer finds another leader or a newer term. */
+  /**
+   * A handle for the log with this name. Its first call looks the name up; keep it for the next.
+   * @throws LogError INVALID_ARGUMENT when no log can have this name
+   */
+  log(name: string, options?: LogOptions): Log;
+  /** Creates, lists and deletes logs. */
+  readonly logs: Logs;
   on(event: "leader", listener: (leader: LeaderInfo) => void): Client;
   /** Flushes and closes all producers, leaves all groups, ends all tails and connections. */
   close(): Promise<void>;
@@ -82,72 +67,64 @@ export async function openClient(
     network.close();
   };
   const binding = new ClusterBinding({ network, scheduler, view, clusterId, end });
-  const context = { ...ports, view, binding, policy, seenEnd: 0, closing: closing.signal };
+  const context = firstContext({ ...ports, view, policy, closing: closing.signal }, binding);
   try {
-    await firstContact(context, call);
+    await firstContact(context, binding, call);
   } catch (thrown) {
     network.close();
     throw thrown;
   }
   void followMembers(context);
-  return new LogClient(context, end);
+  return new LogClient(context, new OpenWriters(), end);
 }
 
-class LogClient implements Client {
-  readonly admin: Admin;
+/** The context of the default log, from which those of the others are made. */
+function firstContext(
+  shared: Omit<ClientContext, "binding" | "forLog" | "seenEnd">,
+  cluster: ClusterBinding,
+): ClientContext {
+  const { scheduler, view } = shared;
+  const forLog = (name: string, id?: string): ClientContext => {
+    checkLog(name, id);
+    if (name === DEFAULT_LOG_NAME) return first;
+    const binding = new LogBinding(cluster, scheduler, name, id);
+    return { ...shared, view: view.forLog(), binding, forLog, seenEnd: 0 };
+  };
+  const binding = new LogBinding(cluster, scheduler, DEFAULT_LOG_NAME);
+  const first = { ...shared, binding, forLog, seenEnd: 0 };
+  return first;
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+function checkLog(name: string, id: string | undefined): void {
+  checkLogName(name);
+  if (id === undefined || id === null || (isLogId(id) && name !== DEFAULT_LOG_NAME)) return;
+  throw new LogError("INVALID_ARGUMENT", `the id of "${name}" cannot be ${JSON.stringify(id)}`, {
+    hint: "give the `id` of an earlier handle, or leave it out",
+  });
+}
+
+class LogClient extends LogHandle implements Client {
+  readonly logs: Logs;
   readonly #context: ClientContext;
+  readonly #writers: OpenWriters;
   readonly #end: (error: LogError) => void;
-  /** Producers and groups. */
-  readonly #open = new Set<{ close(): Promise<void> }>();
   #closed: Promise<void> | undefined;
 
-  constructor(context: ClientContext, end: (error: LogError) => void) {
+  constructor(context: ClientContext, writers: OpenWriters, end: (error: LogError) => void) {
+    super(context, writers);
     this.#context = context;
+    this.#writers = writers;
     this.#end = end;
-    this.admin = createAdmin(context);
+    this.logs = createLogs(context, (log) => new LogHandle(log, writers));
   }
 
   get clusterId(): string | undefined {
     return this.#context.binding.clusterId;
   }
 
-  producer<V = string | Uint8Array>(options: ProducerOptions<V> = {}): Producer<V> {
-    this.#checkOpen();
-    const producer = new LogProducer<V>(this.#context, options, () => {
-      this.#open.delete(producer);
-    });
-    this.#open.add(producer);
-    return producer;
-  }
-
-  group<V = Uint8Array>(name: string, options: GroupOptions<V> = {}): GroupConsumer<V> {
-    this.#checkOpen();
-    const group = new LogGroup<V>(this.#context, name, options, () => this.#open.delete(group));
-    this.#open.add(group);
-    return group;
-  }
-
-  tail<V = Uint8Array>(options: TailOptions<V> = {}): Tail<V> {
-    this.#checkOpen();
-    return new TailIterator<V>(this.#context, options);
-  }
-
-  view<V = Uint8Array>(options: ViewOptions<V> = {}): View<V> {
-    this.#checkOpen();
-    return new KeyValueView<V>(this.#context, options, (codec) => this.producer({ codec }));
-  }
-
-  async offsets(options: CallOptions = {}): Promise<LogOffsets> {
-    this.#checkOpen();
-    const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
-    const answer = await callCluster(this.#context, "read", "Offsets", request, options);
-    sawEnd(this.#context, answer.highWatermark);
-    return { logStartOffset: answer.logStartOffset, highWatermark: answer.highWatermark };
-  }
-
-  on(_event: "leader", listener: (leader: LeaderInfo) => void): this {
-    this.#context.view.onLeader(listener);
-    return this;
+  log(name: string, { id }: LogOptions = {}): Log {
+    return new LogHandle(this.#context.forLog(name, id), this.#writers);
   }
 
   close(): Promise<void> {
@@ -160,12 +137,8 @@ class LogClient implements Client {
   }
 
   async #close(): Promise<void> {
-    await Promise.all([...this.#open].map((one) => one.close()));
+    await this.#writers.close();
     this.#end(new LogError("CLOSED", "the client is closed"));
-  }
-
-  #checkOpen(): void {
-    if (this.#closed !== undefined) throw new LogError("CLOSED", "the client is closed");
   }
 }
 
@@ -179,9 +152,13 @@ const SILENT_MS = 2000;
  * Asks every endpoint and waits for the first answer. Only a silent one is asked again.
  * @throws LogError UNAVAILABLE
  */
-async function firstContact(context: ClientContext, options: CallOptions): Promise<void> {
+async function firstContact(
+  context: ClientContext,
+  binding: ClusterBinding,
+  options: CallOptions,
+): Promise<void> {
   checkCallOptions(options);
-  const { view, binding, clock, policy, scheduler } = context;
+  const { view, clock, policy, scheduler } = context;
   const startedMs = clock.nowMs();
   using scope = new Scope()
     .follow(options.signal)

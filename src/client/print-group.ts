@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import type { GroupConsumer, GroupOptions } from "./group.ts";
-import type { Client } from "./log-client.ts";
+import type { Log } from "./log.ts";
 import type { LogRecord } from "./record.ts";
 import { within } from "./scope.ts";
 
@@ -28,7 +28,7 @@ export interface PrintOptions
  * @throws the error of the output; LogError when the log cannot be read, or the last commit fails
  */
 export async function printGroup(
-  client: Client,
+  client: Log,
   name: string,
   output: RecordOutput,
   { abandon: given, count, key, ...options }: PrintOptions = {},

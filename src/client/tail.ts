@@ -307,7 +307,7 @@ export class TailIterator<V> implements Tail<V> {
       newestOnly,
     };
     const { binding, scheduler } = this.#context;
-    const channel = await binding.channel(address, signal);
+    const channel = await binding.channel(address, signal, this.#options.consistency === "local");
     // A connection to a paused node is not refused, and no ping tests it before it is ready.
     using beginning = new Scope().limit(scheduler, BEGIN_TIMEOUT_MS, binding.congestion(address));
     using stream = new Scope().follow(signal).follow(beginning.signal);

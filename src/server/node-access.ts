@@ -41,8 +41,9 @@ export class NodeAccess {
     this.access = new AccessControl(undefined, {
       clock: systemClock,
       log: (action) => {
-        const { identity, address, call, result } = action;
-        logger.say(`${identity} at ${address}: ${call}, ${result}`, action);
+        const { identity, address, call, logId, result } = action;
+        const what = logId === undefined ? call : `${call} in log ${logId}`;
+        logger.say(`${identity} at ${address}: ${what}, ${result}`, action);
       },
     });
   }

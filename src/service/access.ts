@@ -1,13 +1,17 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import { isThisMachine } from "../common/address.ts";
 import { LogError } from "../common/errors.ts";
+import { DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import type { Clock } from "../common/ports.ts";
 import type { AccessRules } from "../runtime/config/access-file.ts";
-import { type Right, RIGHTS } from "../runtime/config/keys.ts";
+import { ALL_RIGHTS, grants, type Right, type RightKind } from "../runtime/config/rights.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
 import type { GuardedCall, PortGuard } from "../wire/grpc-port.ts";
 import type { Connection } from "../wire/connections.ts";
 import type { AdminService } from "../wire/admin-messages.ts";
 import type { LogService } from "../wire/log-messages.ts";
+import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
+import { denied, RIGHTS_KEY } from "./logs.ts";
 
 /** What access files hold of a token. */
 export function hashOfToken(token: string): Buffer {
@@ -15,7 +19,7 @@ export function hashOfToken(token: string): Buffer {
 }
 
 /** `any`: everybody who has a right. */
-type Need = Right | "any";
+type Need = RightKind | "any";
 
 /** What a call of the log needs. Every client asks who leads, and so do other nodes. */
 const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
@@ -36,6 +40,8 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
   Status: "any",
   Watch: "read",
   Trace: "read",
+  ResolveLog: "any",
+  ListLogs: "any",
 };
 
 /**
@@ -57,6 +63,8 @@ const ADMIN_CALLS: Readonly<Record<keyof AdminService, Need>> = {
   Snapshots: "read",
   ReadFile: "admin",
   Diagnostics: "read",
+  CreateLog: "admin",
+  DeleteLog: "admin",
 };
 
 /** By path. Health and reflection are not in it: they need any right. */
@@ -67,8 +75,37 @@ export const NEEDS: ReadonlyMap<string, Need> = new Map([
   ),
 ]);
 
+/** The same for the calls of named logs. */
+const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
+  [...NEEDS].flatMap(([path, need]) => {
+    const twin = namedPath(path);
+    return twin === undefined ? [] : [[twin, need] as const];
+  }),
+);
+
+/** These name logs in their messages, so their handlers decide about each name. */
+const BY_NAME: ReadonlySet<string> = new Set(["ResolveLog", "ListLogs", "CreateLog", "DeleteLog"]);
+
+/** Their handlers get the rights of the caller. A group may have another log as its source. */
+const ASK_FOR_RIGHTS: ReadonlySet<string> = new Set([...BY_NAME, "JoinGroup", "SeekGroup", "Names"]);
+
+/** No right to a log is enough for these. */
+const OF_CLUSTER: ReadonlySet<string> = new Set(["Upgrade", "ChangeMember"]);
+
 /** A backup reads thousands of pieces of files: the first of a connection is logged. */
-const LOGGED_ONCE = "/balsa.admin.v1.Admin/ReadFile";
+const LOGGED_ONCE = "ReadFile";
+
+function nameOf({ path }: GuardedCall): string {
+  return path.slice(path.lastIndexOf("/") + 1);
+}
+
+/** Whether the rights let a call begin that is not for a named log. */
+function suffice(rights: readonly Right[], need: Need, call: string): boolean {
+  if (need === "any") return rights.length > 0;
+  if (OF_CLUSTER.has(call)) return rights.includes(need);
+  if (BY_NAME.has(call)) return rights.some((right) => right.startsWith(need));
+  return grants(rights, need, DEFAULT_LOG_NAME);
+}
 
 /** Who calls, and what that caller may do. */
 interface Identified {
@@ -83,6 +120,8 @@ export interface AdminAction {
   readonly identity: string;
   readonly address: string;
   readonly call: string;
+  /** Id of the named log that the call concerns. */
+  readonly logId?: string;
   /** `OK`, or an error code. */
   readonly result: string;
 }
@@ -98,6 +137,8 @@ interface AccessOptions {
  */
 export class AccessControl implements PortGuard {
   rules: AccessRules | undefined;
+  /** Knows the names of the logs; set when its port opens. */
+  node: Pick<NodeApi, "of"> | undefined;
   readonly #options: AccessOptions;
   /** What was logged of a connection, and is logged once. */
   readonly #logged = new WeakMap<Connection, Set<string>>();
@@ -107,39 +148,70 @@ export class AccessControl implements PortGuard {
     this.#options = options;
   }
 
-  refusal(call: GuardedCall): LogError | undefined {
+  /** @param log the name of the log, for a call that came with a name in place of an id */
+  refusal(call: GuardedCall, log = DEFAULT_LOG_NAME): LogError | undefined {
     const { rights, fault } = this.#identify(call);
-    const need = NEEDS.get(call.path) ?? "any";
-    if (need === "any" ? rights.length > 0 : rights.includes(need)) return undefined;
+    const named = NAMED_NEEDS.get(call.path);
+    if (named !== undefined && rights.length > 0) return this.#refusalForLog(call, rights, named);
+    const need = named ?? NEEDS.get(call.path) ?? "any";
+    if (log !== DEFAULT_LOG_NAME && rights.length > 0)
+      return grants(rights, need, log) ? undefined : denied(need, log);
+    if (suffice(rights, need, nameOf(call))) return undefined;
     const missing = `this call needs ${need === "any" ? "a right" : `the right ${need}`}`;
     const message = fault === undefined ? missing : `${missing}, and the caller has none: ${fault}`;
     return new LogError("PERMISSION_DENIED", message);
   }
 
+  rightsOf(call: GuardedCall): readonly Right[] {
+    return this.#identify(call).rights;
+  }
+
+  begins(call: GuardedCall): void {
+    if (ASK_FOR_RIGHTS.has(nameOf(call))) call.headers[RIGHTS_KEY] = this.rightsOf(call).join(" ");
+  }
+
   ended(call: GuardedCall, result: string): void {
     const { path, connection } = call;
-    if (NEEDS.get(path) !== "admin") return;
+    if ((NEEDS.get(path) ?? NAMED_NEEDS.get(path)) !== "admin") return;
     const { identity } = this.#identify(call);
-    const name = path.slice(path.lastIndexOf("/") + 1);
+    const name = nameOf(call);
     // Nor may a stranger fill the log.
-    if (path === LOGGED_ONCE || result === "PERMISSION_DENIED") {
+    if (name === LOGGED_ONCE || result === "PERMISSION_DENIED") {
       const logged = this.#logged.get(connection) ?? new Set();
       if (logged.has(`${name} ${result}`)) return;
       this.#logged.set(connection, logged.add(`${name} ${result}`));
     }
-    this.#options.log({ identity, address: connection.remote, call: name, result });
+    const logId = call.headers[LOG_ID_KEY];
+    const named = NAMED_NEEDS.has(path) && isLogId(logId) ? { logId } : {};
+    this.#options.log({ identity, address: connection.remote, call: name, ...named, result });
+  }
+
+  #refusalForLog(call: GuardedCall, rights: readonly Right[], need: Need): LogError | undefined {
+    // Only a right to all logs covers this name.
+    if (grants(rights, need, "")) return undefined;
+    const logId = logIdIn(call.headers[LOG_ID_KEY]);
+    if (logId instanceof LogError) return logId;
+    try {
+      const name = this.node?.of(logId).named?.name ?? "";
+      if (grants(rights, need, name)) return undefined;
+      return denied(need, grants(rights, "any", name) ? name : undefined);
+    } catch (thrown) {
+      // Deleted, or not open here yet: a call that began now could outlast that.
+      return LogError.from(thrown);
+    }
   }
 
   #identify({ headers, connection }: GuardedCall): Identified {
     const { authorization } = headers;
     const { rules } = this;
     const { caller } = connection;
-    if (rules === undefined && caller === undefined) return { identity: "anybody", rights: RIGHTS };
+    if (rules === undefined && caller === undefined)
+      return { identity: "anybody", rights: ALL_RIGHTS };
     if (authorization !== undefined) return this.#holder(authorization, connection);
     const { name, fault } = caller ?? {};
-    if (name?.kind === "node") return { identity: `balsa:node:${name.name}`, rights: ["read"] };
+    if (name?.kind === "node") return { identity: `balsa:node:${name.name}`, rights: ["read:*"] };
     if (name !== undefined) {
-      const rights = rules === undefined ? RIGHTS : (rules.clients.get(name.name) ?? []);
+      const rights = rules === undefined ? ALL_RIGHTS : (rules.clients.get(name.name) ?? []);
       return { identity: `balsa:client:${name.name}`, rights };
     }
     return { identity: "anybody", rights: rules?.anonymous ?? [], ...(fault && { fault }) };

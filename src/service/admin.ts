@@ -107,12 +107,12 @@ export async function readFile(
 
 /** Never reads the disk: it answers also when that hangs. */
 export function diagnostics({
-  node,
+  host,
   configuration,
 }: ServiceContext): Promise<admin.DiagnosticsResponse> {
   return Promise.resolve({
-    nodeId: node.nodeId,
-    metrics: metricsText(node.metrics()),
+    nodeId: host.nodeId,
+    metrics: metricsText(host.metrics()),
     configuration: configuration.map((one) => ({
       ...one,
       // A command may have a token of a key service in it, or the keys themselves.
@@ -142,7 +142,10 @@ function toWireSettings(settings: LogSettings): WireLogSettings {
  * `src/statemachine/settings.ts`.
  * @throws LogError INVALID_ARGUMENT when a setting that always has a value should be unlimited
  */
-function requestedChanges({ changes, unlimited }: ChangeSettingsRequest): Partial<LogSettings> {
+export function requestedChanges({
+  changes,
+  unlimited,
+}: ChangeSettingsRequest): Partial<LogSettings> {
   const { minCleanableDirtyRatioMillionths: ratio, ...same } = changes ?? {};
   const settings: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(same)) if (value !== undefined) settings[key] = value;

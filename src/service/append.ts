@@ -1,7 +1,7 @@
 import type { Offset, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
-import type { NodeApi } from "../runtime/node-api.ts";
+import type { NodeLogApi } from "../runtime/node-api.ts";
 import type {
   AppendAck,
   AppendBatch,
@@ -48,7 +48,7 @@ export async function append(
 }
 
 /** A node that is not ready refuses an append as its log does: by `settle`. */
-function appendOrRefuse(node: NodeApi, batch: AppendBatch, settle: Settle): void {
+function appendOrRefuse(node: NodeLogApi, batch: AppendBatch, settle: Settle): void {
   let log: LogApi;
   try {
     log = node.log();
@@ -399,7 +399,7 @@ function expectationOf({
 }
 
 /** Why this node no longer leads `term`; undefined while it does. */
-function leadershipLost(node: NodeApi, term: Term): LogError | undefined {
+function leadershipLost(node: NodeLogApi, term: Term): LogError | undefined {
   const { raft, clientAddresses } = node.status();
   if (raft?.role === "leader" && raft.currentTerm === term) return undefined;
   const leaderId = raft?.leaderId === node.nodeId ? undefined : raft?.leaderId;

@@ -2,15 +2,18 @@ import { LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../runtime/metrics/metrics.ts";
-import type { NodeApi } from "../runtime/node-api.ts";
+import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import type { KeyReads } from "../runtime/replica/reads/read-newest.ts";
 import type { ServerCall } from "../wire/call-port.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { MemberStatusClient } from "./member-status.ts";
 
-/** What all handlers share. */
+/** What the handlers of one log share. */
 export interface ServiceContext {
-  readonly node: NodeApi;
+  /** This log on this node. */
+  readonly node: NodeLogApi;
+  /** The node with all its logs. */
+  readonly host: NodeApi;
   readonly version: string;
   /** The settings with which the node was started. */
   readonly configuration: readonly ResolvedSetting[];
@@ -24,7 +27,7 @@ export interface ServiceContext {
   /** Continues the trace of an append, if it has one. Absent: nothing is traced. */
   readonly continueSpan?: ((traceparent: string | undefined) => AppendSpan | undefined) | undefined;
   /** `host:port` of this node's HTTP port, once it is open. */
-  httpAddress?: string;
+  readonly http: { address?: string };
 }
 
 /** Counts what clients append and read. It costs a few additions for each batch. */
@@ -162,15 +165,17 @@ export class OpenCalls {
   }
 
   /** Ends all calls, and every later one at once. */
-  close(): void {
-    this.#closed = new LogError("CLOSED", "the node is shutting down", {
-      hint: "ask another node",
-    });
+  close(reason = shuttingDown()): void {
+    this.#closed = reason;
     for (const controller of this.#controllers.values()) controller.abort(this.#closed);
     this.#controllers.clear();
     this.#streams.clear();
     this.#readers.clear();
   }
+}
+
+export function shuttingDown(): LogError {
+  return new LogError("CLOSED", "the node is shutting down", { hint: "ask another node" });
 }
 
 function callerGone(): LogError {

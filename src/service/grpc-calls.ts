@@ -7,6 +7,8 @@ import type {
   ServerWritableStream,
   UntypedHandleCall,
 } from "@grpc/grpc-js";
+import { LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import type {
   CallName,
   ServerCall,
@@ -16,44 +18,80 @@ import type {
 } from "../wire/call-port.ts";
 import { CLUSTER_ID_KEY } from "../wire/grpc-channel.ts";
 import { adminService, logService } from "../wire/protos.ts";
-import type { Method } from "../wire/method.ts";
+import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
+import type { Method, Received } from "../wire/method.ts";
 import { readOneAhead } from "../wire/grpc-internals.ts";
 import { endStream, respond } from "../wire/status.ts";
 import type { NodeService } from "./handlers.ts";
+import { RIGHTS_KEY } from "./logs.ts";
 
-/** Serves `balsa.log.v1.Log` and `balsa.admin.v1.Admin` with the handlers of `node`. */
+/**
+ * Serves `balsa.log.v1.Log` and `balsa.admin.v1.Admin`, and their twins for named logs, with the
+ * handlers of `node`.
+ */
 export function addHandlers(server: Server, node: NodeService): void {
-  for (const service of [logService(), adminService()]) {
-    const methods = Object.entries(service) as [CallName, Method<object, object>][];
-    const calls = methods.map(([name, method]) => [name, adapt(node, method, node.handlers[name])]);
-    server.addService({ ...service }, Object.fromEntries(calls));
+  const services = { ...logService(), ...adminService() };
+  for (const [name, method] of Object.entries(services) as [CallName, Method<object, object>][]) {
+    const serve = (path: string, logOf: LogOfCall): void => {
+      const read = (metadata: Metadata): CallHeaders => headersOf(node, metadata, logOf);
+      const call = adapt(read, method, node.handlers[name]);
+      server.addService({ call: { ...method, path } }, { call });
+    };
+    const twin = namedPath(method.path);
+    serve(method.path, twin === undefined ? () => undefined : defaultLog);
+    if (twin !== undefined) serve(twin, logIdIn);
   }
+}
+
+/** The log that a call means by its metadata `balsa-log-id`. */
+type LogOfCall = (metadata: string | undefined) => Received<LogId | undefined>;
+
+/** A program that got its way here would write into the default log of an older node. */
+function defaultLog(metadata: string | undefined): LogError | undefined {
+  if (metadata === undefined) return undefined;
+  return new LogError("INVALID_ARGUMENT", `this service takes no ${LOG_ID_KEY}`, {
+    hint: "call balsa.log.v1.NamedLog or balsa.admin.v1.NamedLogAdmin",
+  });
+}
+
+/** What a call says before its first message. */
+interface CallHeaders extends Pick<ServerCall, "logId" | "rights"> {
+  /** The request, or the error for a caller that expects another cluster, or names no log. */
+  readonly admit: (request: object) => object;
+}
+
+function headersOf(node: NodeService, metadata: Metadata, logOf: LogOfCall): CallHeaders {
+  const text = (key: string): string | undefined => metadata.get(key)[0]?.toString();
+  const logId = logOf(text(LOG_ID_KEY));
+  if (logId instanceof LogError) return { admit: () => logId };
+  const clusterId = text(CLUSTER_ID_KEY);
+  const rights = text(RIGHTS_KEY)?.split(" ");
+  return { logId, rights, admit: (request) => node.admit(request, clusterId) };
 }
 
 /** The schema says which kind of handler a method has. */
 function adapt(
-  node: NodeService,
+  read: (metadata: Metadata) => CallHeaders,
   method: Method<object, object>,
   handler: unknown,
 ): UntypedHandleCall {
   if (method.requestStream) {
     const handle = handler as (call: ServerDuplex<object, object>) => void;
-    return (call: ServerDuplexStream<object, object>) => handle(new GrpcDuplex(node, call));
+    return (call: ServerDuplexStream<object, object>) =>
+      handle(new GrpcDuplex(call, read(call.metadata)));
   }
   if (method.responseStream) {
     const handle = handler as (request: object, call: ServerStream<object>) => void;
-    return (call: ServerWritableStream<object, object>) =>
-      handle(bound(node, call.metadata, call.request), new GrpcStream(call));
+    return (call: ServerWritableStream<object, object>) => {
+      const headers = read(call.metadata);
+      handle(headers.admit(call.request), new GrpcStream(call, headers));
+    };
   }
   const handle = handler as (request: object, call: ServerCall) => Promise<object>;
-  return (call: ServerUnaryCall<object, object>, reply: sendUnaryData<object>) =>
-    respond(reply, () => handle(bound(node, call.metadata, call.request), new GrpcCall(call)));
-}
-
-/** The request, or the error for a caller that expects another cluster. */
-function bound(node: NodeService, metadata: Metadata, request: object): object {
-  const [expected] = metadata.get(CLUSTER_ID_KEY);
-  return node.admit(request, expected?.toString());
+  return (call: ServerUnaryCall<object, object>, reply: sendUnaryData<object>) => {
+    const headers = read(call.metadata);
+    respond(reply, () => handle(headers.admit(call.request), new GrpcCall(call, headers)));
+  };
 }
 
 interface CancellableCall {
@@ -63,9 +101,19 @@ interface CancellableCall {
 
 class GrpcCall<Call extends CancellableCall> implements ServerCall {
   protected readonly call: Call;
+  protected readonly headers: CallHeaders;
 
-  constructor(call: Call) {
+  constructor(call: Call, headers: CallHeaders) {
     this.call = call;
+    this.headers = headers;
+  }
+
+  get logId(): LogId | undefined {
+    return this.headers.logId;
+  }
+
+  get rights(): readonly string[] | undefined {
+    return this.headers.rights;
   }
 
   get cancelled(): boolean {
@@ -95,20 +143,11 @@ class GrpcDuplex
   extends GrpcStream<ServerDuplexStream<object, object>>
   implements ServerDuplex<object, object>
 {
-  readonly #node: NodeService;
-
-  constructor(node: NodeService, call: ServerDuplexStream<object, object>) {
-    super(call);
-    this.#node = node;
-  }
-
   listen(listener: ServerListener<object>): void {
     const { call } = this;
     readOneAhead(call);
     // With each message: the node may have got its cluster since the call began.
-    call.on("data", (request: object) =>
-      listener.message(bound(this.#node, call.metadata, request)),
-    );
+    call.on("data", (request: object) => listener.message(this.headers.admit(request)));
     call.on("end", () => listener.end());
     call.on("drain", () => listener.drain());
   }

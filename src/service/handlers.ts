@@ -1,5 +1,5 @@
 import { LogError } from "../common/errors.ts";
-import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
+import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
@@ -10,21 +10,20 @@ import {
   clusterMismatch,
   type Handlers,
   type ServerCall,
+  type ServerDuplex,
+  type ServerStream,
 } from "../wire/call-port.ts";
 import type { Received } from "../wire/method.ts";
 import * as admin from "./admin.ts";
 import { append, appendStream, PendingAppends } from "./append.ts";
-import {
-  LEADERLESS_PATIENCE_MS,
-  OpenCalls,
-  type ServiceContext,
-  ServiceMetrics,
-} from "./context.ts";
+import type { ServiceContext } from "./context.ts";
 import { MemberStatusClient } from "./member-status.ts";
 import { getKey } from "./keys.ts";
+import { createLog, deleteLog, listLogs, resolveLog } from "./logs.ts";
 import { changeMember, members, preferLeaders } from "./members.ts";
 import { forgetName, joinGroup, names, openName, seekGroup } from "./cursors.ts";
 import { entry, findAppends, locate, offsets, read } from "./read.ts";
+import { ServedLogs } from "./served-logs.ts";
 import { status, trace, watch } from "./status.ts";
 import { tail } from "./tail.ts";
 
@@ -45,29 +44,37 @@ type UnaryHandler<Request, Response> = (
   context: ServiceContext,
   request: Request,
   signal: AbortSignal,
+  call: ServerCall,
 ) => Promise<Response>;
+
+type StreamHandler<Request, Response> = (
+  context: ServiceContext,
+  request: Received<Request>,
+  call: ServerStream<Response>,
+) => void;
+
+type DuplexHandler<Request, Response> = (
+  context: ServiceContext,
+  call: ServerDuplex<Request, Response>,
+) => void;
 
 /** The calls of clients and operators on one node, whatever carries them. */
 export class NodeService {
+  /** That of the default log. */
   readonly context: ServiceContext;
+  readonly logs: ServedLogs;
   readonly pending = new PendingAppends();
   readonly handlers: Handlers;
   readonly #network: CallNetwork;
-  readonly #endWatch: () => void;
   #clusterId: string | undefined;
 
-  constructor({ metrics, network, ...options }: NodeServiceOptions) {
-    const calls = new OpenCalls();
-    this.context = {
-      ...options,
-      calls,
-      keyReads: new KeyReads(options.scheduler),
-      members: new MemberStatusClient(network, options.scheduler),
-      metrics: new ServiceMetrics(metrics, calls),
-    };
-    this.handlers = handlersOf(this.context, this.pending);
+  constructor({ metrics, network, node: host, ...options }: NodeServiceOptions) {
+    const members = new MemberStatusClient(network, options.scheduler);
+    const keyReads = new KeyReads(options.scheduler);
+    this.logs = new ServedLogs({ ...options, host, members, keyReads, http: {} }, metrics);
+    this.context = this.logs.first;
+    this.handlers = handlersOf(this.logs, this.pending);
     this.#network = network;
-    this.#endWatch = watchLeader(this.context);
   }
 
   /** What a handler gets of a request whose caller expects the cluster `expected`. */
@@ -79,27 +86,50 @@ export class NodeService {
 
   /** Ends open calls with `CLOSED`, and every later one at once. */
   close(): void {
-    this.#endWatch();
     this.#network.close();
-    this.context.calls.close();
+    this.logs.close();
   }
 }
 
-function handlersOf(context: ServiceContext, pending: PendingAppends): Handlers {
+function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
   const unary =
     <Request, Response>(handler: UnaryHandler<Request, Response>) =>
-    async (request: Received<Request>, call: ServerCall): Promise<Response> =>
-      handler(context, accept(request), context.calls.track(call));
+    async (received: Received<Request>, call: ServerCall): Promise<Response> => {
+      const request = accept(received);
+      const context = logs.of(call.logId);
+      return handler(context, request, context.calls.track(call), call);
+    };
+  const contextOf = (call: ServerCall): Received<ServiceContext> => {
+    try {
+      return logs.of(call.logId);
+    } catch (thrown) {
+      return LogError.from(thrown);
+    }
+  };
+  const stream =
+    <Request, Response>(handler: StreamHandler<Request, Response>) =>
+    (request: Received<Request>, call: ServerStream<Response>): void => {
+      const context = contextOf(call);
+      if (context instanceof LogError) refuse(call, request, context);
+      else handler(context, request, call);
+    };
+  const duplex =
+    <Request, Response>(handler: DuplexHandler<Request, Response>) =>
+    (call: ServerDuplex<Request, Response>): void => {
+      const context = contextOf(call);
+      if (context instanceof LogError) refuseDuplex(call, context);
+      else handler(context, call);
+    };
   return {
-    Append: unary((_, request) => append(context, pending, request)),
-    AppendStream: (call) => appendStream(context, pending, call),
+    Append: unary((context, request) => append(context, pending, request)),
+    AppendStream: duplex((context, call) => appendStream(context, pending, call)),
     OpenName: unary(openName),
-    JoinGroup: (call) => joinGroup(context, call),
+    JoinGroup: duplex(joinGroup),
     Names: unary(names),
     SeekGroup: unary(seekGroup),
     ForgetName: unary(forgetName),
     Read: unary(read),
-    Tail: (request, call) => tail(context, request, call),
+    Tail: stream(tail),
     Get: unary(getKey),
     FindAppends: unary(findAppends),
     Offsets: unary(offsets),
@@ -107,7 +137,9 @@ function handlersOf(context: ServiceContext, pending: PendingAppends): Handlers 
     Locate: unary(locate),
     Entry: unary(entry),
     Status: unary(status),
-    Watch: (request, call) => watch(context, request, call),
+    Watch: stream(watch),
+    ResolveLog: unary(resolveLog),
+    ListLogs: unary(listLogs),
     GetSettings: unary(admin.getSettings),
     ChangeSettings: unary(admin.changeSettings),
     Trim: unary(admin.trim),
@@ -122,37 +154,21 @@ function handlersOf(context: ServiceContext, pending: PendingAppends): Handlers 
     Snapshots: unary(admin.snapshots),
     ReadFile: unary(admin.readFile),
     Diagnostics: unary(admin.diagnostics),
+    CreateLog: unary(createLog),
+    DeleteLog: unary(deleteLog),
   };
 }
 
-/**
- * Ends calls that need a leader when this node has known none for longer than an election takes. A
- * tail on a node that is cut off would not get the records that the other nodes commit.
- * @returns how to stop
- */
-function watchLeader({ node, scheduler, calls }: ServiceContext): () => void {
-  let cancel: Cancel | undefined;
-  const check = (): void => {
-    if (node.healthy) {
-      cancel?.();
-      cancel = undefined;
-      return;
-    }
-    cancel ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
-      cancel = undefined;
-      calls.leaderLost(
-        new LogError("NO_QUORUM", `${node.nodeId} has no contact with a leader`, {
-          hint: "tail from another node, or with consistency local",
-        }),
-      );
-      // Later tails get the same time.
-      check();
-    });
+/** That the caller means another cluster is the better reason: that one may well have the log. */
+function refuse(call: ServerStream<never>, request: unknown, reason: LogError): void {
+  call.end(request instanceof LogError ? request : reason);
+}
+
+function refuseDuplex(call: ServerDuplex<unknown, never>, reason: LogError): void {
+  let isRefused = false;
+  const end = (request?: unknown): void => {
+    if (!isRefused) refuse(call, request, reason);
+    isRefused = true;
   };
-  const unsubscribe = node.onChange(check);
-  check();
-  return () => {
-    unsubscribe();
-    cancel?.();
-  };
+  call.listen({ message: end, end, drain: () => undefined });
 }

@@ -2,6 +2,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
 import { foreignSite, hostOf } from "../common/address.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
+import { namingLog } from "../common/log-hints.ts";
+import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
 import { type ServerCall, visibleError } from "../wire/call-port.ts";
@@ -10,6 +12,7 @@ import type { Connection } from "../wire/connections.ts";
 import { logService } from "../wire/protos.ts";
 import type { ReadFrom } from "../wire/read-from.ts";
 import type { AccessControl } from "./access.ts";
+import type { ServiceContext } from "./context.ts";
 import { bodyDecoder } from "./http-body.ts";
 import {
   breakOff,
@@ -20,10 +23,13 @@ import {
 } from "./http-output.ts";
 import { invalid, parametersOf, queryOf, wantsEvents } from "./http-query.ts";
 import { type AppendHandlers, Upload } from "./http-upload.ts";
+import { idOfLog } from "./logs.ts";
+import type { ServedLogs } from "./served-logs.ts";
 import { tailMessages } from "./tail.ts";
 
 /** What the records over HTTP share with the gRPC service. */
 export interface LogHandlers extends AppendHandlers {
+  readonly logs: ServedLogs;
   readonly access: AccessControl | undefined;
 }
 
@@ -35,6 +41,20 @@ interface RecordsOptions extends LogHandlers {
   readonly maxRequests: number;
   /** Keeps the connection of a request that is served, until it ends. */
   readonly keep: (connection: Connection) => void;
+}
+
+/** A request and its answer, and what is known of them so far. */
+interface Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** The name in the URL. */
+  readonly log: string;
+  readonly context?: ServiceContext;
+  readonly upload?: Upload | undefined;
+}
+
+interface HttpCall extends GuardedCall {
+  readonly log: string;
 }
 
 /** How long a client may send nothing in the middle of a request. */
@@ -91,11 +111,19 @@ const LOCAL_TAIL = {
   maxBytes: PAGE_BYTES,
 } as const;
 
-/** Serves `/records`: appends with POST, reads and tails with GET. */
+const RECORDS_PATH = /^(?:\/logs\/([^/?]*))?\/records(?:\?|$)/;
+
+/** The name of the log whose records a URL means; absent: it means none. */
+export function logOfUrl(url = ""): string | undefined {
+  const found = RECORDS_PATH.exec(url);
+  return found === null ? undefined : (found[1] ?? DEFAULT_LOG_NAME);
+}
+
+/** Serves `/records` and `/logs/NAME/records`: appends with POST, reads and tails with GET. */
 export class HttpRecords {
   readonly #options: RecordsOptions;
   /** The requests that are served now. */
-  readonly #open = new Map<ServerResponse, GuardedCall>();
+  readonly #open = new Map<ServerResponse, HttpCall>();
 
   constructor(options: RecordsOptions) {
     this.#options = options;
@@ -104,7 +132,7 @@ export class HttpRecords {
   /** Ends the requests whose callers have lost their right. */
   endRefused(): void {
     for (const [response, call] of this.#open)
-      if (this.#options.access?.refusal(call) !== undefined) response.destroy();
+      if (this.#options.access?.refusal(call, call.log) !== undefined) response.destroy();
   }
 
   /** Never rejects. */
@@ -112,25 +140,36 @@ export class HttpRecords {
     request: IncomingMessage,
     response: ServerResponse,
     connection: Connection,
+    log: string,
   ): Promise<void> {
     const { method, headers } = request;
-    const upload =
-      method === "POST" ? new Upload(this.#options, headers["content-type"]) : undefined;
+    const { pending } = this.#options;
+    let exchange: Exchange = { request, response, log };
     try {
-      this.#admit(request, response, connection);
-      if (upload === undefined) await this.#read(request, response);
-      else await this.#append(request, response, upload);
+      const call = this.#admit(exchange, connection);
+      const context = await this.#contextOf(exchange, call);
+      const upload =
+        method === "POST" ? new Upload({ context, pending }, headers["content-type"]) : undefined;
+      exchange = { ...exchange, context, upload };
+      if (upload === undefined) await this.#read(exchange, context);
+      else await this.#append(exchange, context, upload);
     } catch (thrown) {
-      await this.#refuse(request, response, visibleError(thrown), upload);
+      await this.#refuse(exchange, visibleError(thrown));
     }
   }
 
+  /** Resolves the name for this request alone, as consistently as the request reads. */
+  async #contextOf({ log, request }: Exchange, call: GuardedCall): Promise<ServiceContext> {
+    const { access, context, logs } = this.#options;
+    if (log === DEFAULT_LOG_NAME) return context;
+    const consistency = request.method === "GET" ? queryOf(request).consistency : "linearizable";
+    const rights = access?.rightsOf(call);
+    return logs.of(await idOfLog(context.host, log, consistency, { rights }));
+  }
+
   /** @throws LogError when the request may not be served */
-  #admit(
-    { headers, method }: IncomingMessage,
-    response: ServerResponse,
-    connection: Connection,
-  ): void {
+  #admit({ log, request, response }: Exchange, connection: Connection): HttpCall {
+    const { headers, method } = request;
     const { access, keep, maxRequests, scheme } = this.#options;
     const foreign = foreignSite(headers, scheme, (name) => this.#isOwnName(name));
     if (foreign !== undefined)
@@ -138,8 +177,8 @@ export class HttpRecords {
         hint: "records are not for pages of other sites; ask the node by its address",
       });
     const { Append, Tail } = logService();
-    const call = { path: (method === "POST" ? Append : Tail).path, headers, connection };
-    const refusal = access?.refusal(call);
+    const call = { path: (method === "POST" ? Append : Tail).path, headers, connection, log: checkLogName(log) };
+    const refusal = access?.refusal(call, log);
     if (refusal !== undefined) throw refusal;
     if (this.#open.size >= maxRequests)
       throw new LogError("BACKPRESSURE", `this node serves ${maxRequests} requests already`, {
@@ -153,6 +192,7 @@ export class HttpRecords {
     // Finds clients that vanished.
     connection.socket.setKeepAlive(true, HEARTBEAT_MS);
     keep(connection);
+    return call;
   }
 
   /** With TLS the caller has checked the name. Another site cannot have an address as its name. */
@@ -163,8 +203,8 @@ export class HttpRecords {
     return own !== undefined && hostOf(own) === name;
   }
 
-  async #append(request: IncomingMessage, response: ServerResponse, upload: Upload): Promise<void> {
-    const { context } = this.#options;
+  async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
+    const { request, response } = exchange;
     const { leaderId } = context.node.status().raft ?? {};
     // Before the client sends megabytes to the wrong node.
     if (leaderId !== undefined && leaderId !== context.node.nodeId)
@@ -173,19 +213,16 @@ export class HttpRecords {
     const decode = bodyDecoder(request.headers["content-encoding"]);
     if (name !== null) await upload.open(name);
     if (request.headers.expect !== undefined) response.writeContinue();
-    await upload.append(decode(this.#chunksOf(request, response, upload)));
+    await upload.append(decode(this.#chunksOf(exchange)));
     this.#answer(request, response, 200, upload.written);
   }
 
   /** The body as it arrives. A client that stops sending gets its answer from here. */
-  async *#chunksOf(
-    request: IncomingMessage,
-    response: ServerResponse,
-    upload: Upload,
-  ): AsyncGenerator<Buffer> {
+  async *#chunksOf(exchange: Exchange): AsyncGenerator<Buffer> {
+    const { request, response } = exchange;
     const { scheduler } = this.#options;
     const silent = new LogError("TIMEOUT", "the rest of the request did not come");
-    const end = () => void this.#refuse(request, response, silent, upload);
+    const end = () => void this.#refuse(exchange, silent);
     const watch = () => scheduler.after(MAX_SILENCE_MS, end);
     let cancel = watch();
     try {
@@ -202,14 +239,14 @@ export class HttpRecords {
     if (response.headersSent) throw silent;
   }
 
-  async #read(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { context, scheduler } = this.#options;
+  async #read({ request, response }: Exchange, context: ServiceContext): Promise<void> {
+    const { scheduler } = this.#options;
     const { from: wanted, limit, consistency } = queryOf(request);
     const follows = wantsEvents(request);
     const signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     if (follows && consistency === "linearizable") context.calls.needLeader(signal);
     const ends = await context.node.log().reader.offsets(consistency, { signal });
-    const from = await this.#offsetOf(wanted, ends);
+    const from = await this.#offsetOf(context, wanted, ends);
     const end = follows ? Number.POSITIVE_INFINITY : ends.highWatermark;
     if (from > end)
       throw new LogError("OFFSET_BEYOND_END", `offset ${from} is past the end ${end}`, {
@@ -232,33 +269,30 @@ export class HttpRecords {
     response.end();
   }
 
-  async #offsetOf(from: ReadFrom, { logStartOffset, highWatermark }: LogOffsets): Promise<number> {
+  async #offsetOf({ node }: ServiceContext, from: ReadFrom, { logStartOffset, highWatermark }: LogOffsets): Promise<number> {
     if (from === "start") return logStartOffset;
     if (from === "end") return highWatermark;
     if ("offset" in from) return from.offset;
     if ("last" in from) return Math.max(logStartOffset, highWatermark - from.last);
-    return this.#options.context.node.log().reader.offsetAtTime(from.timestamp);
+    return node.log().reader.offsetAtTime(from.timestamp);
   }
 
   /** Answers an error. An append that only the leader can serve is led there. */
-  async #refuse(
-    request: IncomingMessage,
-    response: ServerResponse,
-    error: LogError,
-    upload?: Upload,
-  ): Promise<void> {
+  async #refuse(exchange: Exchange, error: LogError): Promise<void> {
+    const { log, request, response, upload } = exchange;
     // The client gets the records before the corrupt one, and the cause when it asks for the next.
     if (response.headersSent && error.code === "CORRUPT") return breakOff(response);
     // The answer has begun: the client notices that it is not complete. Or the client is gone.
     if (response.headersSent || response.destroyed) return void response.destroy();
     const { code, message, outcome, retryable, hint = HINTS[code] } = error;
-    const answer = { code, message, hint, outcome, ...upload?.written };
+    const written = upload?.written ?? (request.method === "POST" ? { records: 0 } : {});
+    const answer = { code, message, hint: hint && namingLog(hint, log), outcome, ...written };
     if (upload !== undefined && !upload.mayRepeat(outcome)) {
       const next = outcome === "unknown" ? "the next may be: read the log first" : "send the rest";
       const done = `${upload.written.records} records are appended; ${next}`;
       return this.#answer(request, response, CONFLICT, { ...answer, hint: done });
     }
-    const leader = code === "NOT_LEADER" ? await this.#leaderUrl(request) : undefined;
+    const leader = code === "NOT_LEADER" ? await this.#leaderUrl(exchange) : undefined;
     if (leader !== undefined) {
       response.setHeader("location", leader);
       const follow = `send it to ${leader}; curl -L does so`;
@@ -271,14 +305,15 @@ export class HttpRecords {
   }
 
   /** The same request at the leader; undefined if this node does not know where that is. */
-  async #leaderUrl({ url = "" }: IncomingMessage): Promise<string | undefined> {
-    const { context, scheme } = this.#options;
+  async #leaderUrl({ context, request }: Exchange): Promise<string | undefined> {
+    if (context === undefined) return undefined;
+    const { scheme } = this.#options;
     const { raft, clientAddresses, clusterId } = context.node.status();
     const { leaderId } = raft ?? {};
     if (leaderId === undefined || leaderId === context.node.nodeId) return undefined;
     const address = clientAddresses.get(leaderId);
     const { httpAddress } = await context.members.ask(leaderId, address, clusterId);
-    return httpAddress === "" ? undefined : `${scheme}://${httpAddress}${url}`;
+    return httpAddress === "" ? undefined : `${scheme}://${httpAddress}${request.url}`;
   }
 
   #answer(request: IncomingMessage, response: ServerResponse, status: number, body: object): void {

@@ -9,7 +9,7 @@ import { Port } from "../wire/port.ts";
 import { type Connection, type ConnectionLimits, Connections } from "../wire/connections.ts";
 import type { TlsCredentials } from "../wire/tls.ts";
 import { TlsServer } from "../wire/tls-server.ts";
-import { HttpRecords, type LogHandlers } from "./http-records.ts";
+import { HttpRecords, type LogHandlers, logOfUrl } from "./http-records.ts";
 import { METRICS_CONTENT_TYPE, metricsText } from "./metrics-text.ts";
 
 interface HttpOptions {
@@ -43,7 +43,7 @@ export async function startHttp(
   options: HttpOptions = {},
 ): Promise<HttpService> {
   const { limits = portLimits().http, scheduler = systemScheduler, tls } = options;
-  const { node } = log.context;
+  const node = log.context.host;
   const connections = new Connections(limits, scheduler, tls !== undefined);
   const connectionOf = new WeakMap<Socket, Connection>();
   const records = new HttpRecords({
@@ -55,9 +55,9 @@ export async function startHttp(
   });
   const serve = (request: IncomingMessage, response: ServerResponse) => {
     const connection = connectionOf.get(request.socket);
-    const isRecords = request.url?.split("?", 1)[0] === RECORDS;
-    if (connection === undefined || !isRecords) answer(node, request, response);
-    else void records.serve(request, response, connection);
+    const name = logOfUrl(request.url);
+    if (connection === undefined || name === undefined) answer(node, request, response);
+    else void records.serve(request, response, connection, name);
   };
   const server = createServer(serve).on("checkContinue", serve);
   server.maxRequestsPerSocket = 1;
@@ -80,7 +80,7 @@ export async function startHttp(
     },
     allowHalfOpen: true,
   });
-  log.context.httpAddress = port.address;
+  log.context.http.address = port.address;
   return {
     address: port.address,
     connections,
@@ -124,7 +124,7 @@ interface Page {
 }
 
 /** Here are the records, with GET and POST. */
-const RECORDS = "/records";
+const RECORDS = ["/records", "/logs/NAME/records"];
 
 /** The pages by path. */
 const PAGES: ReadonlyMap<string, (node: NodeApi) => Page> = new Map([
@@ -135,7 +135,7 @@ const PAGES: ReadonlyMap<string, (node: NodeApi) => Page> = new Map([
 ]);
 
 function paths(): string {
-  return [...PAGES.keys(), RECORDS].join(", ");
+  return [...PAGES.keys(), ...RECORDS].join(", ");
 }
 
 function index(node: NodeApi): Page {

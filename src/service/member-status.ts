@@ -1,7 +1,8 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import { afterCongestion, type Scheduler } from "../common/ports.ts";
-import type { NodeApi } from "../runtime/node-api.ts";
+import type { NodeLogApi } from "../runtime/node-api.ts";
 import type { CallNetwork } from "../wire/call-port.ts";
 import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
 
@@ -18,11 +19,13 @@ export class MemberStatusClient {
   }
 
   /** The status of all members but `node`. One that does not answer is `down`, with the reason. */
-  others(node: NodeApi, request: StatusRequest): Promise<WireNodeStatus[]> {
+  others(node: NodeLogApi, request: StatusRequest): Promise<WireNodeStatus[]> {
     const { clientAddresses, clusterId } = node.status();
     const others = [...clientAddresses].filter(([nodeId]) => nodeId !== node.nodeId);
     return Promise.all(
-      others.map(([nodeId, address]) => this.ask(nodeId, address, clusterId, request)),
+      others.map(([nodeId, address]) =>
+        this.ask(nodeId, address, clusterId, request, node.named?.id),
+      ),
     );
   }
 
@@ -32,9 +35,10 @@ export class MemberStatusClient {
     address: string | undefined,
     clusterId: string | undefined,
     request: Omit<StatusRequest, "cluster"> = { brief: true },
+    logId?: LogId,
   ): Promise<WireNodeStatus> {
     if (address === undefined) return downStatus(nodeId, "", "has not answered any member yet");
-    const channel = this.#network.channel(address, clusterId);
+    const channel = this.#network.channel(address, clusterId, logId);
     const limit = new AbortController();
     const sinceCongested = () => this.#network.sinceCongested?.(address) ?? Infinity;
     const cancel = afterCongestion(this.#scheduler, MEMBER_STATUS_TIMEOUT_MS, sinceCongested, () =>

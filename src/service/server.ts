@@ -7,6 +7,7 @@ import { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import { NodeConnections } from "../wire/calls.ts";
 import { GrpcPort } from "../wire/grpc-port.ts";
+import { namedPath } from "../wire/log-routing.ts";
 import { type GrpcPortLimits, portLimits } from "../wire/port-limits.ts";
 import { logService } from "../wire/protos.ts";
 import type { TlsCredentials } from "../wire/tls.ts";
@@ -61,12 +62,14 @@ const SERVER_OPTIONS = {
  */
 export async function startService(options: ServiceOptions): Promise<Service> {
   const { node, version, configuration = [], scheduler = systemScheduler } = options;
+  const streaming = [logService().AppendStream.path, logService().JoinGroup.path];
+  if (options.access !== undefined) options.access.node = node;
   const port = new GrpcPort({
     listen: options.listen,
     purpose: "clients",
     limits: options.limits ?? portLimits().client,
     scheduler,
-    streaming: [logService().AppendStream.path, logService().JoinGroup.path],
+    streaming: streaming.flatMap((path) => [path, namedPath(path) ?? path]),
     windowBytes: FLOW_CONTROL_WINDOW_BYTES,
     callsKeep: true,
     keepalive: { everyMs: 10_000, timeoutMs: 10_000, withoutCalls: true },
@@ -83,7 +86,8 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     network: new NodeConnections({ tls: options.tls, toNodes: true }),
     continueSpan: (traceparent) => continueAppend("balsa.append", traceparent, node.nodeId),
   });
-  const log = { context: service.context, pending: service.pending, access: options.access };
+  const { context, logs, pending } = service;
+  const log = { context, logs, pending, access: options.access };
   const server = new Server(SERVER_OPTIONS);
   const endHealth = serveHealth(server, node);
   addHandlers(server, service);

@@ -2,7 +2,7 @@ import { hostOf, isLoopback, portOf } from "../common/address.ts";
 import { CLUSTER_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
-import type { NodeApi, NodeStatus } from "../runtime/node-api.ts";
+import type { NodeLogApi, NodeStatus } from "../runtime/node-api.ts";
 import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
 import type { ServerStream } from "../wire/call-port.ts";
 import type {
@@ -40,12 +40,13 @@ function roleOf({ raft, voter }: NodeStatus): string {
   return voter ? raft.role : "nonVoter";
 }
 
-function ownStatus(
+export function ownStatus(
   context: ServiceContext,
   status: NodeStatus,
   segments: WireNodeStatus["segments"],
 ): WireNodeStatus {
-  const { node, version, httpAddress } = context;
+  const { node, version } = context;
+  const httpAddress = context.http.address;
   const { raft } = status;
   const clientAddress = status.clientAddresses.get(node.nodeId) ?? "";
   const { index: snapshotIndex, transfers } =
@@ -132,7 +133,8 @@ export function watch(
     cancel();
     end(signal.reason);
   });
-  if (!signal.aborted) tell();
+  if (signal.aborted) end(signal.reason);
+  else tell();
 }
 
 /** More runs of terms than a page can draw are not worth their bytes. */
@@ -179,7 +181,7 @@ function microseconds(timeMs: number | undefined): number | undefined {
   return timeMs === undefined ? undefined : Math.max(0, Math.round(timeMs * 1000));
 }
 
-function eventsAfter(node: NodeApi, seq: number): readonly WireTraceEvent[] {
+function eventsAfter(node: NodeLogApi, seq: number): readonly WireTraceEvent[] {
   return node.trace(seq).map(({ time, facts, ...event }) => ({
     ...event,
     timeUs: microseconds(time),

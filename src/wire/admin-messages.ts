@@ -3,6 +3,9 @@
 // field that is not set is absent. Received bytes are views of the message's memory.
 import type { Method } from "./method.ts";
 
+/**
+ * What concerns one log means the default log. NamedLogAdmin has those calls for the other logs.
+ */
 export interface AdminService {
   readonly GetSettings: Method<GetSettingsRequest, GetSettingsResponse>;
   readonly ChangeSettings: Method<ChangeSettingsRequest, GetSettingsResponse>;
@@ -18,6 +21,8 @@ export interface AdminService {
   readonly Snapshots: Method<SnapshotsRequest, SnapshotsResponse>;
   readonly ReadFile: Method<ReadFileRequest, ReadFileResponse>;
   readonly Diagnostics: Method<DiagnosticsRequest, DiagnosticsResponse>;
+  readonly CreateLog: Method<CreateLogRequest, CreateLogResponse>;
+  readonly DeleteLog: Method<DeleteLogRequest, DeleteLogResponse>;
 }
 
 export interface WireLogSettings {
@@ -281,3 +286,29 @@ export interface WireConfiguredSetting {
   /** A file and line, a variable, a flag, or "default". */
   readonly origin: string;
 }
+
+export interface CreateLogRequest {
+  readonly name: string;
+  /** Those that are not given are the ones in the configuration of the node. */
+  readonly settings: WireLogSettings | null;
+  /** As in ChangeSettingsRequest. */
+  readonly unlimited: readonly string[];
+  /**
+   * 16 random hex digits, or empty. A request that is sent again with the same token gets the log
+   * that the first one created, and not LOG_EXISTS.
+   */
+  readonly token: string;
+}
+
+export interface CreateLogResponse {
+  readonly id: string;
+}
+
+export interface DeleteLogRequest {
+  /**
+   * From balsa.log.v1.Log/ResolveLog. A request that is sent again cannot hit a later log of the name.
+   */
+  readonly id: string;
+}
+
+export type DeleteLogResponse = object;

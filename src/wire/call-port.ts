@@ -1,6 +1,7 @@
 // The port for the calls of clients. gRPC carries them in production (`calls.ts`,
 // `service/grpc-calls.ts`), and the simulator's network in a simulation.
 import { isErrorCode, LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { AppendFailure } from "./log-messages.ts";
 import type { AdminService } from "./admin-messages.ts";
 import type { LogService } from "./log-messages.ts";
@@ -21,8 +22,11 @@ export type MethodOf<Name extends CallName> = Method<RequestOf<Name>, ResponseOf
 
 /** The caller's side: connections to nodes, each made when it is first used. */
 export interface CallNetwork {
-  /** @param clusterId a node of another cluster refuses the calls with `CLUSTER_MISMATCH` */
-  channel(address: string, clusterId: string | undefined): Channel;
+  /**
+   * @param clusterId a node of another cluster refuses the calls with `CLUSTER_MISMATCH`
+   * @param logId of the calls that concern a log; absent: the default log
+   */
+  channel(address: string, clusterId: string | undefined, logId?: LogId): Channel;
   /**
    * Milliseconds since calls to `address` (absent: to any node) last waited behind data on a slow
    * link. Time limits begin again then. A network without it has no slow links.
@@ -73,6 +77,10 @@ export interface ClientStream<Request> {
 
 /** The node's side of a call. */
 export interface ServerCall {
+  /** The log that the call concerns; absent: the default log. */
+  readonly logId?: LogId | undefined;
+  /** Those of the caller, for calls that name logs in their messages; absent: all. */
+  readonly rights?: readonly string[] | undefined;
   /** The caller has gone away. */
   readonly cancelled: boolean;
   /** Calls `listener` at the end of the call, however it ended. */

@@ -40,9 +40,13 @@ export class NodeConnections implements CallNetwork {
     this.#access = access;
   }
 
-  channel(address: string, clusterId = this.#access.clusterId): Channel {
+  channel(
+    address: string,
+    clusterId = this.#access.clusterId,
+    logId = this.#access.logId,
+  ): Channel {
     const forGroups = () => this.#clientIn(this.#groupClients, address);
-    return grpcChannel(this.get(address), forGroups, clusterId);
+    return grpcChannel(this.get(address), forGroups, clusterId, logId);
   }
 
   sinceCongested(address?: string): number {
@@ -121,7 +125,8 @@ export async function callNode<Request, Response>(
   );
   try {
     const client = connections.get(address);
-    return await callUnary(client, method, request, limit.signal, false, access?.clusterId);
+    const { clusterId, logId } = access ?? {};
+    return await callUnary(client, method, request, limit.signal, false, clusterId, logId);
   } catch (thrown) {
     throw access?.explain?.(address, LogError.from(thrown)) ?? thrown;
   } finally {

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { Channel } from "./call-port.ts";
 import { NodeConnections } from "./calls.ts";
 import type { Access } from "./identity.ts";
@@ -34,9 +35,10 @@ export class ClientConnections extends NodeConnections {
     this.#access = access;
   }
 
-  override channel(address: string, clusterId?: string): Channel {
-    const first = super.channel(address, clusterId);
-    const take = () => this.#take(address, clusterId, first);
+  override channel(address: string, clusterId?: string, logId?: LogId): Channel {
+    const first = super.channel(address, clusterId, logId);
+    const take = () =>
+      this.#take(address, (further) => further?.channel(address, clusterId, logId) ?? first);
     return {
       ...first,
       async *serverStream(name, request, signal) {
@@ -72,7 +74,7 @@ export class ClientConnections extends NodeConnections {
   }
 
   /** @throws LogError INVALID_ARGUMENT when the client has all the streams that it may have */
-  #take(address: string, clusterId: string | undefined, first: Channel): Place {
+  #take(address: string, channelOn: (further: NodeConnections | undefined) => Channel): Place {
     const connections = this.#streams.get(address) ?? [];
     this.#streams.set(address, connections);
     const free = connections.findIndex(({ size }) => size < STREAMS_PER_CONNECTION);
@@ -82,7 +84,7 @@ export class ClientConnections extends NodeConnections {
       at === 0 ? undefined : (this.#further[at - 1] ??= new NodeConnections(this.#access));
     const open = (connections[at] ??= new Set());
     const place: Place = {
-      channel: further?.channel(address, clusterId) ?? first,
+      channel: channelOn(further),
       release: () => void open.delete(place),
     };
     open.add(place);

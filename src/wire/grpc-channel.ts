@@ -1,6 +1,8 @@
 import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
 import { LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { CallName, Channel, MethodOf } from "./call-port.ts";
+import { LOG_ID_KEY, namedPath } from "./log-routing.ts";
 import { adminService, logService } from "./protos.ts";
 import type { Method } from "./method.ts";
 import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } from "./status.ts";
@@ -8,10 +10,18 @@ import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } 
 /** Metadata of a call that only nodes of this cluster may serve. */
 export const CLUSTER_ID_KEY = "balsa-cluster-id";
 
-function boundTo(clusterId: string | undefined): Metadata {
+/** Path and metadata of a call that is bound to a cluster and a log. */
+function route(
+  { path }: { readonly path: string },
+  clusterId: string | undefined,
+  logId: LogId | undefined,
+): { readonly path: string; readonly metadata: Metadata } {
   const metadata = new Metadata();
   if (clusterId !== undefined) metadata.set(CLUSTER_ID_KEY, clusterId);
-  return metadata;
+  const twin = logId === undefined ? undefined : namedPath(path);
+  if (logId === undefined || twin === undefined) return { path, metadata };
+  metadata.set(LOG_ID_KEY, logId);
+  return { path: twin, metadata };
 }
 
 /**
@@ -25,16 +35,18 @@ export function callUnary<Request, Response>(
   signal: AbortSignal,
   mayHaveEffect = false,
   clusterId?: string,
+  logId?: LogId,
 ): Promise<Response> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) return reject(LogError.from(signal.reason));
-    const { path, requestSerialize, responseDeserialize } = method;
+    const { requestSerialize, responseDeserialize } = method;
+    const { path, metadata } = route(method, clusterId, logId);
     const call = client.makeUnaryRequest(
       path,
       requestSerialize,
       responseDeserialize,
       request,
-      boundTo(clusterId),
+      metadata,
       (failed, response) => {
         signal.removeEventListener("abort", stop);
         if (signal.aborted) reject(LogError.from(signal.reason));
@@ -59,15 +71,17 @@ export async function* callStream<Request, Response>(
   request: Request,
   signal: AbortSignal,
   clusterId?: string,
+  logId?: LogId,
 ): AsyncGenerator<Response, void, void> {
   if (signal.aborted) throw LogError.from(signal.reason);
-  const { path, requestSerialize, responseDeserialize } = method;
+  const { requestSerialize, responseDeserialize } = method;
+  const { path, metadata } = route(method, clusterId, logId);
   const call: ClientReadableStream<Response> = client.makeServerStreamRequest(
     path,
     requestSerialize,
     responseDeserialize,
     request,
-    requestErrorInTrailers(boundTo(clusterId)),
+    requestErrorInTrailers(metadata),
   );
   const stop = () => call.cancel();
   signal.addEventListener("abort", stop, { once: true });
@@ -100,15 +114,17 @@ export function grpcChannel(
   client: Client,
   forGroups: () => Client,
   clusterId: string | undefined,
+  logId?: LogId,
 ): Channel {
   return {
     unary: (name, request, signal, mayHaveEffect) =>
-      callUnary(client, methodOf(name), request, signal, mayHaveEffect, clusterId),
+      callUnary(client, methodOf(name), request, signal, mayHaveEffect, clusterId, logId),
     serverStream: (name, request, signal) =>
-      callStream(client, methodOf(name), request, signal, clusterId),
+      callStream(client, methodOf(name), request, signal, clusterId, logId),
     duplex(name, listener, mayHaveEffect) {
-      const { path, requestSerialize, responseDeserialize } = methodOf(name);
-      const metadata = boundTo(clusterId);
+      const method = methodOf(name);
+      const { requestSerialize, responseDeserialize } = method;
+      const { path, metadata } = route(method, clusterId, logId);
       return (name === "JoinGroup" ? forGroups() : client)
         .makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
         .on("data", (message) => listener.message(message))

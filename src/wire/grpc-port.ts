@@ -34,6 +34,8 @@ export interface PortGuard {
   admits?(caller: Caller, address: string): boolean;
   /** Why a call may not begin, or not go on; undefined: it may. */
   refusal(call: GuardedCall): LogError | undefined;
+  /** The call begins. The guard may set headers for its handler. */
+  begins?(call: GuardedCall): void;
   /** `code`: `OK`, or the code of the error with which the call ended. */
   ended?(call: GuardedCall, code: string): void;
 }
@@ -194,11 +196,12 @@ export class GrpcPort {
     const call = { path: headers[":path"] ?? "", headers, connection };
     const refusal = guard.refusal(call);
     if (refusal !== undefined) {
-      this.calls.refused.rights++;
+      if (refusal.code === "PERMISSION_DENIED") this.calls.refused.rights++;
       refuse(stream, refusal, this.#options.scheduler);
       guard.ended?.(call, refusal.code);
       return false;
     }
+    guard.begins?.(call);
     this.#guarded.set(stream, call);
     stream.once("close", () => {
       this.#guarded.delete(stream);

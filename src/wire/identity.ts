@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import { TlsCredentials, type TlsFiles } from "./tls.ts";
 
 /** How a caller identifies itself, and what it expects of the nodes. */
@@ -10,6 +11,8 @@ export interface Access {
   readonly toNodes?: boolean;
   /** The cluster that the nodes must belong to; absent: any. */
   readonly clusterId?: string | undefined;
+  /** The log that the calls concern; absent: the default log. */
+  readonly logId?: LogId | undefined;
   /** Gives a failed call to one node a better reason, if it knows one. */
   readonly explain?: (address: string, error: LogError) => LogError;
 }

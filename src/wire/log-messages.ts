@@ -3,6 +3,7 @@
 // field that is not set is absent. Received bytes are views of the message's memory.
 import type { Method } from "./method.ts";
 
+/** The calls mean the default log. NamedLog has them for the other logs. */
 export interface LogService {
   readonly Append: Method<AppendRequest, AppendResponse>;
   readonly AppendStream: Method<AppendStreamRequest, AppendStreamResponse>;
@@ -21,6 +22,8 @@ export interface LogService {
   readonly Status: Method<StatusRequest, StatusResponse>;
   readonly Watch: Method<WatchRequest, WireNodeStatus>;
   readonly Trace: Method<TraceRequest, TraceResponse>;
+  readonly ResolveLog: Method<ResolveLogRequest, ResolveLogResponse>;
+  readonly ListLogs: Method<ListLogsRequest, ListLogsResponse>;
 }
 
 export type WireConsistency = "CONSISTENCY_LINEARIZABLE" | "CONSISTENCY_LOCAL";
@@ -581,4 +584,35 @@ export interface WireTraceEvent {
   readonly event: string;
   /** The details of the event as a JSON object. */
   readonly facts: string;
+}
+
+export interface ResolveLogRequest {
+  readonly name: string;
+  readonly consistency: WireConsistency;
+}
+
+export interface ResolveLogResponse {
+  /** No other log ever has it, not even a later one of this name. Empty: the default log. */
+  readonly id: string;
+}
+
+export interface ListLogsRequest {
+  readonly consistency: WireConsistency;
+}
+
+export interface ListLogsResponse {
+  /** The default log, then the others in the order of their creation. */
+  readonly logs: readonly WireListedLog[];
+  /** How many are left out, because the caller has no right to them. */
+  readonly hidden: number;
+}
+
+export interface WireListedLog {
+  /** As in ResolveLogResponse. */
+  readonly id: string;
+  readonly name: string;
+  /** Without segments. Unset: this node has not opened the log yet. */
+  readonly status: WireNodeStatus | null;
+  /** Size of its segments on this node's disk. */
+  readonly bytes: number;
 }

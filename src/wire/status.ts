@@ -3,6 +3,7 @@ import { type ErrorCode, isErrorCode, LogError, NO_TLS, type Outcome } from "../
 import { isOwnError, noOffset, visibleError } from "./call-port.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./error-info.ts";
 import { STATUS_WORDING } from "./grpc-internals.ts";
+import { knowsOneLog } from "./log-routing.ts";
 
 /** The status with which grpc-js ends a failed call. */
 interface CallStatus {
@@ -147,6 +148,8 @@ export function fromStatus(failed: FailedCall, mayHaveEffect: boolean): LogError
   const details = typeof failed.details === "string" ? failed.details : "";
   const sent = readError(failed, details);
   if (sent !== undefined) return sent;
+  const tooOld = failed.code === grpcStatus.UNIMPLEMENTED ? knowsOneLog(details) : undefined;
+  if (tooOld !== undefined) return tooOld;
   const bare = bareStatus(failed.code, details);
   const outcome: Outcome = mayHaveEffect && bare.reached ? "unknown" : "failed";
   return new LogError(bare.code, bare.message, { outcome, hint: bare.hint, cause: failed });

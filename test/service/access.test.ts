@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { systemClock } from "../../src/common/system-ports.ts";
 import { type AccessRules, parseAccess } from "../../src/runtime/config/access-file.ts";
-import { type Right, RIGHTS } from "../../src/runtime/config/keys.ts";
+import { type Right, RIGHTS } from "../../src/runtime/config/rights.ts";
 import { AccessControl, type AdminAction, hashOfToken, NEEDS } from "../../src/service/access.ts";
 import { startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/calls.ts";

@@ -56,8 +56,8 @@ export const CLIENT_BUGS: readonly Mutant[] = [
       },
       {
         file: "client/binding.ts",
-        find: "network.channel(address, this.#clusterId)",
-        replace: "network.channel(address, undefined)",
+        find: "network.channel(address, this.#clusterId, logId)",
+        replace: "network.channel(address, undefined, logId)",
       },
     ],
     simulation: CLIENTS,

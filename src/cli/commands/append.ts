@@ -1,11 +1,11 @@
 import type { Batch, BatchSize, ImportResult } from "../../client/import.ts";
-import type { AppendAck, Client } from "../../client/index.ts";
+import type { AppendAck, Log } from "../../client/index.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
 import { JsonRecords } from "../../wire/json-records.ts";
 import { batchesOfLines, batchesOfValues } from "../append-input.ts";
 import { importFailure, importWarning } from "../append-report.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import { clusterFlags, withClient } from "../cluster-client.ts";
+import { logFlags, withLog } from "../cluster-logs.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
@@ -62,7 +62,7 @@ const flags = {
     describe: "Print offset and term of each record as it is acknowledged",
   },
   quiet: { alias: "q", type: "boolean", describe: "No progress, no summary" },
-  ...clusterFlags,
+  ...logFlags,
 } as const;
 
 function parseHeader(text: string): readonly [name: string, value: string] {
@@ -106,7 +106,7 @@ export const append = defineCommand({
       throw invalidValue("--sequence", "whose numbers are they?", "add --producer NAME");
     const run = new AppendRun(args);
     try {
-      await withClient(args, (client) => run.all(client));
+      await withLog(args, (log) => run.all(log));
     } catch (thrown) {
       throw run.explained(thrown);
     }
@@ -131,13 +131,13 @@ class AppendRun {
     process.stdout.removeAllListeners("error").on("error", () => (this.#printing = false));
   }
 
-  async all(client: Client): Promise<void> {
+  async all(log: Log): Promise<void> {
     const args = this.#args;
     const signal = interruption();
     const { importRecords } = await import("../../client/import.ts");
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
-    const result = await importRecords(client, this.#batches(), {
+    const result = await importRecords(log, this.#batches(), {
       clock: systemClock,
       scheduler: systemScheduler,
       name: args.producer,

@@ -2,7 +2,7 @@ import { randomBytes, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
-import { RIGHTS } from "../../runtime/config/keys.ts";
+import { isRight, type Right, RIGHT_FORMS, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue } from "../../runtime/config/quantity.ts";
 import { certificateName, dayOf, expiryOf } from "../../wire/certificates.ts";
@@ -157,7 +157,12 @@ export const token = defineCommand({
     "lines that belong below `tokens:` in the access file of the nodes: they have its hash.",
   positionals: { name: { required: true, describe: "Name of the holder, for the log" } },
   flags: {
-    right: { many: true, choices: RIGHTS, describe: "read, append or admin; may be repeated" },
+    right: {
+      many: true,
+      read: parseRight,
+      complete: () => RIGHTS,
+      describe: "read, append or admin, or for a named log as in read:orders; may be repeated",
+    },
     days: { ...flags.days, describe: "How long it is valid" },
     out: { describe: "The file; default: NAME.token" },
   },
@@ -238,4 +243,9 @@ function hostsOf({ subjectAltName = "" }: X509Certificate): readonly string[] {
 
 function readText(path: string): string {
   return readTextFileSync(path, { hint: "`balsa certs create` makes an authority" });
+}
+
+function parseRight(text: string): Right {
+  if (isRight(text)) return text;
+  throw new InvalidValue(`"${text}": ${RIGHT_FORMS}`);
 }

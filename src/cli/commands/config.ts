@@ -1,14 +1,13 @@
 import type { LogSettings } from "../../client/index.ts";
 import type { ResolvedSetting } from "../../runtime/config/config.ts";
 import { settingText } from "../../runtime/config/quantity.ts";
-import { clusterFlags, withClient } from "../cluster-client.ts";
+import { logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
-import { invalidValue } from "../failure.ts";
 import { configFlags, configFlagsIn } from "../config-flags.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { type Column, type OutputFormat, printObject, printRows } from "../output.ts";
 import {
-  parseSetting,
+  assignment,
   SETTING_NAMES,
   settingKey,
   type SettingName,
@@ -69,14 +68,14 @@ export const get = defineCommand({
   positionals: {
     key: { many: true, complete: settingKeys, describe: "Keys; default: all" },
   },
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [
     ["config get", "all of them"],
     ["config get retention.bytes -w simple", "one, for a script"],
   ],
   async run(args) {
     const names = args.key.length > 0 ? args.key.map(settingNamed) : SETTING_NAMES.values();
-    const settings = await withClient(args, ({ admin }) => admin.settings());
+    const settings = await withLog(args, ({ admin }) => admin.settings());
     await printSettings(args.writeOut, rowsOf(names, settings));
   },
 });
@@ -93,7 +92,7 @@ export const set = defineCommand({
       describe: "key=value, as in the file without log.",
     },
   },
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [
     ["config set retention.bytes=8MiB segment.bytes=1MiB", "both at once"],
     ["config set retention.ms=unlimited", "keep records of any age"],
@@ -101,7 +100,7 @@ export const set = defineCommand({
   async run(args) {
     const changes = new Map(args.setting.map(assignment));
     const wanted = Object.fromEntries(changes) as Partial<LogSettings>;
-    const { before, after } = await withClient(args, async ({ admin }) => {
+    const { before, after } = await withLog(args, async ({ admin }) => {
       const current = await admin.settings();
       return { before: current, after: await admin.changeSettings(wanted) };
     });
@@ -109,18 +108,6 @@ export const set = defineCommand({
     await printSettings(args.writeOut, rowsOf(names, after), rowsOf(names, before));
   },
 });
-
-function assignment(text: string): readonly [SettingName, LogSettings[SettingName]] {
-  const at = text.indexOf("=");
-  if (at <= 0)
-    throw invalidValue(
-      "<setting>",
-      `"${text}" is not key=value`,
-      "such as retention.bytes=1GiB, or retention.ms=unlimited",
-    );
-  const name = settingNamed(text.slice(0, at).trim());
-  return [name, parseSetting(name, text.slice(at + 1).trim())];
-}
 
 interface Row {
   readonly key: string;

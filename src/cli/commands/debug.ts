@@ -153,7 +153,7 @@ async function addCluster(files: BundleFiles, args: ClusterArguments): Promise<E
         );
     }
     const addresses = up.map(({ clientAddress }) => clientAddress);
-    files.add("trace.ndjson", traceFile(await askTraces(addresses, timeout)));
+    files.add("trace.ndjson", traceFile(await askTraces(addresses, timeout, access)));
   });
 }
 

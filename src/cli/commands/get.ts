@@ -1,18 +1,12 @@
-import type { Client, LogRecord } from "../../client/index.ts";
+import type { Log, LogRecord } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/event-text.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { LocateRequest, LocateResponse } from "../../wire/log-messages.ts";
 import { readFromIn } from "../../wire/read-from.ts";
 import { cannotExplain } from "../../wire/scene-calls.ts";
-import {
-  askStatus,
-  clusterAccess,
-  type ClusterArguments,
-  clusterFlags,
-  leaderOf,
-  withClient,
-} from "../cluster-client.ts";
+import { askStatus, leaderOf } from "../cluster-client.ts";
+import { logAccess, type LogCommandArguments, logFlags, withLog } from "../cluster-logs.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
@@ -30,7 +24,7 @@ export const get = defineCommand({
   },
   flags: {
     explain: { type: "boolean", describe: "Show each step of the leader's lookup, and its reads" },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [
     ["get 0", "the first record"],
@@ -46,7 +40,7 @@ export const get = defineCommand({
     // Before the record is read: that would fill the caches, and hide the reads.
     const explained = explain ? await explainLookup(args, target) : undefined;
     const from = explained === undefined || "offset" in target ? target : explained;
-    const record = await withClient(args, (client) => readOne(client, from));
+    const record = await withLog(args, (log) => readOne(log, from));
     if (writeOut === "simple") return write(Buffer.from(record.value ?? ""));
     const location = explained?.location ?? (await locate(args, { offset: record.offset }));
     const { nodeId, file, position, length, baseOffset, recordCount, steps } = location;
@@ -67,17 +61,18 @@ function offsetOrTime(text: string): Target {
 }
 
 /** Asks the leader where it keeps a record. */
-async function locate(args: ClusterArguments, request: LocateRequest): Promise<LocateResponse> {
+async function locate(args: LogCommandArguments, request: LocateRequest): Promise<LocateResponse> {
   const { callNode } = await import("../../wire/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const endpoints = resolveEndpoints(args.endpoints);
-  const leader = leaderOf(await askStatus(endpoints, args.timeout));
+  const access = await logAccess(args);
+  const leader = leaderOf(await askStatus(endpoints, args.timeout, access.logId));
   const address = leader?.clientAddress ?? endpoints[0] ?? "";
-  return callNode(address, logService().Locate, request, args.timeout, await clusterAccess());
+  return callNode(address, logService().Locate, request, args.timeout, access);
 }
 
 async function explainLookup(
-  args: ClusterArguments,
+  args: LogCommandArguments,
   target: Target,
 ): Promise<{ readonly offset: number; readonly location: LocateResponse }> {
   const wanted = "offset" in target ? target : { offset: 0, atTimestamp: target.timestamp };
@@ -95,10 +90,10 @@ function lookupText({ nodeId, steps }: LocateResponse): string {
 }
 
 /** @throws LogError OFFSET_BEYOND_END, instead of waiting for a future record */
-async function readOne(client: Client, from: Target): Promise<LogRecord> {
-  const { highWatermark } = await client.offsets();
+async function readOne(log: Log, from: Target): Promise<LogRecord> {
+  const { highWatermark } = await log.offsets();
   if ("timestamp" in from) {
-    for await (const record of client.tail({ from, to: highWatermark })) return record;
+    for await (const record of log.tail({ from, to: highWatermark })) return record;
     const time = timeText(from.timestamp);
     throw new LogError("OFFSET_BEYOND_END", `no record is of ${time} or later`, {
       hint: "give an earlier time",
@@ -106,7 +101,7 @@ async function readOne(client: Client, from: Target): Promise<LogRecord> {
   }
   const { offset } = from;
   if (offset < highWatermark)
-    for await (const record of client.tail({ from: { offset }, to: offset + 1 })) return record;
+    for await (const record of log.tail({ from: { offset }, to: offset + 1 })) return record;
   if (offset < highWatermark)
     throw new LogError("OFFSET_BEYOND_END", `compaction removed the record at offset ${offset}`, {
       hint: `\`balsa tail --from ${offset}\` prints those that follow`,

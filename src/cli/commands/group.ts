@@ -1,5 +1,5 @@
 import type { ConsumerGroup } from "../../client/index.ts";
-import { clusterFlags, withClient } from "../cluster-client.ts";
+import { logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { grouped } from "../numbers.ts";
@@ -21,10 +21,10 @@ export const list = defineCommand({
   details:
     "The log keeps the position of a consumer group, and one member at a time is active.\n" +
     "The lag is what the group has not committed yet, in records.",
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["group list", "position and lag of every group"]],
   async run(args) {
-    const { groups } = await withClient(args, ({ admin }) => admin.names());
+    const { groups } = await withLog(args, ({ admin }) => admin.names());
     await printRows(args.writeOut, groups, COLUMNS);
   },
 });
@@ -32,10 +32,10 @@ export const list = defineCommand({
 export const describe = defineCommand({
   details: "Exit code 3 when the log has no such group.",
   positionals: groupPositional,
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["group describe billing", "its position, and how much is left"]],
   async run(args) {
-    const { groups } = await withClient(args, ({ admin }) => admin.names());
+    const { groups } = await withLog(args, ({ admin }) => admin.names());
     const found = groups.find(({ name }) => name === args.group);
     if (found === undefined)
       throw invalidValue("group", `the log has no group "${args.group}"`, "`balsa group list`");
@@ -61,7 +61,7 @@ export const seek = defineCommand({
       required: true,
       describe: "The next record: start, end, N, -N (the last N) or @time, as for `balsa tail -o`",
     },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [
     ["group seek billing --to start", "process everything again"],
@@ -70,10 +70,10 @@ export const seek = defineCommand({
   ],
   async run(args) {
     const from = parseFrom("--to", args.to);
-    await withClient(args, async (client) => {
+    await withLog(args, async (log) => {
       // Asked first, so that a failure does not hide a seek that has happened.
-      const { highWatermark } = await client.offsets();
-      const nextOffset = await client.admin.seekGroup(args.group, from);
+      const { highWatermark } = await log.offsets();
+      const nextOffset = await log.admin.seekGroup(args.group, from);
       const name = printable(args.group);
       say(`${name} continues at offset ${nextOffset}`);
       const isOffset = typeof from === "object" && "offset" in from;
@@ -91,10 +91,10 @@ export const remove = defineCommand({
     "The log forgets the position. Members that are running make the group again, and begin\n" +
     "where a new group begins.",
   positionals: groupPositional,
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["group delete billing", "nobody needs it any more"]],
   async run(args) {
-    await withClient(args, ({ admin }) => admin.forgetName("group", args.group));
+    await withLog(args, ({ admin }) => admin.forgetName("group", args.group));
     say(`deleted the group ${printable(args.group)}`);
   },
 });

@@ -1,6 +1,6 @@
-import type { Client, View } from "../../client/index.ts";
+import type { Log, View } from "../../client/index.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
-import { type ClusterArguments, clusterFlags, withClient } from "../cluster-client.ts";
+import { type LogCommandArguments, logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { parseInteger } from "../../runtime/config/quantity.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
@@ -17,7 +17,7 @@ const changeFlags = {
     read: (text: string) => (text === "none" ? null : parseInteger(text)),
     describe: "Only if the value of the key is that of this offset; none: only if there is none",
   },
-  ...clusterFlags,
+  ...logFlags,
 } as const;
 const prefix = { describe: "Only keys that begin with it" } as const;
 
@@ -26,7 +26,7 @@ export const get = defineCommand({
     "The answer includes everything that was acknowledged before the command started,\n" +
     "whichever node gives it. Without a value the exit code is 1.",
   positionals: { key },
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [
     ["kv get svc/api", "the value, and a newline"],
     ["kv get logo -w simple > logo.png", "the value alone, byte for byte"],
@@ -81,7 +81,7 @@ export const ls = defineCommand({
   positionals: { prefix },
   flags: {
     values: { alias: "v", type: "boolean", describe: "Also print the values, after a tab" },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [
     ["kv ls", "all keys"],
@@ -110,7 +110,7 @@ export const watch = defineCommand({
       describe: "Begin with the changes from this offset on (default: those from now on)",
     },
     count: { alias: "n", read: integer(1), describe: "Stop after this many changes" },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [
     ["kv watch", "all changes from now on"],
@@ -134,9 +134,9 @@ export const watch = defineCommand({
 
 const NEWLINE = Buffer.from("\n");
 
-function withView<T>(args: ClusterArguments, use: (view: View) => Promise<T>): Promise<T> {
-  return withClient(args, async (client: Client) => {
-    await using view = client.view();
+function withView<T>(args: LogCommandArguments, use: (view: View) => Promise<T>): Promise<T> {
+  return withLog(args, async (log: Log) => {
+    await using view = log.view();
     return await use(view);
   });
 }

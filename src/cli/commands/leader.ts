@@ -1,11 +1,6 @@
 import type { TraceEvent } from "../../common/trace.ts";
-import {
-  askStatus,
-  type ClusterArguments,
-  clusterFlags,
-  leaderOf,
-  withClient,
-} from "../cluster-client.ts";
+import { askStatus, leaderOf } from "../cluster-client.ts";
+import { type LogCommandArguments, logAccess, logFlags, logIdOf, withLog } from "../cluster-logs.ts";
 import { localNodeNames, resolveEndpoints } from "../endpoints.ts";
 import { requireReachable } from "../reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";
@@ -16,12 +11,12 @@ import { printObject, printRows } from "../output.ts";
 import { askTraces } from "./trace.ts";
 
 export const show = defineCommand({
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["leader show", "exit code 7 when no node leads"]],
   async run(args) {
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const leader = leaderOf(await askStatus(endpoints, args.timeout));
+    const leader = leaderOf(await askStatus(endpoints, args.timeout, await logIdOf(args)));
     if (leader === undefined)
       throw new Failure(EXIT.noQuorum, "NO_QUORUM", "no node leads", "see `balsa leader history`");
     const { nodeId, term, lastIndex, peers } = leader;
@@ -55,14 +50,14 @@ export const transfer = defineCommand({
       complete: localNodeNames,
       describe: "The next leader; default: the follower with the longest log",
     },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [
     ["leader transfer", "to any node that can take over"],
     ["leader transfer --to n2", "to n2"],
   ],
   async run(args) {
-    const leader = await withClient(args, ({ admin }) => admin.transferLeadership(args.to));
+    const leader = await withLog(args, ({ admin }) => admin.transferLeadership(args.to));
     const text = `${leader.leaderId} leads term ${leader.term}`;
     await printObject(args.writeOut, leader, text);
   },
@@ -77,7 +72,7 @@ export const prefer = defineCommand({
   },
   flags: {
     none: { type: "boolean", describe: "No node is better than the others" },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [
     ["leader prefer n2", "n2 leads whenever it can"],
@@ -87,7 +82,7 @@ export const prefer = defineCommand({
   async run({ none, nodes, ...args }) {
     if (none === nodes.length > 0)
       throw badUsage("name the nodes that should lead, or --none", "see `balsa leader prefer -h`");
-    await withClient(args, ({ admin }) => admin.preferLeaders(nodes));
+    await withLog(args, ({ admin }) => admin.preferLeaders(nodes));
     const text = none ? "no node is preferred" : `should lead: ${nodes.join(", else ")}`;
     await printObject(args.writeOut, { preferred: nodes }, text);
   },
@@ -97,7 +92,7 @@ export const history = defineCommand({
   details:
     "From the latest 4096 events that each running node remembers: after a restart of all\n" +
     "nodes, earlier leaders are not known any more.",
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["leader history", "who led which term, and why it changed"]],
   async run(args) {
     await printRows(args.writeOut, await historyOf(args), [
@@ -125,10 +120,10 @@ export interface Leadership {
   readonly why: string;
 }
 
-async function historyOf(args: ClusterArguments): Promise<readonly Leadership[]> {
+async function historyOf(args: LogCommandArguments): Promise<readonly Leadership[]> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  const { originMs, events } = await askTraces(endpoints, args.timeout);
+  const { originMs, events } = await askTraces(endpoints, args.timeout, await logAccess(args));
   return leadershipsOf(events).map(({ sinceMs, untilMs, ...rest }) => ({
     ...rest,
     sinceMs: Math.round(originMs + sinceMs),

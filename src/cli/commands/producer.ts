@@ -1,5 +1,5 @@
 import type { NamedProducer } from "../../client/index.ts";
-import { clusterFlags, withClient } from "../cluster-client.ts";
+import { logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { grouped } from "../numbers.ts";
 import { type Column, printRows } from "../output.ts";
@@ -17,10 +17,10 @@ const COLUMNS: readonly Column<NamedProducer>[] = [
 
 export const list = defineCommand({
   details: "The least recently used one comes first.",
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["producer list", "the last sequence number of each"]],
   async run(args) {
-    const { producers } = await withClient(args, ({ admin }) => admin.names());
+    const { producers } = await withLog(args, ({ admin }) => admin.names());
     const rows = producers.toSorted((one, other) => one.usedTimestamp - other.usedTimestamp);
     await printRows(args.writeOut, rows, COLUMNS);
   },
@@ -31,10 +31,10 @@ export const remove = defineCommand({
     "The log forgets its last sequence number: a program that uses the name now fails,\n" +
     "and an import that is repeated under it writes everything again.",
   positionals: { producer: { required: true, describe: "Name of the producer" } },
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["producer delete import", "this import will not be repeated"]],
   async run(args) {
-    await withClient(args, ({ admin }) => admin.forgetName("producer", args.producer));
+    await withLog(args, ({ admin }) => admin.forgetName("producer", args.producer));
     say(`deleted the producer ${args.producer}`);
   },
 });

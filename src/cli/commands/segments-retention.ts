@@ -3,7 +3,7 @@ import { type LogIndex, LogIndex as Index, type Offset } from "../../common/bran
 import { parseDurationMs, parseSizeBytes } from "../../runtime/config/quantity.ts";
 import { bytesOf, decideRetention } from "../../runtime/replica/maintenance/retention.ts";
 import type { SegmentStatus } from "../../storage/types.ts";
-import { clusterFlags, withClient } from "../cluster-client.ts";
+import { logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
@@ -28,7 +28,7 @@ export const retention = defineCommand({
       read: parseDurationMs,
       describe: "With --dry-run: in place of the setting",
     },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [
     ["segments retention", "of the leader, which decides"],
@@ -45,7 +45,7 @@ export const retention = defineCommand({
         "`balsa config set retention.bytes=…` changes it",
       );
     const { segments } = await findSegments({ ...args, where });
-    const current = await withClient(args, ({ admin }) => admin.settings());
+    const current = await withLog(args, ({ admin }) => admin.settings());
     const settings: LogSettings = {
       ...current,
       retentionBytes: retentionBytes ?? current.retentionBytes,

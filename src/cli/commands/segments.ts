@@ -1,4 +1,4 @@
-import { clusterFlags, withClient } from "../cluster-client.ts";
+import { logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
@@ -18,7 +18,7 @@ export const list = defineCommand({
     "A node reports why it keeps each segment, and when it will delete it. A directory does not\n" +
     "show that; it is read without taking its lock, and needs no running node.",
   positionals: { where: whereFlag },
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [
     ["segments list", "of the leader"],
     ["segments list n3", "of a node"],
@@ -121,7 +121,7 @@ export const info = defineCommand({
     },
     where: whereFlag,
   },
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [
     ["segments info 0", "the first segment of the leader"],
     ["segments info 48211 data/n2", "of a directory"],
@@ -182,22 +182,22 @@ export const trim = defineCommand({
       describe: "The first offset that stays",
     },
     yes: { alias: "y", type: "boolean", describe: "Do not ask" },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [["segments trim --before-offset 48211", "everything up to offset 48210 is deleted"]],
   async run(args) {
     const { beforeOffset, yes } = args;
-    await withClient(args, async (client) => {
-      const { logStartOffset: start, highWatermark } = await client.offsets();
+    await withLog(args, async (log) => {
+      const { logStartOffset: start, highWatermark } = await log.offsets();
       if (beforeOffset > highWatermark)
         throw invalidValue("--before-offset", `${beforeOffset}: the log ends at ${highWatermark}`);
       if (beforeOffset > start && !yes)
         await confirm(
-          `delete offsets ${start} to ${beforeOffset - 1} on every node, for good?`,
+          `delete offsets ${start} to ${beforeOffset - 1} of the log "${log.name}" on every node, for good?`,
           "nothing was deleted",
           "--yes deletes them without a question",
         );
-      const { logStartOffset } = await client.admin.trim(beforeOffset);
+      const { logStartOffset } = await log.admin.trim(beforeOffset);
       const dropped = Math.max(0, logStartOffset - start);
       const text =
         dropped > 0
@@ -210,10 +210,10 @@ export const trim = defineCommand({
 
 export const roll = defineCommand({
   details: "Does nothing while the active segment holds no record.",
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["segments roll", "the active segment is closed, and sealed soon after"]],
   async run(args) {
-    const { firstIndex } = await withClient(args, ({ admin }) => admin.roll());
+    const { firstIndex } = await withLog(args, ({ admin }) => admin.roll());
     const text = `the active segment begins at entry ${firstIndex}`;
     await printObject(args.writeOut, { firstIndex }, text);
   },

@@ -5,7 +5,7 @@ import type { Manifest } from "../../storage/compaction/manifest.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
 import type { Checkpoint } from "../../storage/types.ts";
-import { type ClusterArguments, clusterFlags, withClient } from "../cluster-client.ts";
+import { type LogCommandArguments, logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
@@ -19,10 +19,10 @@ export const trigger = defineCommand({
   details:
     "Starts a new segment if the active one holds records, waits for the seal, and writes an\n" +
     "entry that names the snapshot to the log. Deletes nothing that the policy keeps.",
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [["snapshot trigger", "prints the last entry and offset that it covers"]],
   async run(args) {
-    const taken = await withClient(args, ({ admin }) => admin.triggerSnapshot());
+    const taken = await withLog(args, ({ admin }) => admin.triggerSnapshot());
     const { index, offset } = taken;
     const text =
       index === 0
@@ -35,7 +35,7 @@ export const trigger = defineCommand({
 export const list = defineCommand({
   details: "A directory is read without taking its lock, and needs no running node.",
   positionals: { where: whereFlag },
-  flags: clusterFlags,
+  flags: logFlags,
   examples: [
     ["snapshot list n3", "of a node, with running transfers"],
     ["snapshot list data/n3", "of a directory"],
@@ -80,8 +80,8 @@ async function filesIn(directory: string): Promise<Listing> {
   return { rows, lines: [`${directory}: ${summaryOf(rows)}`] };
 }
 
-function filesOf(member: string | undefined, args: ClusterArguments): Promise<Listing> {
-  return withClient(args, async ({ admin }) => {
+function filesOf(member: string | undefined, args: LogCommandArguments): Promise<Listing> {
+  return withLog(args, async ({ admin }) => {
     const { nodeId, index, checkpoints, damaged, transfers } = await admin.snapshots({ member });
     const { segments } = await admin.segments({ member: nodeId });
     const rows: Row[] = checkpoints.map((checkpoint) => ({ ...checkpoint, kind: "checkpoint" }));

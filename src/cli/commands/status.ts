@@ -1,12 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
-import type { WireNodeStatus } from "../../wire/log-messages.ts";
-import { askFullStatus, clusterFlags, leaderOf } from "../cluster-client.ts";
+import type { ListLogsResponse, WireNodeStatus } from "../../wire/log-messages.ts";
+import { askFullStatus, leaderOf } from "../cluster-client.ts";
+import { askLogs, type LogCommandArguments, logFlags, logIdOf } from "../cluster-logs.ts";
 import { requireReachable } from "../reachability.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
-import { elapsedText, transferText } from "../numbers.ts";
+import { chosenLog } from "../log-flag.ts";
+import { counted, elapsedText, transferText } from "../numbers.ts";
 import { asTable, type Column, printObject, printRows, wrapped, write } from "../output.ts";
 import { Screen } from "../screen.ts";
 
@@ -20,23 +23,24 @@ export const status = defineCommand({
       read: parseDurationMs,
       describe: "Ask again every second, or as often as given: 500ms, 5s; Ctrl-C ends",
     },
-    ...clusterFlags,
+    ...logFlags,
   },
   examples: [
     ["status", "one table"],
     ["status --watch", "a table that is kept up to date"],
     ["status --watch 5s -w ndjson", "a JSON line every five seconds"],
+    ["status --log orders", "of another log than the default one"],
     ["status --json", "all details, for scripts"],
     ["status --endpoints 127.0.0.1:7102", "the answer of one node"],
   ],
-  async run({ watch, timeout, writeOut, ...args }) {
+  async run({ watch, writeOut, ...args }) {
     const asJson = writeOut === "json" || writeOut === "ndjson";
-    if (watch !== undefined) return watchStatus(args.endpoints, watch, timeout, asJson);
+    if (watch !== undefined) return watchStatus(args, watch, asJson);
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const nodes = await askFullStatus(endpoints, timeout);
-    if (writeOut === "table") await write(statusText(nodes));
-    else if (writeOut === "json") await printObject("json", statusSummary(nodes), "");
+    const { log, nodes } = await askStatusOfLog(args);
+    if (writeOut === "table") await write(statusText(nodes, log) + (await otherLogs(args, nodes)));
+    else if (writeOut === "json") await printObject("json", { ...statusSummary(nodes), log }, "");
     else await printRows(writeOut, nodes, columnsFor(leaderOf(nodes)));
     const { corruption } = leaderOf(nodes) ?? nodes.find(isStopped) ?? {};
     if (corruption?.stopsLog === true && corruption.isLost)
@@ -51,6 +55,25 @@ export const status = defineCommand({
   },
 });
 
+/** `log` is absent for the default log. */
+async function askStatusOfLog(
+  args: LogCommandArguments,
+): Promise<{ readonly nodes: Nodes; readonly log: string | undefined }> {
+  const logId = await logIdOf(args);
+  const nodes = await askFullStatus(resolveEndpoints(args.endpoints), args.timeout, logId);
+  return { nodes, log: logId === undefined ? undefined : chosenLog(args) };
+}
+
+/** A line for those who named no log, if the cluster has more than one. */
+async function otherLogs(args: LogCommandArguments, nodes: Nodes): Promise<string> {
+  const mayHaveLogs = nodes.some(({ clusterVersion }) => clusterVersion >= SINCE_VERSION.logs);
+  if (chosenLog(args) !== undefined || !mayHaveLogs) return "";
+  const { logs = [], hidden = 0 } = await askLogs(args, "local").catch(() => ({}) as Partial<ListLogsResponse>);
+  const more = logs.length + hidden - 1;
+  if (more < 1) return "";
+  return `This is the default log; \`balsa log list\` shows ${counted(more, "other")}.\n`;
+}
+
 function isStopped({ corruption }: WireNodeStatus): boolean {
   return corruption?.stopsLog === true;
 }
@@ -64,25 +87,25 @@ const MAX_ANSWER_MS = 2_000;
  * elsewhere tables or JSON lines follow each other.
  */
 async function watchStatus(
-  endpointsFlag: string | undefined,
+  args: LogCommandArguments,
   wantedIntervalMs: number,
-  timeoutMs: number,
   asJson: boolean,
 ): Promise<void> {
   const intervalMs = Math.max(MIN_INTERVAL_MS, wantedIntervalMs);
-  const answerMs = Math.max(intervalMs, Math.min(timeoutMs, MAX_ANSWER_MS));
+  const answerMs = Math.max(intervalMs, Math.min(args.timeout, MAX_ANSWER_MS));
   const screen = new Screen(process.stdout);
   process.once("SIGINT", () => process.exit(EXIT.interrupted));
   for (;;) {
     let text: string;
     let json: object;
-    const endpoints = resolveEndpoints(endpointsFlag);
+    const endpoints = resolveEndpoints(args.endpoints);
     try {
-      const nodes = await askFullStatus(endpoints, answerMs);
-      text = statusText(nodes);
-      json = statusSummary(nodes);
+      const { log, nodes } = await askStatusOfLog({ ...args, timeout: answerMs });
+      text = statusText(nodes, log);
+      json = { ...statusSummary(nodes), log };
     } catch (thrown) {
       const { code, message } = reportOf(thrown);
+      if (code === "LOG_NOT_FOUND") throw thrown;
       text = `no answer from ${endpoints.join(", ")}\n${message}\n`;
       json = { error: { code, message } };
     }
@@ -95,11 +118,12 @@ async function watchStatus(
 type Nodes = readonly WireNodeStatus[];
 
 /** The line about the cluster, and the table of its nodes. */
-export function statusText(nodes: Nodes): string {
+export function statusText(nodes: Nodes, log?: string): string {
   const up = nodes.filter(({ role }) => role !== "down");
   const { clusterId, term, leader } = statusSummary(nodes);
   const parts = [
     `CLUSTER ${clusterId ?? "not formed yet"}`,
+    ...(log === undefined ? [] : [`LOG ${log}`]),
     `TERM ${term}`,
     `LEADER ${leader ?? "none"}`,
     `UP ${up.length}/${nodes.length}`,

@@ -1,5 +1,6 @@
-import type { Client, LogRecord } from "../../client/index.ts";
-import { addressOfNode, clusterFlags, withClient } from "../cluster-client.ts";
+import type { Log, LogRecord } from "../../client/index.ts";
+import { addressOfNode } from "../cluster-client.ts";
+import { logFlags, withLog } from "../cluster-logs.ts";
 import { localNodeNames } from "../endpoints.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
@@ -50,7 +51,7 @@ const flags = {
     default: "error",
     describe: "When the next record was deleted before it was read: end, or go on from the start",
   },
-  ...clusterFlags,
+  ...logFlags,
 } as const;
 
 type Arguments = ArgumentsOf<typeof flags> & OutputArguments;
@@ -96,10 +97,10 @@ export const tail = defineCommand({
           ? args.endpoints
           : await addressOfNode("--from-node", fromNode, args);
       if (count !== 0)
-        await withClient({ ...args, endpoints }, async (client) => {
+        await withLog({ ...args, endpoints }, async (log) => {
           if (args.group !== undefined)
-            return printAsMember(client, args.group, from, { output, print }, args);
-          for await (const batch of recordsFrom(client, from, until, args)) {
+            return printAsMember(log, args.group, from, { output, print }, args);
+          for await (const batch of recordsFrom(log, from, until, args)) {
             for (const record of batch) print(record);
             await output.flush();
           }
@@ -126,7 +127,7 @@ const LAST_WRITE_MS = 1000;
 
 /** A signal or a failed output ends the process only after it has committed what it printed. */
 async function printAsMember(
-  client: Client,
+  log: Log,
   name: string,
   from: ReadFrom,
   { output, print }: { readonly output: GatheredOutput; readonly print: (one: LogRecord) => void },
@@ -153,7 +154,7 @@ async function printAsMember(
   const reading = { from, count, key, keyPrefix, onTrimmed, onSkipped: reportSkipped };
   const signals = { signal: stop.signal, abandon: abandon.signal };
   try {
-    await printGroup(client, name, { write }, { ...reading, ...signals });
+    await printGroup(log, name, { write }, { ...reading, ...signals });
   } catch (thrown) {
     if (thrown instanceof Error && "syscall" in thrown) leaveForOutput(thrown as Error);
     // The write would keep the process alive.
@@ -166,7 +167,7 @@ async function printAsMember(
 
 /** The wanted records, as they arrive. */
 async function* recordsFrom(
-  client: Client,
+  log: Log,
   from: ReadFrom,
   until: ReadUntil | undefined,
   { key, keyPrefix, count = Number.POSITIVE_INFINITY, exitAtEnd, fromNode, onTrimmed }: Arguments,
@@ -176,7 +177,7 @@ async function* recordsFrom(
   const { offset: endOffset, timestamp: endMs = Number.POSITIVE_INFINITY } = until ?? {};
   // After a time that has passed, no record of an earlier one can be appended.
   const exits = exitAtEnd || endMs <= Date.now();
-  const log = client.tail({
+  const records = log.tail({
     from,
     to: exits ? "end" : endOffset,
     consistency: fromNode === undefined ? "linearizable" : "local",
@@ -186,7 +187,7 @@ async function* recordsFrom(
     onSkipped: reportSkipped,
   });
   const reported =
-    typeof from === "object" && "offset" in from ? reportIfBeyond(client, from.offset) : undefined;
+    typeof from === "object" && "offset" in from ? reportIfBeyond(log, from.offset) : undefined;
   const isAfter = (record: LogRecord) =>
     record.timestamp >= endMs || record.offset >= (endOffset ?? Number.POSITIVE_INFINITY);
   const isWanted = (record: LogRecord) =>
@@ -208,9 +209,9 @@ function reportSkipped(offsets: number): void {
 }
 
 /** Explains why nothing is printed when the log ends before the wanted offset. */
-async function reportIfBeyond(client: Client, offset: number): Promise<void> {
+async function reportIfBeyond(log: Log, offset: number): Promise<void> {
   try {
-    const { highWatermark } = await client.offsets();
+    const { highWatermark } = await log.offsets();
     if (offset > highWatermark)
       say(`offset ${offset} is beyond the end: the next record gets offset ${highWatermark}`);
   } catch {

@@ -12,7 +12,9 @@ import {
 import { nearest, parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { SimulationEvent } from "../../sim/simulation.ts";
 import type { TraceResponse } from "../../wire/log-messages.ts";
-import { addressOfNode, clusterAccess, clusterFlags } from "../cluster-client.ts";
+import type { Access } from "../../wire/identity.ts";
+import { addressOfNode } from "../cluster-client.ts";
+import { logAccess, logFlags } from "../cluster-logs.ts";
 import { requireReachable } from "../reachability.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { type ArgumentsOf, defineCommand, type OutputArguments } from "../command.ts";
@@ -34,7 +36,7 @@ const flags = {
   to: { read: parseDurationMs, describe: "Of a file: only up to this time" },
   out: { describe: "Write a recording for the page instead: `balsa view FILE`" },
   follow: { type: "boolean", describe: "With --out: record until Ctrl-C" },
-  ...clusterFlags,
+  ...logFlags,
 } as const;
 
 type Arguments = ArgumentsOf<typeof positionals & typeof flags> & OutputArguments;
@@ -118,7 +120,7 @@ async function printLive(args: Arguments): Promise<void> {
   const all = resolveEndpoints(args.endpoints);
   await requireReachable(all);
   const endpoints = source === undefined ? all : [await addressOfNode("[source]", source, args)];
-  const { originMs, events: merged } = await askTraces(endpoints, timeout);
+  const { originMs, events: merged } = await askTraces(endpoints, timeout, await logAccess(args));
   const sinceMs = last === undefined ? 0 : Date.now() - last - originMs;
   const events = merged.filter(wantedBy(args, sinceMs));
   if (writeOut === "ndjson") return write(traceFile({ originMs, events }));
@@ -138,12 +140,12 @@ async function printLive(args: Arguments): Promise<void> {
 export async function askTraces(
   endpoints: readonly string[],
   timeoutMs: number,
+  access: Access,
 ): Promise<MergedTrace> {
   const { callNode } = await import("../../wire/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const answers: TraceResponse[] = [];
   let failure: LogError | undefined;
-  const access = await clusterAccess();
   const ask = (one: string) =>
     callNode(one, logService().Trace, { afterSeq: 0 }, timeoutMs, access);
   const asked = await Promise.allSettled(endpoints.map(ask));

@@ -1,12 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterMember } from "../../client/admin.ts";
 import { LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
-import { askStatus, clientIdentity, clusterFlags, leaderOf } from "../cluster-client.ts";
+import { askStatus, clientIdentity, leaderOf } from "../cluster-client.ts";
+import { type LogCommandArguments, logFlags, logIdOf } from "../cluster-logs.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
+import { chosenLog } from "../log-flag.ts";
 import { printObject } from "../output.ts";
 import { noteOn } from "./members.ts";
 
@@ -24,9 +27,9 @@ export const wait = defineCommand({
       read: parseCondition,
       describe: "The condition: leader, healthy, offset=N, voter=NODE, learner=NODE",
     },
-    ...clusterFlags,
+    ...logFlags,
     timeout: {
-      ...clusterFlags.timeout,
+      ...logFlags.timeout,
       default: "30s",
       describe: "Give up after this long: 5s, 1m",
     },
@@ -45,7 +48,7 @@ export const wait = defineCommand({
       const leftMs = Math.max(1, deadlineMs - Date.now());
       // Each time: a cluster that starts meanwhile writes its addresses to data/cluster.json.
       const endpoints = resolveEndpoints(args.endpoints);
-      const seen = await look(endpoints, condition, Math.min(leftMs, QUESTION_MS));
+      const seen = await look(endpoints, condition, { ...args, timeout: Math.min(leftMs, QUESTION_MS) });
       if (typeof seen !== "string") {
         const { leader, term, highWatermark } = seen;
         const end = name.startsWith("offset") ? `, high watermark ${highWatermark}` : "";
@@ -96,10 +99,12 @@ interface Leading {
 async function look(
   endpoints: readonly string[],
   condition: Condition,
-  timeoutMs: number,
+  args: LogCommandArguments,
 ): Promise<Leading | string> {
+  const { timeout: timeoutMs } = args;
   try {
-    const nodes = await askStatus(endpoints, timeoutMs);
+    const id = await logIdOf(args);
+    const nodes = await askStatus(endpoints, timeoutMs, id);
     const leader = leaderOf(nodes);
     const stopped = whyStopped(condition === "healthy" || leader === undefined ? nodes : [leader]);
     if (leader === undefined || stopped !== undefined) return stopped ?? "no node leads";
@@ -112,18 +117,21 @@ async function look(
       retry,
       ...clientIdentity(),
     });
+    const log = client.log(chosenLog(args) ?? DEFAULT_LOG_NAME, { id });
     // A linearizable read: only a leader that is ready and that a majority follows answers it.
-    const { highWatermark } = await client.offsets();
+    const { highWatermark } = await log.offsets();
     if (typeof condition === "object" && "offset" in condition && highWatermark < condition.offset)
       return `the high watermark is ${highWatermark}`;
     const unlike =
       typeof condition === "object" && "role" in condition
-        ? whyNot(condition, await client.admin.members())
+        ? whyNot(condition, await log.admin.members())
         : undefined;
     if (unlike !== undefined) return unlike;
     return { leader: leader.nodeId, term: leader.term, highWatermark };
   } catch (thrown) {
-    if (thrown instanceof LogError) return thrown.message;
+    // While a cluster starts, no node accepts connections.
+    const isDown = thrown instanceof Failure && thrown.code === "UNAVAILABLE";
+    if (thrown instanceof LogError || isDown) return thrown.message;
     throw thrown;
   }
 }

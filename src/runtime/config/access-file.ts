@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { readTextFile } from "../../common/system-text-file.ts";
-import { type Right, RIGHTS } from "./keys.ts";
+import { isRight, type Right, RIGHT_FORMS } from "./rights.ts";
 import { parseYamlAs } from "./yaml-file.ts";
 
 export interface TokenRule {
@@ -27,7 +27,7 @@ function list<Item extends z.ZodType>(item: Item, example: string) {
   return z.preprocess((given) => given || [], z.array(item, `is no list such as ${example}`));
 }
 
-const rights = list(z.enum(RIGHTS, `a right is one of ${RIGHTS.join(", ")}`), "[read, append]");
+const rights = list(z.custom<Right>(isRight, RIGHT_FORMS), "[read, append]");
 
 const token = z.strictObject(
   {

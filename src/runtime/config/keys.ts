@@ -317,11 +317,6 @@ export const SETTING_KEYS = {
   localRetentionBytes: "log.local.retention.bytes",
 } as const satisfies Record<keyof LogSettings, string>;
 
-/** What a client may be allowed. `append` does not include `read`, and `admin` neither. */
-export const RIGHTS = ["read", "append", "admin"] as const;
-
-export type Right = (typeof RIGHTS)[number];
-
 /** `BALSA_SEGMENT_BYTES` for the flag `segment-bytes`. */
 export function environmentName(flag: string): string {
   return `BALSA_${flag.toUpperCase().replaceAll("-", "_")}`;

@@ -8,6 +8,7 @@ const PREFIX = "BALSA_";
 const TOOL_VARIABLES = [
   "BALSA_ENDPOINTS",
   "BALSA_CONTEXT",
+  "BALSA_LOG",
   "BALSA_TOKEN_FILE",
   "BALSA_CONFIG",
   "BALSA_DEBUG",
@@ -54,10 +55,15 @@ function unknown(name: string, value: string): UnknownVariable {
     rest,
     known.map((one) => one.slice(PREFIX.length)),
   );
-  const near = known.find((candidate) => editDistance(name, candidate) <= 2);
+  const near = known.find((candidate) => isNear(name, candidate));
   const advice = near === undefined ? adviceFor(rest, value) : undefined;
   const guess = near ?? (meant && PREFIX + meant);
   const help = advice ?? (guess && `did you mean ${guess}?`);
   const message = help === undefined ? "unknown variable" : `unknown variable, ${help}`;
   return { type: "unknown", isMistyped: near !== undefined, message };
+}
+
+/** Two letters away from `BALSA_LOG` are many words that have nothing to do with it. */
+function isNear(name: string, known: string): boolean {
+  return editDistance(name, known) <= (known === "BALSA_LOG" ? 1 : 2);
 }

@@ -1,4 +1,5 @@
 import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
 import {
   type CallName,
   type ClientListener,
@@ -7,6 +8,7 @@ import {
   type ServerListener,
   visibleError,
 } from "../../wire/call-port.ts";
+import { concernsLog } from "../../wire/log-routing.ts";
 import type { CarriedCall, Connection } from "./connection.ts";
 
 /** Bytes of a stream on their way, above which its writer waits. Small, so that it happens. */
@@ -19,6 +21,7 @@ const MESSAGE_BYTES = 20;
 export interface CallHeaders {
   readonly name: CallName;
   readonly clusterId: string | undefined;
+  readonly logId?: LogId | undefined;
   readonly mayHaveEffect: boolean;
 }
 
@@ -110,6 +113,10 @@ class NodeSide implements ServerDuplex<object, object> {
     this.#headers = headers;
     this.#caller = caller;
     this.#window = new Window(() => this.#later(() => this.#listener?.drain()));
+  }
+
+  get logId(): LogId | undefined {
+    return concernsLog(this.#headers.name) ? this.#headers.logId : undefined;
   }
 
   begin(request: object | undefined): void {

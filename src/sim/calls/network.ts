@@ -1,4 +1,5 @@
 import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
 import type { Random } from "../../common/ports.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import type {
@@ -99,8 +100,8 @@ class SimCaller implements CallNetwork {
     process.onEnd.add(this.close);
   }
 
-  channel(address: string, clusterId: string | undefined): Channel {
-    return new SimChannel(this, address, clusterId);
+  channel(address: string, clusterId: string | undefined, logId?: LogId): Channel {
+    return new SimChannel(this, address, { clusterId, logId });
   }
 
   readonly close = (): void => {
@@ -178,15 +179,17 @@ class SimCaller implements CallNetwork {
   }
 }
 
+type Target = Pick<CallHeaders, "clusterId" | "logId">;
+
 class SimChannel implements Channel {
   readonly #caller: SimCaller;
   readonly #address: string;
-  readonly #clusterId: string | undefined;
+  readonly #target: Target;
 
-  constructor(caller: SimCaller, address: string, clusterId: string | undefined) {
+  constructor(caller: SimCaller, address: string, target: Target) {
     this.#caller = caller;
     this.#address = address;
-    this.#clusterId = clusterId;
+    this.#target = target;
   }
 
   unary<Name extends UnaryName>(
@@ -204,7 +207,7 @@ class SimChannel implements Channel {
           if (error !== undefined) reject(error);
         },
       };
-      const headers = { name, clusterId: this.#clusterId, mayHaveEffect };
+      const headers = { name, ...this.#target, mayHaveEffect };
       const call = this.#caller.start(this.#address, headers, listener, request);
       const stop = (): void => {
         call.cancel();
@@ -233,7 +236,7 @@ class SimChannel implements Channel {
         news?.resolve();
       },
     };
-    const headers = { name, clusterId: this.#clusterId, mayHaveEffect: false };
+    const headers = { name, ...this.#target, mayHaveEffect: false };
     const call = this.#caller.start(this.#address, headers, listener, request);
     const stop = (): void => {
       call.cancel();
@@ -258,7 +261,7 @@ class SimChannel implements Channel {
     listener: ClientListener<ResponseOf<Name>>,
     mayHaveEffect: boolean,
   ): ClientStream<RequestOf<Name>> {
-    const headers = { name, clusterId: this.#clusterId, mayHaveEffect };
+    const headers = { name, ...this.#target, mayHaveEffect };
     return this.#caller.start(this.#address, headers, listener);
   }
 }

@@ -1,0 +1,117 @@
+import type { Client, Log } from "../client/index.ts";
+import { LogError } from "../common/errors.ts";
+import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
+import type { Access } from "../wire/identity.ts";
+import type { ListLogsResponse, WireConsistency } from "../wire/log-messages.ts";
+import type { Method } from "../wire/method.ts";
+import { clusterAccess, type ClusterArguments, clusterFlags, withClient } from "./cluster-client.ts";
+import type { Flags } from "./command.ts";
+import { resolveEndpoints } from "./endpoints.ts";
+import { chosenLog, type LogArguments, logFlag } from "./log-flag.ts";
+import { requireReachable } from "./reachability.ts";
+
+/** The flags of every command that talks to one log of a cluster. */
+export const logFlags = { ...logFlag, ...clusterFlags } as const satisfies Flags;
+
+export type LogCommandArguments = ClusterArguments & LogArguments;
+
+/** A command resolves a name once, so that all its calls mean the same log. */
+const resolved = new Map<string, LogId>();
+
+/** As {@link withClient}, with the log that the command line names. */
+export function withLog<T>(
+  args: LogCommandArguments,
+  use: (log: Log, client: Client) => Promise<T>,
+): Promise<T> {
+  const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
+  let log: Log | undefined;
+  const useLog = async (client: Client): Promise<T> => {
+    log = client.log(name, { id: resolved.get(name) });
+    const result = await use(log, client);
+    if (log.id !== undefined) resolved.set(name, log.id);
+    return result;
+  };
+  return withClient(args, useLog, () => log?.id);
+}
+
+/**
+ * The id of the log that the command line names; absent for the default log.
+ * @throws LogError LOG_NOT_FOUND
+ */
+export async function logIdOf(args: LogCommandArguments): Promise<LogId | undefined> {
+  const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
+  if (name === DEFAULT_LOG_NAME || resolved.has(name)) return resolved.get(name);
+  const { logService } = await import("../wire/protos.ts");
+  const { id } = await askCatalogue(args, logService().ResolveLog, { name });
+  resolved.set(name, id);
+  return id;
+}
+
+/** As {@link clusterAccess}, for calls that concern the log that the command line names. */
+export async function logAccess(args: LogCommandArguments): Promise<Access> {
+  const logId = await logIdOf(args);
+  const access = await clusterAccess();
+  return {
+    ...access,
+    logId,
+    get clusterId(): string | undefined {
+      return access.clusterId;
+    },
+  };
+}
+
+/** The logs as one node has them, the default log first. `local`: it asks no majority. */
+export async function askLogs(args: ClusterArguments, consistency?: "local"): Promise<ListLogsResponse> {
+  const { logService } = await import("../wire/protos.ts");
+  const { ONE_LOG } = await import("../wire/log-routing.ts");
+  try {
+    return await askCatalogue(args, logService().ListLogs, {}, consistency);
+  } catch (thrown) {
+    if (!LogError.from(thrown).message.includes(ONE_LOG)) throw thrown;
+    return { logs: [{ id: "", name: DEFAULT_LOG_NAME, status: null, bytes: 0 }], hidden: 0 };
+  }
+}
+
+/** Commands that show what is wrong must work without a majority, too. */
+const MAJORITY_PATIENCE_MS = 1500;
+
+/** The first answer that a majority confirms; without one, the first of any node. */
+async function askCatalogue<Request extends { readonly consistency: WireConsistency }, Response>(
+  { endpoints: flag, timeout }: ClusterArguments,
+  method: Method<Request, Response>,
+  request: Omit<Request, "consistency">,
+  wanted?: "local",
+): Promise<Response> {
+  const endpoints = resolveEndpoints(flag);
+  await requireReachable(endpoints);
+  const { callNode } = await import("../wire/calls.ts");
+  const access = await clusterAccess();
+  const askAll = (consistency: WireConsistency, timeoutMs: number): Promise<Response> => {
+    const asked = { ...request, consistency } as Request;
+    return firstOf(endpoints.map((one) => callNode(one, method, asked, timeoutMs, access)));
+  };
+  if (wanted === "local") return askAll("CONSISTENCY_LOCAL", timeout);
+  try {
+    return await askAll("CONSISTENCY_LINEARIZABLE", Math.min(timeout, MAJORITY_PATIENCE_MS));
+  } catch (thrown) {
+    if (isAnswer(thrown)) throw thrown;
+    return askAll("CONSISTENCY_LOCAL", timeout);
+  }
+}
+
+/** An error that every node would give. */
+function isAnswer(thrown: unknown): boolean {
+  const { code } = LogError.from(thrown);
+  return code === "LOG_NOT_FOUND" || code === "INVALID_ARGUMENT" || code === "PERMISSION_DENIED";
+}
+
+/** The first answer, which may be an error; without one, the last failure. */
+function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    let open = calls.length;
+    for (const call of calls)
+      call.then(resolve, (thrown: unknown) => {
+        if (--open === 0 || isAnswer(thrown)) reject(LogError.from(thrown));
+      });
+  });
+}

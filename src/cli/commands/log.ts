@@ -1,0 +1,121 @@
+import type { LogInfo, LogSettings } from "../../client/index.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { clusterFlags, withClient } from "../cluster-client.ts";
+import { askLogs } from "../cluster-logs.ts";
+import { defineCommand } from "../command.ts";
+import { logNameIn } from "../log-flag.ts";
+import { counted, grouped } from "../numbers.ts";
+import { type Column, printObject, printRows } from "../output.ts";
+import { assignment, SETTING_NAMES, valueText } from "../settings-text.ts";
+import { confirm, say } from "../terminal.ts";
+
+const name = {
+  required: true,
+  read: (text: string) => logNameIn("<name>", text),
+  describe: "Name of the log: letters, digits and . _ -",
+} as const;
+
+export const create = defineCommand({
+  details:
+    "Ends when the log takes appends. Settings that are not given are those in the nodes'\n" +
+    "configuration; `balsa config set --log NAME` changes them later.",
+  positionals: {
+    name,
+    setting: {
+      many: true,
+      complete: () => [...SETTING_NAMES.keys()],
+      describe: "key=value, as for `balsa config set`",
+    },
+  },
+  flags: {
+    "if-not-exists": { type: "boolean", describe: "Leave a log that has the name as it is" },
+    ...clusterFlags,
+  },
+  examples: [
+    ["log create orders", "then: balsa append --log orders hello"],
+    ["log create prices cleanup.policy=compact", "for `balsa kv --log prices`"],
+  ],
+  async run(args) {
+    const settings = Object.fromEntries(args.setting.map(assignment)) as Partial<LogSettings>;
+    const { ifNotExists } = args;
+    const log = await withClient(args, ({ logs }) => logs.create(args.name, settings, { ifNotExists }));
+    const text = ifNotExists ? `the log ${log.name} is there` : `created the log ${log.name}`;
+    await printObject(args.writeOut, { name: log.name, id: log.id ?? null }, text);
+  },
+});
+
+const COLUMNS: readonly Column<LogInfo>[] = [
+  { header: "LOG", value: (log) => log.name },
+  { header: "LEADER", value: ({ leader }) => leader ?? "-" },
+  { header: "TERM", align: "right", value: ({ term }) => term },
+  { header: "LOG START", align: "right", value: ({ logStartOffset }) => logStartOffset },
+  { header: "END", align: "right", value: ({ highWatermark }) => highWatermark },
+  { header: "BYTES", align: "right", value: ({ bytes }) => bytes },
+];
+
+export const list = defineCommand({
+  details: "One node answers, also without a majority. The bytes are those on its disk.",
+  flags: clusterFlags,
+  examples: [
+    ["log list", "one table"],
+    ["log list --json", "with their ids, for scripts"],
+  ],
+  async run(args) {
+    const { hidden, logs } = await askLogs(args);
+    const { logInfo } = await import("../../client/logs.ts");
+    await printRows(args.writeOut, logs.map(logInfo), COLUMNS);
+    if (hidden > 0) say(`balsa: ${counted(hidden, "log")} not shown: you have no right there`);
+  },
+});
+
+export const describe = defineCommand({
+  positionals: { name },
+  flags: clusterFlags,
+  examples: [["log describe orders", "id, leader, offsets, size and settings"]],
+  async run(args) {
+    const { log, values } = await withClient(args, async (client) => {
+      const found = await client.logs.describe(args.name);
+      const { admin } = client.log(args.name, { id: found.id ?? undefined });
+      return { log: found, values: await admin.settings() };
+    });
+    const settings = [...SETTING_NAMES].map(([key, one]) => [key, valueText(one, values[one])]);
+    const rows = [
+      ["log", log.name],
+      ["id", log.id ?? "-"],
+      ["leader", log.leader === null ? "none" : `${log.leader} in term ${log.term}`],
+      ["log start", log.logStartOffset],
+      ["end", log.highWatermark],
+      ["bytes", grouped(log.bytes)],
+      ...settings,
+    ];
+    const width = Math.max(...[...SETTING_NAMES.keys()].map((key) => key.length));
+    const text = rows.map(([key, value]) => `${String(key).padEnd(width)}  ${value}`).join("\n");
+    await printObject(args.writeOut, { ...log, settings: Object.fromEntries(settings) }, text);
+  },
+});
+
+export const remove = defineCommand({
+  details:
+    "Its groups and named producers go with it. Programs that use it get LOG_NOT_FOUND, also\n" +
+    "if the name is used again. The default log cannot be deleted.",
+  positionals: { name },
+  flags: {
+    yes: { alias: "y", type: "boolean", describe: "Do not ask" },
+    ...clusterFlags,
+  },
+  examples: [["log delete orders --yes", "without a question"]],
+  async run(args) {
+    await withClient(args, async ({ logs }) => {
+      const { highWatermark, id, logStartOffset } = await logs.describe(args.name);
+      const offsets = counted(highWatermark - logStartOffset, "offset");
+      if (!args.yes && args.name !== DEFAULT_LOG_NAME)
+        await confirm(
+          `delete the log ${args.name} with ${offsets} on every node, for good?`,
+          "nothing was deleted",
+          "--yes deletes it without a question",
+        );
+      await logs.delete(args.name, { id: id ?? undefined });
+      await printObject(args.writeOut, { name: args.name, id }, `deleted the log ${args.name}`);
+    });
+  },
+});

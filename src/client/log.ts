@@ -1,0 +1,115 @@
+import { LogError } from "../common/errors.ts";
+import { type Admin, createAdmin } from "./admin.ts";
+import type { ProducerOptions } from "./append-buffer.ts";
+import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
+import type { LeaderInfo } from "./endpoints.ts";
+import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
+import { LogProducer, type Producer } from "./producer.ts";
+import type { TailOptions } from "./read-options.ts";
+import { type Tail, TailIterator } from "./tail.ts";
+import { KeyValueView, type View, type ViewOptions } from "./view.ts";
+
+export interface LogOffsets {
+  /** First offset that may be read. */
+  readonly logStartOffset: number;
+  /** Offset after the last committed record. */
+  readonly highWatermark: number;
+}
+
+/**
+ * One log of the cluster. Once it is deleted, everything fails with `LOG_NOT_FOUND`, also if
+ * another log gets its name.
+ */
+export interface Log {
+  readonly name: string;
+  /**
+   * No other log ever has it: a program that stores offsets stores it with them. Undefined for the
+   * default log, and until the first call has found the log.
+   */
+  readonly id: string | undefined;
+  producer<V = string | Uint8Array>(options?: ProducerOptions<V>): Producer<V>;
+  tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
+  /** The log as a map, where it is compacted by key. */
+  view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
+  /** Reads for a group, whose position is in the log. */
+  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V>;
+  /** Where the log begins and ends, as a majority confirms it. */
+  offsets(options?: CallOptions): Promise<LogOffsets>;
+  readonly admin: Admin;
+  /** Calls `listener` whenever a producer finds another leader or a newer term. */
+  on(event: "leader", listener: (leader: LeaderInfo) => void): Log;
+}
+
+/** The producers and groups of a client, in all its logs. */
+export class OpenWriters {
+  readonly all = new Set<{ close(): Promise<void> }>();
+  isClosed = false;
+
+  async close(): Promise<void> {
+    this.isClosed = true;
+    await Promise.all([...this.all].map((one) => one.close()));
+  }
+}
+
+export class LogHandle implements Log {
+  readonly admin: Admin;
+  readonly #context: ClientContext;
+  readonly #writers: OpenWriters;
+
+  constructor(context: ClientContext, writers: OpenWriters) {
+    this.#context = context;
+    this.#writers = writers;
+    this.admin = createAdmin(context);
+  }
+
+  get name(): string {
+    return this.#context.binding.name;
+  }
+
+  get id(): string | undefined {
+    return this.#context.binding.id;
+  }
+
+  producer<V = string | Uint8Array>(options: ProducerOptions<V> = {}): Producer<V> {
+    this.#checkOpen();
+    const { all } = this.#writers;
+    const producer = new LogProducer<V>(this.#context, options, () => void all.delete(producer));
+    all.add(producer);
+    return producer;
+  }
+
+  group<V = Uint8Array>(name: string, options: GroupOptions<V> = {}): GroupConsumer<V> {
+    this.#checkOpen();
+    const { all } = this.#writers;
+    const group = new LogGroup<V>(this.#context, name, options, () => all.delete(group));
+    all.add(group);
+    return group;
+  }
+
+  tail<V = Uint8Array>(options: TailOptions<V> = {}): Tail<V> {
+    this.#checkOpen();
+    return new TailIterator<V>(this.#context, options);
+  }
+
+  view<V = Uint8Array>(options: ViewOptions<V> = {}): View<V> {
+    this.#checkOpen();
+    return new KeyValueView<V>(this.#context, options, (codec) => this.producer({ codec }));
+  }
+
+  async offsets(options: CallOptions = {}): Promise<LogOffsets> {
+    this.#checkOpen();
+    const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+    const answer = await callCluster(this.#context, "read", "Offsets", request, options);
+    sawEnd(this.#context, answer.highWatermark);
+    return { logStartOffset: answer.logStartOffset, highWatermark: answer.highWatermark };
+  }
+
+  on(_event: "leader", listener: (leader: LeaderInfo) => void): this {
+    this.#context.view.onLeader(listener);
+    return this;
+  }
+
+  #checkOpen(): void {
+    if (this.#writers.isClosed) throw new LogError("CLOSED", "the client is closed");
+  }
+}

@@ -1,0 +1,115 @@
+import { LogError } from "../common/errors.ts";
+import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { randomHex } from "../common/ports.ts";
+import type { WireListedLog } from "../wire/log-messages.ts";
+import { type LogSettings, toWireChanges } from "./admin.ts";
+import { callCluster, type CallOptions, type ClientContext, logIdOf } from "./calls.ts";
+import type { Log } from "./log.ts";
+
+export interface LogOptions {
+  /** The `id` of an earlier handle. If the name has another one by now: `LOG_NOT_FOUND`. */
+  readonly id?: string | undefined;
+}
+
+export interface CreateLogOptions extends CallOptions {
+  /** Take the log that has the name already, with the settings that it has. */
+  readonly ifNotExists?: boolean | undefined;
+}
+
+/** A log, as the node that was asked knows it. */
+export interface LogInfo {
+  readonly name: string;
+  /** `null`: the default log. */
+  readonly id: string | null;
+  /** `null`: none is known. */
+  readonly leader: string | null;
+  readonly term: number;
+  readonly logStartOffset: number;
+  readonly highWatermark: number;
+  /** Size of its segments on one node. */
+  readonly bytes: number;
+}
+
+/** The logs of a cluster. */
+export interface Logs {
+  /**
+   * Resolves when the new log takes appends. Settings that are not given are those in the nodes'
+   * configuration.
+   * @throws LogError LOG_EXISTS; INVALID_ARGUMENT for a name, a setting, or one log too many
+   */
+  create(name: string, settings?: Partial<LogSettings>, options?: CreateLogOptions): Promise<Log>;
+  /** The default log, and those to which the caller has a right, oldest first. */
+  list(options?: CallOptions): Promise<readonly LogInfo[]>;
+  /** @throws LogError LOG_NOT_FOUND */
+  describe(name: string, options?: CallOptions): Promise<LogInfo>;
+  /** Deletes a log with its records, groups and producers. @throws LogError LOG_NOT_FOUND */
+  delete(name: string, options?: LogOptions & CallOptions): Promise<void>;
+}
+
+const TOKEN_BYTES = 8;
+
+/** @param cluster the context of the default log, whose leader creates and deletes logs */
+export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext) => Log): Logs {
+  const list = async (options?: CallOptions): Promise<readonly LogInfo[]> => {
+    const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+    return (await callCluster(cluster, "read", "ListLogs", request, options)).logs.map(logInfo);
+  };
+  return {
+    async create(name, settings = {}, options = {}) {
+      const log = cluster.forLog(name);
+      const { changes, unlimited } = toWireChanges(checkedSettings(settings));
+      const token = randomHex(cluster.random, TOKEN_BYTES);
+      const request = { name, settings: changes, unlimited, token };
+      try {
+        const { id } = await callCluster(cluster, "change", "CreateLog", request, options);
+        log.binding.resolved(id);
+      } catch (thrown) {
+        const { code, hint, message } = LogError.from(thrown);
+        if (code !== "LOG_EXISTS") throw thrown;
+        // The node would have recognised the token of an earlier attempt.
+        if (options.ifNotExists !== true) throw new LogError(code, message, { hint });
+        await logIdOf(log, options);
+      }
+      return handleOf(log);
+    },
+    list,
+    async describe(name, options) {
+      const id = await logIdOf(cluster.forLog(name), options);
+      const found = (await list(options)).find((log) => (log.id ?? "") === id);
+      if (found !== undefined) return found;
+      throw new LogError("LOG_NOT_FOUND", `the log "${name}" was deleted`);
+    },
+    async delete(name, options = {}) {
+      if (checkLogName(name) === DEFAULT_LOG_NAME)
+        throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted", {
+          hint: "`balsa segments trim --log default` removes its records",
+        });
+      const id = await logIdOf(cluster.forLog(name, options.id), options);
+      await callCluster(cluster, "change", "DeleteLog", { id }, options).catch((thrown) => {
+        // It existed when this call began: an earlier attempt has deleted it, or somebody else.
+        if (LogError.from(thrown).code !== "LOG_NOT_FOUND") throw thrown;
+      });
+    },
+  };
+}
+
+function checkedSettings(settings: Partial<LogSettings>): Partial<LogSettings> {
+  if (typeof settings === "object" && settings !== null && !("ifNotExists" in settings))
+    return settings;
+  throw new LogError("INVALID_ARGUMENT", "the second argument holds the settings of the log", {
+    hint: 'as in create("map", { cleanupPolicy: "compact" }, { ifNotExists: true })',
+  });
+}
+
+export function logInfo({ bytes, id, name, status }: WireListedLog): LogInfo {
+  const { highWatermark = 0, leaderId = "", logStartOffset = 0, term = 0 } = status ?? {};
+  return {
+    name,
+    id: id || null,
+    leader: leaderId || null,
+    term,
+    logStartOffset,
+    highWatermark,
+    bytes,
+  };
+}

@@ -1,0 +1,179 @@
+import { LogError } from "../common/errors.ts";
+import {
+  checkLogName,
+  DEFAULT_LOG_NAME,
+  isLogId,
+  type LogId,
+  type NamedLog,
+} from "../common/log-id.ts";
+import { nearest } from "../runtime/config/quantity.ts";
+import { ALL_RIGHTS, grants, type RightKind } from "../runtime/config/rights.ts";
+import type { CatalogueConsistency, NodeApi, NodeLogApi } from "../runtime/node-api.ts";
+import type {
+  CreateLogRequest,
+  CreateLogResponse,
+  DeleteLogRequest,
+} from "../wire/admin-messages.ts";
+import type {
+  ListLogsRequest,
+  ListLogsResponse,
+  ResolveLogRequest,
+  ResolveLogResponse,
+  WireListedLog,
+} from "../wire/log-messages.ts";
+import { requestedChanges } from "./admin.ts";
+import type { ServiceContext } from "./context.ts";
+import { readConsistency } from "./read.ts";
+import { ownStatus } from "./status.ts";
+
+/** The header in which the guard of a port tells these handlers the rights of their caller. */
+export const RIGHTS_KEY = "balsa-rights";
+
+/** What these handlers know of a call. Without rights, the caller has all. */
+interface Caller {
+  readonly rights?: readonly string[] | undefined;
+}
+
+/** @param log absent: the caller must not learn the name */
+export function denied(need: RightKind | "any", log: string | undefined): LogError {
+  const which = log === undefined ? "this log" : `the log "${log}"`;
+  const right = need === "any" ? "a right" : `the right ${need}`;
+  return new LogError("PERMISSION_DENIED", `this call needs ${right} to ${which}`, {
+    hint: `the nodes' access file gives it, as in ${need === "any" ? "read" : need}:${log ?? "NAME"}`,
+  });
+}
+
+function may({ rights = ALL_RIGHTS }: Caller, need: RightKind | "any", log: string): boolean {
+  return grants(rights, need, log);
+}
+
+/**
+ * The id of the log with this name; absent for the default log. A caller without a right to it
+ * does not learn whether it exists.
+ */
+export async function idOfLog(
+  { catalogue }: NodeApi,
+  name: string,
+  consistency: CatalogueConsistency,
+  caller: Caller,
+): Promise<LogId | undefined> {
+  if (checkLogName(name) === DEFAULT_LOG_NAME) return undefined;
+  if (!may(caller, "any", name)) throw denied("any", name);
+  const logs = await catalogue.list(consistency);
+  const found = logs.find((log) => log.name === name);
+  if (found !== undefined) return found.id;
+  const known = logs.map((log) => log.name).filter((other) => may(caller, "any", other));
+  const guess = nearest(name, [DEFAULT_LOG_NAME, ...known]);
+  const meant = guess === undefined ? "" : `did you mean ${guess}? `;
+  throw new LogError("LOG_NOT_FOUND", `there is no log "${name}"`, {
+    hint: `${meant}\`balsa log list\` shows the logs, \`balsa log create ${name}\` creates it`,
+  });
+}
+
+/** `ResolveLog`. */
+export async function resolveLog(
+  { host }: ServiceContext,
+  { consistency, name }: ResolveLogRequest,
+  _signal: AbortSignal,
+  caller: Caller,
+): Promise<ResolveLogResponse> {
+  return { id: (await idOfLog(host, name, readConsistency(consistency), caller)) ?? "" };
+}
+
+/** `ListLogs`. Everybody sees the default log, as everybody gets its status. */
+export async function listLogs(
+  context: ServiceContext,
+  { consistency }: ListLogsRequest,
+  _signal: AbortSignal,
+  caller: Caller,
+): Promise<ListLogsResponse> {
+  const all = await context.host.catalogue.list(readConsistency(consistency));
+  const shown = all.filter(({ name }) => may(caller, "any", name));
+  const logs = [{ id: "", name: DEFAULT_LOG_NAME }, ...shown].map((log) => listed(context, log));
+  return { logs, hidden: all.length - shown.length };
+}
+
+function listed(context: ServiceContext, { id, name }: NamedLog): WireListedLog {
+  const node = openHere(context.host, id);
+  if (node === undefined) return { id, name, status: null, bytes: 0 };
+  const status = node.status();
+  const sizes = status.segments.map(({ bytes, storedBytes = bytes }) => storedBytes);
+  const bytes = sizes.reduce((sum, size) => sum + size, 0);
+  return { id, name, status: ownStatus({ ...context, node }, status, []), bytes };
+}
+
+function openHere(host: NodeApi, id: string): NodeLogApi | undefined {
+  return host.logs().find(({ named }) => (named?.id ?? "") === id);
+}
+
+/** `CreateLog`. */
+export async function createLog(
+  context: ServiceContext,
+  request: CreateLogRequest,
+  signal: AbortSignal,
+  caller: Caller,
+): Promise<CreateLogResponse> {
+  const { name, token } = request;
+  if (!may(caller, "admin", checkLogName(name))) throw denied("admin", name);
+  if (!/^([0-9a-f]{16})?$/.test(token))
+    throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits in lower case");
+  const { id } = await createOnce(context.host, request);
+  await untilLed(context, { id, name }, signal);
+  return { id };
+}
+
+/** The token becomes the random part of the id, by which a repeated request finds its log. */
+async function createOnce(
+  { catalogue }: NodeApi,
+  { name, settings: changes, token, unlimited }: CreateLogRequest,
+): Promise<NamedLog> {
+  const settings = requestedChanges({ changes, unlimited });
+  try {
+    return await catalogue.create(name, settings, token || undefined);
+  } catch (thrown) {
+    if (LogError.from(thrown).code !== "LOG_EXISTS") throw thrown;
+    const logs = await catalogue.list("local");
+    const own = logs.find((log) => log.name === name && log.id.endsWith(`-${token}`));
+    if (own === undefined) throw thrown;
+    return own;
+  }
+}
+
+const POLL_MS = 10;
+
+/** Waits until the new log takes appends, as far as this node knows. */
+async function untilLed(
+  { host, scheduler }: ServiceContext,
+  { id, name }: NamedLog,
+  signal: AbortSignal,
+): Promise<void> {
+  while (openHere(host, id)?.healthy !== true) {
+    if (signal.aborted) {
+      const { code, message } = LogError.from(signal.reason);
+      throw new LogError(code, message, { outcome: "unknown" });
+    }
+    if (!(await host.catalogue.list("local")).some((log) => log.id === id))
+      throw new LogError("LOG_NOT_FOUND", `the log "${name}" was created, and is deleted already`);
+    await new Promise<void>((resolve) => scheduler.after(POLL_MS, resolve));
+  }
+}
+
+/** `DeleteLog`. */
+export async function deleteLog(
+  { host }: ServiceContext,
+  { id }: DeleteLogRequest,
+  _signal: AbortSignal,
+  caller: Caller,
+): Promise<object> {
+  if (id === "") throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted");
+  if (!isLogId(id))
+    throw new LogError("INVALID_ARGUMENT", "this is not the id of a log", {
+      hint: "ResolveLog gives the id for a name",
+    });
+  const found = (await host.catalogue.list("linearizable")).find((log) => log.id === id);
+  if (found === undefined) throw new LogError("LOG_NOT_FOUND", `there is no log ${id}`);
+  if (!may(caller, "admin", found.name))
+    throw denied("admin", may(caller, "any", found.name) ? found.name : undefined);
+  await host.catalogue.delete(id);
+  return {};
+}

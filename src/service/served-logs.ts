@@ -1,0 +1,94 @@
+import { LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
+import type { Cancel } from "../common/ports.ts";
+import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import type { NodeLogApi } from "../runtime/node-api.ts";
+import {
+  LEADERLESS_PATIENCE_MS,
+  OpenCalls,
+  type ServiceContext,
+  ServiceMetrics,
+  shuttingDown,
+} from "./context.ts";
+
+type Shared = Omit<ServiceContext, "node" | "calls" | "metrics">;
+
+interface Served {
+  readonly context: ServiceContext;
+  readonly end: (reason: LogError) => void;
+}
+
+/** The context of each log of a node, from its first call until it is deleted. */
+export class ServedLogs {
+  /** That of the default log. */
+  readonly first: ServiceContext;
+  readonly #shared: Shared;
+  readonly #served = new Map<NodeLogApi, Served>();
+  #isClosed = false;
+
+  constructor(shared: Shared, metrics: NodeMetrics) {
+    this.#shared = shared;
+    this.first = this.#serve(shared.host, metrics);
+  }
+
+  /** @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here */
+  of(logId: LogId | undefined): ServiceContext {
+    if (logId === undefined) return this.first;
+    if (this.#isClosed) throw shuttingDown();
+    const node = this.#shared.host.of(logId);
+    node.deleted.throwIfAborted();
+    return this.#served.get(node)?.context ?? this.#serve(node, node.registry);
+  }
+
+  /** Ends open calls with `CLOSED`, and every later one at once. */
+  close(): void {
+    this.#isClosed = true;
+    for (const { end } of this.#served.values()) end(shuttingDown());
+  }
+
+  #serve(node: NodeLogApi, registry: NodeMetrics): ServiceContext {
+    const calls = new OpenCalls();
+    const context = { ...this.#shared, node, calls, metrics: new ServiceMetrics(registry, calls) };
+    const endWatch = watchLeader(context);
+    const end = (reason: LogError): void => {
+      this.#served.delete(node);
+      endWatch();
+      calls.close(reason);
+    };
+    node.deleted.addEventListener("abort", () => end(LogError.from(node.deleted.reason)));
+    this.#served.set(node, { context, end });
+    return context;
+  }
+}
+
+/**
+ * Ends calls that need a leader when this node has known none for longer than an election takes. A
+ * tail on a node that is cut off would not get the records that the other nodes commit.
+ * @returns how to stop
+ */
+function watchLeader({ node, scheduler, calls }: ServiceContext): () => void {
+  let cancel: Cancel | undefined;
+  const check = (): void => {
+    if (node.healthy) {
+      cancel?.();
+      cancel = undefined;
+      return;
+    }
+    cancel ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
+      cancel = undefined;
+      calls.leaderLost(
+        new LogError("NO_QUORUM", `${node.nodeId} has no contact with a leader`, {
+          hint: "tail from another node, or with consistency local",
+        }),
+      );
+      // Later tails get the same time.
+      check();
+    });
+  };
+  const unsubscribe = node.onChange(check);
+  check();
+  return () => {
+    unsubscribe();
+    cancel?.();
+  };
+}

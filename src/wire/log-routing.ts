@@ -1,0 +1,57 @@
+// How a call names its log. An older node ignores fields and metadata that it does not know, and
+// would serve its only log. So the calls for a named log go to twins of the two services, which
+// such a node refuses.
+import { LogError } from "../common/errors.ts";
+import { isLogId, type LogId } from "../common/log-id.ts";
+import type { CallName } from "./call-port.ts";
+
+/** Metadata of the calls of the twins. */
+export const LOG_ID_KEY = "balsa-log-id";
+
+const TWINS: ReadonlyMap<string, string> = new Map([
+  ["balsa.log.v1.Log", "balsa.log.v1.NamedLog"],
+  ["balsa.admin.v1.Admin", "balsa.admin.v1.NamedLogAdmin"],
+]);
+
+const CLUSTER_CALLS: ReadonlySet<string> = new Set<CallName>([
+  "ResolveLog",
+  "ListLogs",
+  "CreateLog",
+  "DeleteLog",
+  "Upgrade",
+  "ChangeMember",
+  "Diagnostics",
+]);
+
+/** False for calls that concern the whole cluster, or the node. */
+export function concernsLog(name: string): boolean {
+  return !CLUSTER_CALLS.has(name);
+}
+
+/** The path of the same call for a named log; absent if it concerns no log. */
+export function namedPath(path: string): string | undefined {
+  const [, service = "", name = ""] = path.split("/");
+  const twin = TWINS.get(service);
+  return twin !== undefined && concernsLog(name) ? `/${twin}/${name}` : undefined;
+}
+
+/** The id in the metadata of a call to a twin, or why there is none. */
+export function logIdIn(metadata: unknown): LogId | LogError {
+  if (isLogId(metadata)) return metadata;
+  const fault = metadata === undefined ? "is missing" : "is not the id of a log";
+  return new LogError("INVALID_ARGUMENT", `the metadata ${LOG_ID_KEY} ${fault}`, {
+    hint: "ResolveLog gives the id for a name; the default log has none, and is served by Log",
+  });
+}
+
+/** The error of a node that does not know a call, if that call needs named logs. */
+export function knowsOneLog(unknownMethod: string): LogError | undefined {
+  if (!/\.NamedLog(Admin)?\/|\/(Resolve|Create|Delete)Log\b|\/ListLogs\b/.test(unknownMethod))
+    return undefined;
+  return new LogError("INVALID_ARGUMENT", ONE_LOG, {
+    hint: "upgrade every node, then run `balsa upgrade`",
+  });
+}
+
+/** In the message of that error. */
+export const ONE_LOG = "the node is of an earlier version, which has only the default log";

@@ -137,7 +137,11 @@ export async function withClient<T>(
  * The error that names the reason. The client reports the last address that it tried, which may be
  * that of a node that is down; if the other nodes know no leader, that is the reason.
  */
-async function explained(thrown: unknown, endpoints: readonly string[], logId: LogId | undefined): Promise<unknown> {
+async function explained(
+  thrown: unknown,
+  endpoints: readonly string[],
+  logId: LogId | undefined,
+): Promise<unknown> {
   if (!(thrown instanceof LogError) || thrown.outcome === "unknown") return thrown;
   if (thrown.code !== "UNAVAILABLE" && thrown.code !== "TIMEOUT") return thrown;
   try {
@@ -163,12 +167,20 @@ type Nodes = readonly WireNodeStatus[];
  * The status of all nodes, without their segments.
  * @throws LogError of the last endpoint when none answers
  */
-export async function askStatus(endpoints: readonly string[], timeoutMs: number, logId?: LogId): Promise<Nodes> {
+export async function askStatus(
+  endpoints: readonly string[],
+  timeoutMs: number,
+  logId?: LogId,
+): Promise<Nodes> {
   return (await askAll(endpoints, timeoutMs, { cluster: true, brief: true }, logId)).nodes;
 }
 
 /** As {@link askStatus}, with all segments: its cost grows with the log. */
-export function askFullStatus(endpoints: readonly string[], timeoutMs: number, logId?: LogId): Promise<Nodes> {
+export function askFullStatus(
+  endpoints: readonly string[],
+  timeoutMs: number,
+  logId?: LogId,
+): Promise<Nodes> {
   let asked = endpoints;
   return statusWithSegments(async (request) => {
     const answer = await askAll(asked, timeoutMs, request, logId);

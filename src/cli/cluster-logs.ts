@@ -4,7 +4,12 @@ import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
 import type { Access } from "../wire/identity.ts";
 import type { ListLogsResponse, WireConsistency } from "../wire/log-messages.ts";
 import type { Method } from "../wire/method.ts";
-import { clusterAccess, type ClusterArguments, clusterFlags, withClient } from "./cluster-client.ts";
+import {
+  clusterAccess,
+  type ClusterArguments,
+  clusterFlags,
+  withClient,
+} from "./cluster-client.ts";
 import type { Flags } from "./command.ts";
 import { resolveEndpoints } from "./endpoints.ts";
 import { chosenLog, type LogArguments, logFlag } from "./log-flag.ts";
@@ -61,7 +66,10 @@ export async function logAccess(args: LogCommandArguments): Promise<Access> {
 }
 
 /** The logs as one node has them, the default log first. `local`: it asks no majority. */
-export async function askLogs(args: ClusterArguments, consistency?: "local"): Promise<ListLogsResponse> {
+export async function askLogs(
+  args: ClusterArguments,
+  consistency?: "local",
+): Promise<ListLogsResponse> {
   const { logService } = await import("../wire/protos.ts");
   const { ONE_LOG } = await import("../wire/log-routing.ts");
   try {

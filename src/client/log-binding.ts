@@ -77,7 +77,9 @@ export class LogBinding {
   #naming(error: LogError): LogError {
     const message = namingLog(error.message, this.name);
     const hint = error.hint && namingLog(error.hint, this.name);
-    return message === error.message && hint === error.hint ? error : changed(error, message, { hint });
+    return message === error.message && hint === error.hint
+      ? error
+      : changed(error, message, { hint });
   }
 
   async #resolve(address: string, signal: AbortSignal, isLocal: boolean): Promise<void> {

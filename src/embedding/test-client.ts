@@ -11,10 +11,13 @@ const CLOSING: ReadonlySet<PropertyKey> = new Set(["close", "return", Symbol.asy
 export function withTime<T extends object>(time: TestTime, path: string, object: T): T {
   const follow = (value: unknown, what: string): unknown => {
     if (value === object) return proxy;
-    if (value instanceof Promise) return time.wait(what, value);
+    if (value instanceof Promise) return time.wait(what, followHandle(value, what));
     const isData = typeof value !== "object" || value === null || Array.isArray(value);
     return isData ? value : withTime(time, what, value);
   };
+  // Only `create` resolves with an object whose calls wait.
+  const followHandle = (promise: Promise<unknown>, what: string): Promise<unknown> =>
+    what.endsWith(".logs.create()") ? promise.then((log) => follow(log, what)) : promise;
   const proxy: T = new Proxy(object, {
     get(_, key) {
       const value: unknown = Reflect.get(object, key);

@@ -1,5 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Cancel, Random } from "../common/ports.ts";
 import type { LogSettings } from "../client/admin.ts";
 import type { Client, ClientSettings } from "../client/log-client.ts";
@@ -56,7 +57,12 @@ export interface TestNode<Machine extends StateMachine> extends StateNode<Result
 
 type ResultOf<Machine extends StateMachine> = Awaited<ReturnType<Machine["apply"]>>;
 
-export interface TestReadOptions extends StateCallOptions {
+export interface TestLogOptions extends StateCallOptions {
+  /** Name of a log that a client has created. Default: the default log. */
+  readonly log?: string | undefined;
+}
+
+export interface TestReadOptions extends TestLogOptions {
   /** Default: the start of the log. */
   readonly from?: number | undefined;
   /** The node that is asked; default: any that answers. */
@@ -132,7 +138,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   readonly #programs: Program[] = [];
   /** Nodes that have not started since their disk was empty. */
   readonly #empty: Set<SimHost>;
-  #producer: Producer | undefined;
+  /** For `append`, with a producer for each log by its name. */
+  #client: Client | undefined;
+  readonly #producers = new Map<string, Producer>();
   #stopFaults: Cancel | undefined;
 
   constructor(nodes: number, options: TestClusterOptions<Machine>) {
@@ -226,14 +234,23 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
-  async append(input: AppendInput, options?: StateCallOptions): Promise<AppendAck> {
-    const { offset, term } = await (this.#producer as Producer).append(input, options);
-    return { offset, term };
+  async append(input: AppendInput, options?: TestLogOptions): Promise<AppendAck> {
+    const { log = DEFAULT_LOG_NAME, ...call } = options ?? {};
+    const producer = this.#producerOf(log);
+    try {
+      const { offset, term } = await producer.append(input, call);
+      return { offset, term };
+    } catch (thrown) {
+      // The next append looks the name up again.
+      if (LogError.from(thrown).code === "LOG_NOT_FOUND") this.#producers.delete(log);
+      throw thrown;
+    }
   }
 
   /** The committed records, with their values as text. */
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
-    const { node, timeoutMs } = options;
+    const { log = DEFAULT_LOG_NAME, node, timeoutMs } = options;
+    checkLogName(log);
     const hosts = node === undefined ? this.#simulation.hosts : [this.#host(node)];
     return this.#time.wait(
       "cluster.read()",
@@ -244,13 +261,21 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /** The node that leads, confirmed by a majority. Waits for it. */
-  leader({ timeoutMs }: StateCallOptions = {}): Promise<string> {
+  leader({ log = DEFAULT_LOG_NAME, timeoutMs }: TestLogOptions = {}): Promise<string> {
     const { hosts } = this.#simulation;
+    checkLogName(log);
+    const leads = (host: SimHost): boolean => {
+      if (log === DEFAULT_LOG_NAME) return isLeader(host);
+      const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
+      return logs.find(({ named }) => named?.name === log)?.status().raft?.role === "leader";
+    };
     return this.#time.wait(
       "cluster.leader()",
       this.#askAny(hosts, timeoutMs, async (host) => {
-        if (isLeader(host)) await this.#at(host, (client) => client.offsets(ONE_ATTEMPT));
-        if (isLeader(host)) return host.nodeId;
+        // Any node finds out that there is no such log.
+        if (leads(host) || log !== DEFAULT_LOG_NAME)
+          await this.#at(host, (client) => client.log(log).offsets(ONE_ATTEMPT));
+        if (leads(host)) return host.nodeId;
         throw new LogError("NOT_LEADER", `${host.nodeId} does not lead`);
       }),
     );
@@ -326,7 +351,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#simulation.start(host);
     await this.#started(host);
     // A client stays with the cluster that it has met.
-    if (isNewCluster) await this.#openProducer();
+    if (isNewCluster) await this.#openClient();
   }
 
   /**
@@ -367,11 +392,18 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return this.#time.program ?? this.#own;
   }
 
-  async #openProducer(): Promise<void> {
+  async #openClient(): Promise<void> {
     const connected = await this.#time.wait("cluster.append()", connectWhenUp(this.#own));
-    const client = withTime(this.#time, "cluster", connected);
+    this.#client = withTime(this.#time, "cluster", connected);
+    this.#producers.clear();
+  }
+
+  #producerOf(log: string): Producer {
     // With a name, the log recognises a repetition also where it is trimmed or compacted.
-    this.#producer = client.producer({ name: "test-cluster", maxInFlight: 1 });
+    const options = { name: "test-cluster", maxInFlight: 1 };
+    const producer = this.#producers.get(log) ?? (this.#client as Client).log(log).producer(options);
+    this.#producers.set(log, producer);
+    return producer;
   }
 
   #limitTime(): void {
@@ -445,6 +477,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
           return await ask(host);
         } catch (thrown) {
           last = LogError.from(thrown);
+          if (last.code === "LOG_NOT_FOUND") throw last;
         }
       }
       if (this.nowMs >= endMs)
@@ -489,11 +522,11 @@ function checkDuration(name: string, ms: number): void {
 
 async function readAll(
   client: Client,
-  { from, consistency }: TestReadOptions,
+  { from, consistency, log = DEFAULT_LOG_NAME }: TestReadOptions,
 ): Promise<LogRecord<string>[]> {
   const start = from === undefined ? "start" : { offset: from };
   const records: LogRecord<string>[] = [];
-  for await (const record of client.tail({
+  for await (const record of client.log(log).tail({
     from: start,
     to: "end",
     consistency,

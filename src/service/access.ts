@@ -87,7 +87,12 @@ const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
 const BY_NAME: ReadonlySet<string> = new Set(["ResolveLog", "ListLogs", "CreateLog", "DeleteLog"]);
 
 /** Their handlers get the rights of the caller. A group may have another log as its source. */
-const ASK_FOR_RIGHTS: ReadonlySet<string> = new Set([...BY_NAME, "JoinGroup", "SeekGroup", "Names"]);
+const ASK_FOR_RIGHTS: ReadonlySet<string> = new Set([
+  ...BY_NAME,
+  "JoinGroup",
+  "SeekGroup",
+  "Names",
+]);
 
 /** No right to a log is enough for these. */
 const OF_CLUSTER: ReadonlySet<string> = new Set(["Upgrade", "ChangeMember"]);

@@ -177,7 +177,12 @@ export class HttpRecords {
         hint: "records are not for pages of other sites; ask the node by its address",
       });
     const { Append, Tail } = logService();
-    const call = { path: (method === "POST" ? Append : Tail).path, headers, connection, log: checkLogName(log) };
+    const call = {
+      path: (method === "POST" ? Append : Tail).path,
+      headers,
+      connection,
+      log: checkLogName(log),
+    };
     const refusal = access?.refusal(call, log);
     if (refusal !== undefined) throw refusal;
     if (this.#open.size >= maxRequests)
@@ -269,7 +274,11 @@ export class HttpRecords {
     response.end();
   }
 
-  async #offsetOf({ node }: ServiceContext, from: ReadFrom, { logStartOffset, highWatermark }: LogOffsets): Promise<number> {
+  async #offsetOf(
+    { node }: ServiceContext,
+    from: ReadFrom,
+    { logStartOffset, highWatermark }: LogOffsets,
+  ): Promise<number> {
     if (from === "start") return logStartOffset;
     if (from === "end") return highWatermark;
     if ("offset" in from) return from.offset;

@@ -113,30 +113,12 @@ export async function createLog(
   signal: AbortSignal,
   caller: Caller,
 ): Promise<CreateLogResponse> {
-  const { name, token } = request;
+  const { name, settings: changes, token, unlimited } = request;
   if (!may(caller, "admin", checkLogName(name))) throw denied("admin", name);
-  if (!/^([0-9a-f]{16})?$/.test(token))
-    throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits in lower case");
-  const { id } = await createOnce(context.host, request);
+  const settings = requestedChanges({ changes, unlimited });
+  const { id } = await context.host.catalogue.create(name, settings, token || undefined);
   await untilLed(context, { id, name }, signal);
   return { id };
-}
-
-/** The token becomes the random part of the id, by which a repeated request finds its log. */
-async function createOnce(
-  { catalogue }: NodeApi,
-  { name, settings: changes, token, unlimited }: CreateLogRequest,
-): Promise<NamedLog> {
-  const settings = requestedChanges({ changes, unlimited });
-  try {
-    return await catalogue.create(name, settings, token || undefined);
-  } catch (thrown) {
-    if (LogError.from(thrown).code !== "LOG_EXISTS") throw thrown;
-    const logs = await catalogue.list("local");
-    const own = logs.find((log) => log.name === name && log.id.endsWith(`-${token}`));
-    if (own === undefined) throw thrown;
-    return own;
-  }
 }
 
 const POLL_MS = 10;

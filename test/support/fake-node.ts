@@ -42,6 +42,11 @@ type Settle = (result: AppendAck | LogError) => void;
  */
 export class FakeNode implements NodeApi {
   readonly nodeId: NodeId;
+  readonly named = undefined;
+  readonly deleted = new AbortController().signal;
+  /** It has only the default log. */
+  readonly catalogue = { list: async () => [] } as unknown as NodeApi["catalogue"];
+  readonly logs = () => [this];
   readonly maintenance = new FakeMaintenance();
   readonly cursors = new FakeCursors();
   /** What {@link metrics} answers. */

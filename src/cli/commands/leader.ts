@@ -1,6 +1,12 @@
 import type { TraceEvent } from "../../common/trace.ts";
 import { askStatus, leaderOf } from "../cluster-client.ts";
-import { type LogCommandArguments, logAccess, logFlags, logIdOf, withLog } from "../cluster-logs.ts";
+import {
+  type LogCommandArguments,
+  logAccess,
+  logFlags,
+  logIdOf,
+  withLog,
+} from "../cluster-logs.ts";
 import { localNodeNames, resolveEndpoints } from "../endpoints.ts";
 import { requireReachable } from "../reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";

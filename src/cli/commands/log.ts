@@ -38,7 +38,9 @@ export const create = defineCommand({
   async run(args) {
     const settings = Object.fromEntries(args.setting.map(assignment)) as Partial<LogSettings>;
     const { ifNotExists } = args;
-    const log = await withClient(args, ({ logs }) => logs.create(args.name, settings, { ifNotExists }));
+    const log = await withClient(args, ({ logs }) =>
+      logs.create(args.name, settings, { ifNotExists }),
+    );
     const text = ifNotExists ? `the log ${log.name} is there` : `created the log ${log.name}`;
     await printObject(args.writeOut, { name: log.name, id: log.id ?? null }, text);
   },

@@ -191,9 +191,10 @@ export const trim = defineCommand({
       const { logStartOffset: start, highWatermark } = await log.offsets();
       if (beforeOffset > highWatermark)
         throw invalidValue("--before-offset", `${beforeOffset}: the log ends at ${highWatermark}`);
+      const of = log.id === undefined ? "" : ` of ${log.name}`;
       if (beforeOffset > start && !yes)
         await confirm(
-          `delete offsets ${start} to ${beforeOffset - 1} of the log "${log.name}" on every node, for good?`,
+          `delete offsets ${start} to ${beforeOffset - 1}${of} on every node, for good?`,
           "nothing was deleted",
           "--yes deletes them without a question",
         );

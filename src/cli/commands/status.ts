@@ -68,7 +68,9 @@ async function askStatusOfLog(
 async function otherLogs(args: LogCommandArguments, nodes: Nodes): Promise<string> {
   const mayHaveLogs = nodes.some(({ clusterVersion }) => clusterVersion >= SINCE_VERSION.logs);
   if (chosenLog(args) !== undefined || !mayHaveLogs) return "";
-  const { logs = [], hidden = 0 } = await askLogs(args, "local").catch(() => ({}) as Partial<ListLogsResponse>);
+  const { logs = [], hidden = 0 } = await askLogs(args, "local").catch(
+    () => ({}) as Partial<ListLogsResponse>,
+  );
   const more = logs.length + hidden - 1;
   if (more < 1) return "";
   return `This is the default log; \`balsa log list\` shows ${counted(more, "other")}.\n`;

@@ -193,7 +193,7 @@ async function* recordsFrom(
   const isWanted = (record: LogRecord) =>
     (key === undefined || record.key === key) &&
     (keyPrefix === undefined || hasPrefix(record, keyPrefix));
-  for await (const batch of log.batches()) {
+  for await (const batch of records.batches()) {
     const end = until === undefined ? -1 : batch.findIndex(isAfter);
     const before = end === -1 ? batch : batch.slice(0, end);
     const wanted = (key ?? keyPrefix) === undefined ? before : before.filter(isWanted);

@@ -48,7 +48,10 @@ export const wait = defineCommand({
       const leftMs = Math.max(1, deadlineMs - Date.now());
       // Each time: a cluster that starts meanwhile writes its addresses to data/cluster.json.
       const endpoints = resolveEndpoints(args.endpoints);
-      const seen = await look(endpoints, condition, { ...args, timeout: Math.min(leftMs, QUESTION_MS) });
+      const seen = await look(endpoints, condition, {
+        ...args,
+        timeout: Math.min(leftMs, QUESTION_MS),
+      });
       if (typeof seen !== "string") {
         const { leader, term, highWatermark } = seen;
         const end = name.startsWith("offset") ? `, high watermark ${highWatermark}` : "";

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { deletedLog } from "../common/log-errors.ts";
 import { namingLog } from "../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
@@ -46,7 +47,7 @@ export class LogBinding {
 
   /** Notes the id that a node has given for the name. The first one stays. */
   resolved(id: LogId): void {
-    if ((this.#expected ?? id) !== id) throw this.#deleted();
+    if ((this.#expected ?? id) !== id) throw deletedLog(this.name);
     if (this.isResolved) return;
     if (id === "") throw new LogError("UNAVAILABLE", `the node gave no id for "${this.name}"`);
     this.#id = id;
@@ -69,9 +70,8 @@ export class LogBinding {
   failed(address: string, thrown: unknown): LogError {
     const error = LogError.from(thrown);
     if (error.code !== "LOG_NOT_FOUND") return this.#naming(this.#cluster.failed(address, error));
-    if (this.#id === undefined || !error.message.includes(this.#id)) return error;
-    const { hint, message } = this.#deleted();
-    return changed(error, message, { hint });
+    if (error.message !== deletedLog().message) return error;
+    return changed(error, deletedLog(this.name).message, {});
   }
 
   #naming(error: LogError): LogError {
@@ -100,11 +100,5 @@ export class LogBinding {
       if (!isLocal) throw new LogError(code, message, { hint, cause: thrown });
       await ask("CONSISTENCY_LOCAL", RESOLVE_TIMEOUT_MS);
     }
-  }
-
-  #deleted(): LogError {
-    return new LogError("LOG_NOT_FOUND", `the log "${this.name}" was deleted`, {
-      hint: "a new log of this name shares nothing with it: begin again, with a new handle",
-    });
   }
 }

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { deletedLog } from "../common/log-errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { randomHex } from "../common/ports.ts";
 import type { WireListedLog } from "../wire/log-messages.ts";
@@ -77,7 +78,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       const id = await logIdOf(cluster.forLog(name), options);
       const found = (await list(options)).find((log) => (log.id ?? "") === id);
       if (found !== undefined) return found;
-      throw new LogError("LOG_NOT_FOUND", `the log "${name}" was deleted`);
+      throw deletedLog(name);
     },
     async delete(name, options = {}) {
       if (checkLogName(name) === DEFAULT_LOG_NAME)

@@ -401,7 +401,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   #producerOf(log: string): Producer {
     // With a name, the log recognises a repetition also where it is trimmed or compacted.
     const options = { name: "test-cluster", maxInFlight: 1 };
-    const producer = this.#producers.get(log) ?? (this.#client as Client).log(log).producer(options);
+    const producer =
+      this.#producers.get(log) ?? (this.#client as Client).log(log).producer(options);
     this.#producers.set(log, producer);
     return producer;
   }

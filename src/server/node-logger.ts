@@ -81,5 +81,12 @@ function wordsLogger(stream: { readonly fd: number }): NodeLogger {
 }
 
 function fieldsOf({ seq, time, log, logId, term, event, facts }: TraceEvent) {
-  return { seq, atMs: Math.round(time), ...(log !== undefined && { log, logId }), term, event, ...facts };
+  return {
+    seq,
+    atMs: Math.round(time),
+    ...(log !== undefined && { log, logId }),
+    term,
+    event,
+    ...facts,
+  };
 }

@@ -68,7 +68,7 @@ const ADMIN_CALLS: Readonly<Record<keyof AdminService, Need>> = {
 };
 
 /** By path. Health and reflection are not in it: they need any right. */
-export const NEEDS: ReadonlyMap<string, Need> = new Map([
+const PLAIN_NEEDS: ReadonlyMap<string, Need> = new Map([
   ...Object.entries(LOG_CALLS).map(([name, need]) => [`/balsa.log.v1.Log/${name}`, need] as const),
   ...Object.entries(ADMIN_CALLS).map(
     ([name, need]) => [`/balsa.admin.v1.Admin/${name}`, need] as const,
@@ -77,11 +77,13 @@ export const NEEDS: ReadonlyMap<string, Need> = new Map([
 
 /** The same for the calls of named logs. */
 const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
-  [...NEEDS].flatMap(([path, need]) => {
+  [...PLAIN_NEEDS].flatMap(([path, need]) => {
     const twin = namedPath(path);
     return twin === undefined ? [] : [[twin, need] as const];
   }),
 );
+
+export const NEEDS: ReadonlyMap<string, Need> = new Map([...PLAIN_NEEDS, ...NAMED_NEEDS]);
 
 /** These name logs in their messages, so their handlers decide about each name. */
 const BY_NAME: ReadonlySet<string> = new Set(["ResolveLog", "ListLogs", "CreateLog", "DeleteLog"]);
@@ -158,7 +160,7 @@ export class AccessControl implements PortGuard {
     const { rights, fault } = this.#identify(call);
     const named = NAMED_NEEDS.get(call.path);
     if (named !== undefined && rights.length > 0) return this.#refusalForLog(call, rights, named);
-    const need = named ?? NEEDS.get(call.path) ?? "any";
+    const need = NEEDS.get(call.path) ?? "any";
     if (log !== DEFAULT_LOG_NAME && rights.length > 0)
       return grants(rights, need, log) ? undefined : denied(need, log);
     if (suffice(rights, need, nameOf(call))) return undefined;
@@ -177,7 +179,7 @@ export class AccessControl implements PortGuard {
 
   ended(call: GuardedCall, result: string): void {
     const { path, connection } = call;
-    if ((NEEDS.get(path) ?? NAMED_NEEDS.get(path)) !== "admin") return;
+    if (NEEDS.get(path) !== "admin") return;
     const { identity } = this.#identify(call);
     const name = nameOf(call);
     // Nor may a stranger fill the log.

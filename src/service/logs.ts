@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { deletedLog, unknownLog } from "../common/log-errors.ts";
 import {
   checkLogName,
   DEFAULT_LOG_NAME,
@@ -36,10 +37,11 @@ interface Caller {
 
 /** @param log absent: the caller must not learn the name */
 export function denied(need: RightKind | "any", log: string | undefined): LogError {
-  const which = log === undefined ? "this log" : `the log "${log}"`;
+  const which = log === undefined ? "this log" : `the log ${log}`;
   const right = need === "any" ? "a right" : `the right ${need}`;
+  const example = `${need === "any" ? "read" : need}:${log ?? "NAME"}`;
   return new LogError("PERMISSION_DENIED", `this call needs ${right} to ${which}`, {
-    hint: `the nodes' access file gives it, as in ${need === "any" ? "read" : need}:${log ?? "NAME"}`,
+    hint: `the nodes' access file gives it, as in ${example}`,
   });
 }
 
@@ -63,11 +65,7 @@ export async function idOfLog(
   const found = logs.find((log) => log.name === name);
   if (found !== undefined) return found.id;
   const known = logs.map((log) => log.name).filter((other) => may(caller, "any", other));
-  const guess = nearest(name, [DEFAULT_LOG_NAME, ...known]);
-  const meant = guess === undefined ? "" : `did you mean ${guess}? `;
-  throw new LogError("LOG_NOT_FOUND", `there is no log "${name}"`, {
-    hint: `${meant}\`balsa log list\` shows the logs, \`balsa log create ${name}\` creates it`,
-  });
+  throw unknownLog(name, nearest(name, [DEFAULT_LOG_NAME, ...known]));
 }
 
 /** `ResolveLog`. */
@@ -134,8 +132,7 @@ async function untilLed(
       const { code, message } = LogError.from(signal.reason);
       throw new LogError(code, message, { outcome: "unknown" });
     }
-    if (!(await host.catalogue.list("local")).some((log) => log.id === id))
-      throw new LogError("LOG_NOT_FOUND", `the log "${name}" was created, and is deleted already`);
+    if (!(await host.catalogue.list("local")).some((log) => log.id === id)) throw deletedLog(name);
     await new Promise<void>((resolve) => scheduler.after(POLL_MS, resolve));
   }
 }
@@ -153,7 +150,7 @@ export async function deleteLog(
       hint: "ResolveLog gives the id for a name",
     });
   const found = (await host.catalogue.list("linearizable")).find((log) => log.id === id);
-  if (found === undefined) throw new LogError("LOG_NOT_FOUND", `there is no log ${id}`);
+  if (found === undefined) throw deletedLog();
   if (!may(caller, "admin", found.name))
     throw denied("admin", may(caller, "any", found.name) ? found.name : undefined);
   await host.catalogue.delete(id);

@@ -57,20 +57,21 @@ const TRIM = "/balsa.admin.v1.Admin/Trim";
 
 /** The calls of the public files, as a client finds them. */
 const paths = [LOG_PROTO, ADMIN_PROTO].flatMap((file) =>
-  Object.entries(loadProto(file)).flatMap(([name, service]) =>
-    /\.(Log|Admin)$/.test(name) ? Object.values(service).map(({ path }) => path as string) : [],
+  Object.entries(loadProto(file)).flatMap(([, service]) =>
+    "format" in service ? [] : Object.values(service).map(({ path }) => path as string),
   ),
 );
+const namedPaths = paths.filter((path) => path.includes(".NamedLog"));
 
 const EXPECTED: Readonly<Record<string, readonly string[]>> = {
-  any: ["Status", "Members"],
+  any: ["Status", "Members", "ResolveLog", "ListLogs"],
   append: ["Append", "AppendStream", "FindAppends", "OpenName"],
   read: [
     ..."Read Tail Get Offsets Locate Entry Watch Trace JoinGroup Names SeekGroup".split(" "),
     ..."GetSettings Segments Snapshots Diagnostics".split(" "),
   ],
   admin: [
-    ..."ChangeSettings Trim TriggerSnapshot Roll Upgrade".split(" "),
+    ..."ChangeSettings Trim TriggerSnapshot Roll Upgrade CreateLog DeleteLog".split(" "),
     ..."ChangeMember TransferLeadership PreferLeaders ReadFile ForgetName".split(" "),
   ],
 };
@@ -86,27 +87,66 @@ describe("every call", () => {
     expect([...NEEDS.keys()].toSorted()).toEqual(paths.toSorted());
   });
 
-  it.each(paths)("%s is allowed with its right, and with no other", (path) => {
+  it.each(paths.filter((path) => !namedPaths.includes(path)))(
+    "%s is allowed with its right, and with no other",
+    (path) => {
+      const name = path.slice(path.lastIndexOf("/") + 1);
+      const need = Object.keys(EXPECTED).find((right) => EXPECTED[right]?.includes(name));
+      expect(need, "add the call to EXPECTED").toBeDefined();
+      for (const rights of subsets) {
+        const access = accessWith({
+          clients: new Map([["alice", rights]]),
+          tokens: [token("t", rights)],
+        });
+        const allowed = need === "any" ? rights.length > 0 : rights.includes(need as Right);
+        const asked = [callOf(path, { caller: client("alice") }), callOf(path, { bearer: "t" })];
+        for (const call of asked) {
+          const refusal = access.refusal(call);
+          expect(refusal === undefined, `${name} with ${rights.join()}`).toBe(allowed);
+          if (refusal === undefined) continue;
+          expect(refusal.code).toBe("PERMISSION_DENIED");
+          expect(refusal.message).toBe(
+            `this call needs ${need === "any" ? "a right" : `the right ${need}`}`,
+          );
+        }
+      }
+    },
+  );
+});
+
+describe("a right to a named log", () => {
+  const ID = "1-0123456789abcdef";
+  const refusalOf = (path: string, rights: readonly Right[]) => {
+    const access = accessWith({ anonymous: rights });
+    access.node = { of: () => ({ named: { id: ID, name: "shop-orders" } }) as never };
+    return access.refusal({ ...callOf(path, {}), headers: { "balsa-log-id": ID } });
+  };
+
+  it.each(namedPaths)("is needed for %s", (path) => {
     const name = path.slice(path.lastIndexOf("/") + 1);
     const need = Object.keys(EXPECTED).find((right) => EXPECTED[right]?.includes(name));
-    expect(need, "add the call to EXPECTED").toBeDefined();
-    for (const rights of subsets) {
-      const access = accessWith({
-        clients: new Map([["alice", rights]]),
-        tokens: [token("t", rights)],
-      });
-      const allowed = need === "any" ? rights.length > 0 : rights.includes(need as Right);
-      const asked = [callOf(path, { caller: client("alice") }), callOf(path, { bearer: "t" })];
-      for (const call of asked) {
-        const refusal = access.refusal(call);
-        expect(refusal === undefined, `${name} with ${rights.join()}`).toBe(allowed);
-        if (refusal === undefined) continue;
-        expect(refusal.code).toBe("PERMISSION_DENIED");
-        expect(refusal.message).toBe(
-          `this call needs ${need === "any" ? "a right" : `the right ${need}`}`,
-        );
-      }
+    for (const kind of RIGHTS) {
+      const fits = need === "any" || need === kind;
+      const allows = (right: Right) => refusalOf(path, [right]) === undefined;
+      for (const logs of ["shop-orders", "shop-*", "*"])
+        expect(allows(`${kind}:${logs}`)).toBe(fits);
+      for (const logs of ["shop", "shop-orders2", "bills*", "default"])
+        expect(allows(`${kind}:${logs}`)).toBe(false);
+      expect(allows(kind)).toBe(fits && kind === "admin");
     }
+  });
+
+  it("is none to the default log or the cluster", () => {
+    const rights = ["read:shop-*", "admin:shop-*"] as const;
+    for (const path of [READ, TRIM]) expect(refusalOf(path, rights)).toBeDefined();
+    expect(refusalOf("/balsa.admin.v1.Admin/ChangeMember", ["admin:*"])).toBeDefined();
+  });
+
+  it("is needed to learn the name behind an id", () => {
+    const path = "/balsa.log.v1.NamedLog/Append";
+    expect(refusalOf(path, ["read:shop-*"])?.message).toContain("shop-orders");
+    const { message, hint } = refusalOf(path, ["append"]) as LogError;
+    expect(`${message} ${hint}`).not.toContain("shop");
   });
 });
 
@@ -201,7 +241,10 @@ describe("the access file", () => {
     ],
     ["revoked: [1A]\nrevoked: [1B]", "access.yaml:2: the key of line 1 is there twice"],
     [`tokens:\n  ci: { sha256: ${"a".repeat(64)} }`, "access.yaml:2: tokens.rights: is missing"],
-    ["clients:\n  alice: [reed]", "access.yaml:2: clients: a right is one of read, append, admin"],
+    [
+      "clients:\n  alice: [reed]",
+      "access.yaml:2: clients: a right is one of read, append, admin, or for other logs as in read:orders, read:shop-*",
+    ],
     ["clients:\n  alice: read", "access.yaml:2: clients: is no list such as [read, append]"],
     ["clients: {}\ntokenz: {}", 'access.yaml:2: unknown key, did you mean "tokens"?'],
     ["tokens:\n  ci:\n    rights: [read]", "access.yaml:2: tokens.sha256: is missing"],

@@ -17,7 +17,7 @@ import { type LogSettings, settingsProblem } from "../../statemachine/settings.t
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi, CatalogueConsistency } from "../node-api.ts";
 import type { Replica } from "../replica/replica.ts";
-import { deletedLog, unknownLog } from "./log-errors.ts";
+import { deletedLog, unknownLog } from "../../common/log-errors.ts";
 
 /** Reads and changes the catalogue, through the default log. */
 export class CatalogueChanges implements CatalogueApi {

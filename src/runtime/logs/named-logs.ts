@@ -12,7 +12,7 @@ import type { LogFounding, NamedDirectories } from "../../storage/named-director
 import type { LogChannel } from "../../transport/peer-transport.ts";
 import { LocalLog, type LogHost } from "../local-log.ts";
 import { NodeMetrics } from "../metrics/metrics.ts";
-import { deletedLog } from "./log-errors.ts";
+import { deletedLog } from "../../common/log-errors.ts";
 
 /** Each log that opens costs some syncs, behind which the votes of the others would wait. */
 const OPENED_AT_ONCE = 4;

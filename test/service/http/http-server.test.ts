@@ -75,7 +75,7 @@ describe("the HTTP pages", () => {
     const { status, body, headers } = await served.get("/");
     expect({ status, body }).toEqual({
       status: 200,
-      body: "balsa node n1: /, /metrics, /livez, /readyz, /records\n",
+      body: "balsa node n1: /, /metrics, /livez, /readyz, /records, /logs/NAME/records\n",
     });
     expect(headers.get("content-length")).toBe(String(body.length));
     expect(headers.get("cache-control")).toBe("no-store");

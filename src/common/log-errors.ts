@@ -1,4 +1,4 @@
-import { LogError } from "../../common/errors.ts";
+import { LogError } from "./errors.ts";
 
 /** For a caller that has the id of the log. */
 export function deletedLog(name?: string): LogError {
@@ -8,9 +8,10 @@ export function deletedLog(name?: string): LogError {
   });
 }
 
-/** It names no other log: the caller may have no right to know them. */
-export function unknownLog(name: string): LogError {
+/** @param guess a similar name, which the caller has the right to know */
+export function unknownLog(name: string, guess?: string): LogError {
+  const meant = guess === undefined ? "" : `did you mean ${guess}? `;
   return new LogError("LOG_NOT_FOUND", `there is no log ${name}`, {
-    hint: `\`balsa log list\` shows the logs, and \`balsa log create ${name}\` makes this one`,
+    hint: `${meant}\`balsa log list\` shows the logs, \`balsa log create ${name}\` makes one`,
   });
 }

@@ -305,9 +305,7 @@ export interface CreateLogResponse {
 }
 
 export interface DeleteLogRequest {
-  /**
-   * From balsa.log.v1.Log/ResolveLog. A request that is sent again cannot hit a later log of the name.
-   */
+  /** From ResolveLog. A request that is sent again cannot hit a later log of the name. */
   readonly id: string;
 }
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { systemClock } from "../../src/common/system-ports.ts";
 import { type AccessRules, parseAccess } from "../../src/runtime/config/access-file.ts";
-import { type Right, RIGHTS } from "../../src/runtime/config/rights.ts";
+import { type Right, RIGHT_FORMS, RIGHTS } from "../../src/runtime/config/rights.ts";
 import { AccessControl, type AdminAction, hashOfToken, NEEDS } from "../../src/service/access.ts";
 import { startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/calls.ts";
@@ -241,10 +241,7 @@ describe("the access file", () => {
     ],
     ["revoked: [1A]\nrevoked: [1B]", "access.yaml:2: the key of line 1 is there twice"],
     [`tokens:\n  ci: { sha256: ${"a".repeat(64)} }`, "access.yaml:2: tokens.rights: is missing"],
-    [
-      "clients:\n  alice: [reed]",
-      "access.yaml:2: clients: a right is one of read, append, admin, or for other logs as in read:orders, read:shop-*",
-    ],
+    ["clients:\n  alice: [reed]", `access.yaml:2: clients: ${RIGHT_FORMS}`],
     ["clients:\n  alice: read", "access.yaml:2: clients: is no list such as [read, append]"],
     ["clients: {}\ntokenz: {}", 'access.yaml:2: unknown key, did you mean "tokens"?'],
     ["tokens:\n  ci:\n    rights: [read]", "access.yaml:2: tokens.sha256: is missing"],

@@ -95,7 +95,8 @@ export class JsonSnapshotStreams {
     earlier?.stop(new LogError("ABORTED", "a newer transfer takes its place"));
     const send = this.#sender(from, id, "receiver");
     const receiving = new SnapshotReceiving(from, {
-      handler,
+      nodeId: handler.identity().nodeId,
+      handler: () => handler,
       window: TRANSFER_WINDOW,
       write: (response) => send({ say: toJson(response) }),
       end: (refusal) => {

@@ -1,8 +1,11 @@
 import type { NodeId } from "../common/brand.ts";
+import type { LogId } from "../common/log-id.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { isAnswer } from "../raft/messages.ts";
+import type { LogMultiplexer } from "../transport/logs/multiplexer.ts";
 import type { PeerHandler, PeerMessage } from "../transport/peer-transport.ts";
 import type { SimProcess } from "./host.ts";
+import type { SimItem } from "./log-pipe.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** Conditions on every link. The shares are between 0 and 1. */
@@ -29,6 +32,7 @@ const GOOD_CONDITIONS: NetworkConditions = {
 export interface Endpoint {
   readonly nodeId: NodeId;
   readonly handler: PeerHandler;
+  readonly logs: LogMultiplexer<SimItem>;
   readonly process: SimProcess;
   alive: boolean;
 }
@@ -48,17 +52,41 @@ export interface DeliveredMessage {
   readonly delivery: Delivery;
 }
 
-/** The stream of a snapshot. Like the stream of AppendEntries, it breaks when its link does. */
+/**
+ * The stream of a snapshot, or the one that named logs share. Like the stream of AppendEntries, it
+ * breaks when its link does.
+ */
 export interface Pipe {
+  /** The node that opened it. */
   readonly leader: NodeId;
   readonly follower: NodeId;
+  /** Absent: a snapshot of the default log. */
+  readonly carries: "named logs" | { readonly snapshotOf: LogId } | undefined;
   broke(): void;
+}
+
+/** Messages of named logs that travel together. */
+interface Batch {
+  readonly bytes: number;
+  readonly received: () => void;
+  /** Called in the sender when the batch has arrived, or will not. */
+  readonly written: () => void;
 }
 
 /** A message that takes longer outlives most election timeouts. */
 const LATE_MS = 1000;
 /** About the size of a message without its frames. */
-const CALL_BYTES = 200;
+export const CALL_BYTES = 200;
+
+export function bytesOf({ frames }: PeerMessage): number {
+  return frames.reduce((sum, chunk) => sum + chunk.length, CALL_BYTES);
+}
+
+/** Nodes must not share memory. (`slice` of a Buffer would be a view.) */
+export function copyOf(message: PeerMessage): PeerMessage {
+  if (message.frames.length === 0) return message;
+  return { ...message, frames: message.frames.map((chunk) => new Uint8Array(chunk)) };
+}
 
 interface Shipment {
   readonly bytes: number;
@@ -66,6 +94,13 @@ interface Shipment {
   readonly arrived: (receiver: Endpoint, tookMs: number) => void;
   readonly troubled?: (trouble: Trouble) => void;
   readonly gone?: () => void;
+}
+
+/** A message or batch that may be lost, overtaken or doubled. */
+interface Datagram {
+  readonly bytes: number;
+  readonly arrived: (delivery: Delivery, receiver: Endpoint, tookMs: number) => void;
+  readonly report: (delivery: Delivery) => void;
 }
 
 /** The network between the nodes. Its links delay, lose, duplicate and cut messages. */
@@ -132,10 +167,7 @@ export class SimNetwork {
     const sentMs = this.time.nowMs;
     const report = (delivery: Delivery) =>
       this.onMessage({ from: from.nodeId, to, message, sentMs, delivery });
-    const { loss, duplication, reordering } = this.conditions;
-    if (loss > 0 && this.#random.next() < loss) return report("lost");
-    const inOrder = reordering === 0 || this.#random.next() >= reordering;
-    const arrivedAs = (delivery: Delivery) => (receiver: Endpoint, tookMs: number) => {
+    const arrived: Datagram["arrived"] = (delivery, receiver, tookMs) => {
       if (this.drops({ from: from.nodeId, to, message, sentMs })) return report("lost");
       const answers = isAnswer(message.message);
       if (receiver.handler.checkPeer(from.handler.identity(), answers) !== undefined) return;
@@ -143,16 +175,24 @@ export class SimNetwork {
       const refusal = receiver.handler.received(from.nodeId, message);
       if (refusal !== undefined) this.closeBetween(from.nodeId, to);
     };
-    const troubled = (trouble: Trouble) => {
-      report(trouble);
-      if (trouble === "overflow") this.closeBetween(from.nodeId, to);
+    this.#transmit(from, to, { bytes: bytesOf(message), arrived, report });
+  }
+
+  /** A batch suffers what a message of the default log does, which is more than on a real stream. */
+  sendBatch(pipe: Pipe, from: Endpoint, to: NodeId, { bytes, received, written }: Batch): void {
+    if (!this.#pipes.has(pipe)) return;
+    this.rate.sent(from.nodeId, this.time.nowMs);
+    let isWritten = false;
+    const report = (delivery: Delivery): void => {
+      if (isWritten || delivery === "held") return;
+      isWritten = true;
+      this.notify(from, written);
     };
-    const bytes = message.frames.reduce((sum, chunk) => sum + chunk.length, CALL_BYTES);
-    const arrived = arrivedAs(inOrder ? "delivered" : "overtaken");
-    const gone = () => report("gone");
-    this.#ship(from, to, { bytes, inOrder, arrived, troubled, gone });
-    if (duplication > 0 && this.#random.next() < duplication)
-      this.#ship(from, to, { bytes, inOrder: false, arrived: arrivedAs("duplicate"), troubled });
+    const arrived = (delivery: Delivery): void => {
+      report(delivery);
+      if (this.#pipes.has(pipe)) received();
+    };
+    this.#transmit(from, to, { bytes, arrived, report });
   }
 
   /** Sends a call and its answer. The promise rejects when there is no answer in time. */
@@ -160,7 +200,7 @@ export class SimNetwork {
     from: Endpoint,
     to: NodeId,
     timeoutMs: number,
-    answer: (receiver: PeerHandler) => Promise<T>,
+    answer: (receiver: Endpoint) => Promise<T>,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       let open = true;
@@ -179,7 +219,7 @@ export class SimNetwork {
             inOrder: true,
             arrived: () => settle(result),
           });
-        answer(receiver.handler).then(reply, () => undefined);
+        answer(receiver).then(reply, () => undefined);
       };
       this.#ship(from, to, { bytes: CALL_BYTES, inOrder: true, arrived });
     });
@@ -240,9 +280,11 @@ export class SimNetwork {
   }
 
   /** Ends the streams that match. Both ends notice it if their processes still run. */
-  closeStreams(matches: (leader: NodeId, follower: NodeId) => boolean): void {
+  closeStreams(
+    matches: (leader: NodeId, follower: NodeId, carries?: Pipe["carries"]) => boolean,
+  ): void {
     for (const pipe of [...this.#pipes])
-      if (matches(pipe.leader, pipe.follower)) this.breakPipe(pipe);
+      if (matches(pipe.leader, pipe.follower, pipe.carries)) this.breakPipe(pipe);
     for (const stream of [...this.#streams]) {
       const [leader = "", follower = ""] = stream.split(">");
       if (!matches(leader, follower)) continue;
@@ -262,6 +304,22 @@ export class SimNetwork {
     if (this.#streams.has(stream) || !this.#endpoints.has(follower)) return;
     this.#streams.add(stream);
     this.#endpoints.get(leader)?.handler.streamOpened(follower);
+  }
+
+  #transmit(from: Endpoint, to: NodeId, { bytes, arrived, report }: Datagram): void {
+    const { loss, duplication, reordering } = this.conditions;
+    if (loss > 0 && this.#random.next() < loss) return report("lost");
+    const inOrder = reordering === 0 || this.#random.next() >= reordering;
+    const arrivedAs = (delivery: Delivery) => (receiver: Endpoint, tookMs: number) =>
+      arrived(delivery, receiver, tookMs);
+    const troubled = (trouble: Trouble) => {
+      report(trouble);
+      if (trouble === "overflow") this.closeBetween(from.nodeId, to);
+    };
+    const first = arrivedAs(inOrder ? "delivered" : "overtaken");
+    this.#ship(from, to, { bytes, inOrder, arrived: first, troubled, gone: () => report("gone") });
+    if (duplication > 0 && this.#random.next() < duplication)
+      this.#ship(from, to, { bytes, inOrder: false, arrived: arrivedAs("duplicate"), troubled });
   }
 
   #ship(from: Endpoint, to: NodeId, shipment: Shipment): void {

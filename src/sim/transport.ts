@@ -1,11 +1,16 @@
 import { assert } from "../common/assert.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
+import type { LogStreamLimits } from "../transport/logs/log-stream.ts";
+import { type LogCalls, LogMultiplexer } from "../transport/logs/multiplexer.ts";
 import type {
   FetchAnswer,
   FetchRequest,
   FilePiece,
   Handshake,
+  LogChannel,
+  LogPeerHandler,
   PeerHandler,
   PeerMessage,
   PeerTransport,
@@ -16,7 +21,16 @@ import type {
 } from "../transport/peer-transport.ts";
 import { SnapshotReceiving, SnapshotSending } from "../transport/snapshot-streams.ts";
 import type { SimProcess } from "./host.ts";
-import type { Endpoint, Pipe, SimNetwork } from "./network.ts";
+import { LogPipe, type SimItem } from "./log-pipe.ts";
+import { copyOf, type Endpoint, type Pipe, type SimNetwork } from "./network.ts";
+
+/** So small that logs often wait for their turn. */
+const SIM_LIMITS: LogStreamLimits = {
+  batchBytes: 4096,
+  waitingBytes: 8192,
+  readBytes: 4096,
+  inflightBytes: 8192,
+};
 
 /** The peer transport of one process on the simulated network. */
 export class SimTransport implements PeerTransport {
@@ -32,8 +46,20 @@ export class SimTransport implements PeerTransport {
   }
 
   start(handler: PeerHandler): Promise<void> {
-    this.#endpoint = { nodeId: this.#nodeId, handler, process: this.#process, alive: true };
-    this.#network.attach(this.#endpoint);
+    const [network, process] = [this.#network, this.#process];
+    const logs = new LogMultiplexer<SimItem>({
+      clock: { nowMs: () => process.nowMs },
+      scheduler: process.scheduler,
+      limits: SIM_LIMITS,
+      openerOf: (peer) =>
+        endpoint.alive
+          ? (listener) => new LogPipe(network, endpoint, peer, listener).open()
+          : undefined,
+      callsOf: (logId) => this.#callsOf(logId),
+    });
+    const endpoint: Endpoint = { nodeId: this.#nodeId, handler, logs, process, alive: true };
+    this.#endpoint = endpoint;
+    network.attach(endpoint);
     return Promise.resolve();
   }
 
@@ -41,24 +67,37 @@ export class SimTransport implements PeerTransport {
     if (this.#endpoint?.alive === true) this.#network.send(this.#endpoint, to, copyOf(message));
   }
 
-  openLog(): never {
-    throw new Error("this transport carries only the default log");
+  openLog(logId: LogId, handler: LogPeerHandler): LogChannel {
+    const channel = this.#started.logs.open(logId, handler);
+    return {
+      ...channel,
+      close: () => {
+        channel.close();
+        if (!this.#started.alive) return;
+        this.#network.closeStreams(
+          (leader, follower, carries) =>
+            snapshotLogOf(carries) === logId && [leader, follower].includes(this.#nodeId),
+        );
+      },
+    };
   }
 
   closeStreams(to?: NodeId): void {
     if (this.#endpoint?.alive !== true) return;
     this.#network.closeStreams(
-      (leader, follower) => leader === this.#nodeId && (to === undefined || follower === to),
+      (leader, follower, carries) =>
+        carries === undefined && leader === this.#nodeId && (to === undefined || follower === to),
     );
   }
 
   introduceAgain(): void {
     if (this.#endpoint?.alive !== true) return;
     this.#network.closeStreams((a, b) => a === this.#nodeId || b === this.#nodeId);
+    this.#endpoint.logs.endStreams();
   }
 
   meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake> {
-    return this.#network.call(this.#started, peer, timeoutMs, (handler) => handler.meet(ours));
+    return this.#network.call(this.#started, peer, timeoutMs, ({ handler }) => handler.meet(ours));
   }
 
   /** The simulated network has no addresses: it delivers by name. */
@@ -67,10 +106,7 @@ export class SimTransport implements PeerTransport {
   }
 
   fetch(peer: NodeId, request: FetchRequest, timeoutMs: number): Promise<FetchAnswer> {
-    return this.#call(peer, timeoutMs, async (handler) => {
-      const answer = await handler.fetch(this.#nodeId, request);
-      return answer.kind === "have" ? { ...answer, frame: new Uint8Array(answer.frame) } : answer;
-    });
+    return this.#callsOf(undefined).fetch(peer, request, timeoutMs);
   }
 
   fetchPiece(
@@ -78,19 +114,35 @@ export class SimTransport implements PeerTransport {
     request: PieceRequest,
     timeoutMs: number,
   ): Promise<FilePiece | undefined> {
-    return this.#call(peer, timeoutMs, async (handler) => {
-      const piece = await handler.piece(this.#nodeId, request);
-      return piece && { ...piece, bytes: new Uint8Array(piece.bytes) };
-    });
+    return this.#callsOf(undefined).fetchPiece(peer, request, timeoutMs);
   }
 
   installSnapshot(to: NodeId, source: SnapshotSource, signal: AbortSignal): Promise<void> {
-    return new SnapshotPipe(this.#network, this.#started, to).send(source, signal);
+    return this.#callsOf(undefined).installSnapshot(to, source, signal);
   }
 
   close(): Promise<void> {
     if (this.#endpoint?.alive === true) this.#network.detach(this.#nodeId);
+    this.#endpoint?.logs.close();
     return Promise.resolve();
+  }
+
+  #callsOf(logId: LogId | undefined): LogCalls {
+    return {
+      fetch: (peer, request, timeoutMs) =>
+        this.#call(peer, timeoutMs, async (receiver) => {
+          const answer = await handlerOf(receiver, logId).fetch(this.#nodeId, request);
+          if (answer.kind !== "have") return answer;
+          return { ...answer, frame: new Uint8Array(answer.frame) };
+        }),
+      fetchPiece: (peer, request, timeoutMs) =>
+        this.#call(peer, timeoutMs, async (receiver) => {
+          const piece = await handlerOf(receiver, logId).piece(this.#nodeId, request);
+          return piece && { ...piece, bytes: new Uint8Array(piece.bytes) };
+        }),
+      installSnapshot: (to, source, signal) =>
+        new SnapshotPipe(this.#network, this.#started, to, logId).send(source, signal),
+    };
   }
 
   get #started(): Endpoint {
@@ -102,21 +154,24 @@ export class SimTransport implements PeerTransport {
   #call<T>(
     peer: NodeId,
     timeoutMs: number,
-    answer: (handler: PeerHandler) => Promise<T>,
+    answer: (receiver: Endpoint) => Promise<T>,
   ): Promise<T> {
     const from = this.#started;
-    return this.#network.call(from, peer, timeoutMs, async (handler) => {
-      const refusal = handler.checkPeer(from.handler.identity(), false);
+    return this.#network.call(from, peer, timeoutMs, async (receiver) => {
+      const refusal = receiver.handler.checkPeer(from.handler.identity(), false);
       if (refusal !== undefined) throw new LogError("UNAVAILABLE", refusal);
-      return answer(handler);
+      return answer(receiver);
     });
   }
 }
 
-/** Nodes must not share memory. (`slice` of a Buffer would be a view.) */
-function copyOf(message: PeerMessage): PeerMessage {
-  if (message.frames.length === 0) return message;
-  return { ...message, frames: message.frames.map((chunk) => new Uint8Array(chunk)) };
+/** @throws LogError when the log is not open there */
+function handlerOf({ handler, logs }: Endpoint, logId: LogId | undefined): LogPeerHandler {
+  return logId === undefined ? handler : logs.handlerOf(logId);
+}
+
+function snapshotLogOf(carries: Pipe["carries"]): LogId | undefined {
+  return typeof carries === "object" ? carries.snapshotOf : undefined;
 }
 
 /** So small that small snapshots take several pieces and a slow link holds a whole window. */
@@ -126,6 +181,7 @@ const SIM_WINDOW: TransferWindow = { chunkBytes: 128, windowBytes: 256 };
 class SnapshotPipe implements Pipe {
   readonly leader: NodeId;
   readonly follower: NodeId;
+  readonly carries: Pipe["carries"];
   readonly #network: SimNetwork;
   readonly #sender: Endpoint;
   #receiver: Endpoint | undefined;
@@ -133,7 +189,8 @@ class SnapshotPipe implements Pipe {
   #receiving: SnapshotReceiving | undefined;
   #hasContent = false;
 
-  constructor(network: SimNetwork, sender: Endpoint, follower: NodeId) {
+  constructor(network: SimNetwork, sender: Endpoint, follower: NodeId, logId: LogId | undefined) {
+    this.carries = logId === undefined ? undefined : { snapshotOf: logId };
     this.#network = network;
     this.#sender = sender;
     this.leader = sender.nodeId;
@@ -170,7 +227,8 @@ class SnapshotPipe implements Pipe {
     if (refusal !== undefined) return this.#network.breakPipe(this);
     this.#receiver = receiver;
     this.#receiving = new SnapshotReceiving(this.leader, {
-      handler: receiver.handler,
+      nodeId: receiver.nodeId,
+      handler: () => handlerOf(receiver, snapshotLogOf(this.carries)),
       window: SIM_WINDOW,
       write: (response) => this.#toSender(receiver, () => this.#sending?.received(response)),
       end: (refused) => {

@@ -168,7 +168,8 @@ export class RaftService {
       if (this.#snapshots.get(peer) === receiving) this.#snapshots.delete(peer);
     };
     const receiving = new SnapshotReceiving(peer, {
-      handler: this.#handler,
+      nodeId: this.#handler.identity().nodeId,
+      handler: () => this.#handler,
       window: TRANSFER_WINDOW,
       write: (response) => void call.write(toInstallSnapshotResponse(response)),
       end: (refusal) => {

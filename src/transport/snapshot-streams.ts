@@ -6,7 +6,7 @@ import { MAX_SNAPSHOT_BYTES } from "../common/limits.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred, Sequencer } from "../common/promises.ts";
 import type {
-  PeerHandler,
+  LogPeerHandler,
   SnapshotOffer,
   SnapshotRequest,
   SnapshotResponse,
@@ -147,7 +147,10 @@ function nonsense(what: string): LogError {
 const SHA256_HEX = /^[0-9a-f]{64}$/;
 
 interface ReceivingPorts {
-  readonly handler: Pick<PeerHandler, "identity" | "snapshotStaged" | "snapshotOffered">;
+  /** The receiver. */
+  readonly nodeId: NodeId;
+  /** @throws LogError when the log is not open here */
+  readonly handler: () => Pick<LogPeerHandler, "snapshotStaged" | "snapshotOffered">;
   readonly window: TransferWindow;
   write(response: SnapshotResponse): void;
   /** Ends the stream; called once. `refusal`: the error, if there is one. */
@@ -171,9 +174,8 @@ export class SnapshotReceiving {
   constructor(from: NodeId, ports: ReceivingPorts) {
     this.#from = from;
     this.#ports = ports;
-    const { handler } = ports;
     this.#job(async () => {
-      const staged = await handler.snapshotStaged(from);
+      const staged = await ports.handler().snapshotStaged(from);
       if (this.#open) ports.write({ kind: "staged", staged });
     });
   }
@@ -207,7 +209,7 @@ export class SnapshotReceiving {
     if (this.#sink !== undefined) throw invalid("a stream carries one offer");
     const fault = this.#faultOf(offer);
     if (fault !== undefined) throw invalid(fault);
-    this.#sink = await this.#ports.handler.snapshotOffered(this.#from, offer);
+    this.#sink = await this.#ports.handler().snapshotOffered(this.#from, offer);
     this.#totalBytes = offer.totalBytes;
     this.#position = this.#sink.position;
     if (this.#open) await this.#finishIfWhole(this.#sink);
@@ -240,7 +242,7 @@ export class SnapshotReceiving {
   }
 
   #faultOf({ leaderId, term, last, totalBytes, hash }: SnapshotOffer): string | undefined {
-    const { nodeId } = this.#ports.handler.identity();
+    const { nodeId } = this.#ports;
     if (leaderId !== this.#from && leaderId !== nodeId)
       return "leader_id is neither the node that speaks nor this one";
     if (term < 1 || last.index < 1 || last.term < 1 || last.term > term)

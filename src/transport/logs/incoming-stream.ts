@@ -1,0 +1,131 @@
+import { unreachable } from "../../common/assert.ts";
+import type { NodeId } from "../../common/brand.ts";
+import type { LogId } from "../../common/log-id.ts";
+import { isAnswer, type Message } from "../../raft/messages.ts";
+import type { LogPeerHandler, PeerMessage } from "../peer-transport.ts";
+import { BatchQueue } from "./batch-queue.ts";
+import {
+  type LogStream,
+  type LogStreamContext,
+  type LogStreamListener,
+  type Packed,
+  RECENT_MS,
+  type ReceivedLogMessage,
+} from "./log-stream.ts";
+
+/** The stream that a peer has opened to this node: requests of all named logs, and the answers. */
+export class IncomingStream<Item extends Packed> implements LogStreamListener {
+  readonly #context: LogStreamContext;
+  readonly #peer: NodeId;
+  readonly #stream: LogStream<Item>;
+  readonly #onEnd: () => void;
+  readonly #queue: BatchQueue<Item>;
+  /** The logs that have asked something on this stream. No other may answer on it. */
+  readonly #asked = new Set<LogId>();
+  /** The logs whose AppendEntries it carries, and when the last one came. */
+  readonly #followed = new Map<LogId, number>();
+  #isOpen = true;
+
+  constructor(context: LogStreamContext, peer: NodeId, stream: LogStream<Item>, onEnd: () => void) {
+    this.#context = context;
+    this.#peer = peer;
+    this.#stream = stream;
+    this.#onEnd = onEnd;
+    this.#queue = new BatchQueue(context, stream, { overflowed: () => this.abort() });
+    this.#queue.start();
+  }
+
+  answer(logId: LogId, message: PeerMessage): void {
+    const isResult = message.message.type === "AppendEntriesResult";
+    const isAwaited = isResult ? this.#followed.has(logId) : this.#asked.has(logId);
+    if (isAwaited) this.#queue.add({ logId, kind: "raft", message });
+  }
+
+  /** The log has closed here. */
+  forget(logId: LogId): void {
+    this.#asked.delete(logId);
+    this.#refuse(logId);
+  }
+
+  /** Data arrives on the connection; heartbeats may wait behind it. */
+  dataMoves(): void {
+    const recentMs = this.#context.clock.nowMs() - RECENT_MS;
+    for (const [logId, heardMs] of this.#followed)
+      if (heardMs <= recentMs) this.#context.handlers.get(logId)?.streamBusy?.(this.#peer);
+  }
+
+  abort(): void {
+    if (!this.#isOpen) return;
+    this.ended();
+    this.#stream.abort();
+  }
+
+  received(batch: readonly ReceivedLogMessage[]): void {
+    for (const message of batch) if (this.#isOpen) this.#receive(message);
+  }
+
+  ended(): void {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    this.#queue.end();
+    this.#onEnd();
+    for (const logId of this.#followed.keys()) this.#stopFollowing(logId);
+  }
+
+  #receive(received: ReceivedLogMessage): void {
+    const { logId } = received;
+    const handler = this.#context.handlers.get(logId);
+    if (handler === undefined) return this.#queue.add({ logId, kind: "unknown" });
+    switch (received.kind) {
+      case "raft":
+        return this.#requested(logId, handler, received.message);
+      case "meet":
+        return this.#meet(handler, received);
+      case "closed":
+        return void this.#stopFollowing(logId);
+      case "unknown":
+      case "invalid":
+        return this.#refuse(logId);
+      default:
+        return unreachable(received);
+    }
+  }
+
+  #requested(logId: LogId, handler: LogPeerHandler, request: PeerMessage): void {
+    const { message } = request;
+    // Anybody may have opened this stream, so an answer on it counts for nothing.
+    if (isAnswer(message) || !speaksFor(this.#peer, message)) return this.#refuse(logId);
+    const follows = message.type === "AppendEntries";
+    if (follows) {
+      if (!this.#followed.has(logId)) handler.streamOpened(this.#peer);
+      this.#followed.set(logId, this.#context.clock.nowMs());
+    } else this.#asked.add(logId);
+    const fault = handler.received(this.#peer, request);
+    if (fault !== undefined && follows) this.#refuse(logId);
+  }
+
+  #meet(handler: LogPeerHandler, request: ReceivedLogMessage & { kind: "meet" }): void {
+    if (request.handshake.identity.nodeId !== this.#peer) return;
+    void handler
+      .meet(request.handshake)
+      .then((handshake) => this.#queue.add({ ...request, handshake }));
+  }
+
+  /** Ends the AppendEntries of one log, and tells its leader. */
+  #refuse(logId: LogId): void {
+    if (this.#stopFollowing(logId)) this.#queue.add({ logId, kind: "closed" });
+  }
+
+  /** Returns whether the stream carried AppendEntries of the log. */
+  #stopFollowing(logId: LogId): boolean {
+    if (!this.#followed.delete(logId)) return false;
+    this.#context.handlers.get(logId)?.streamClosed(this.#peer);
+    return true;
+  }
+}
+
+/** Whether the leader or candidate that a request names is its sender. */
+function speaksFor(peer: NodeId, message: Message): boolean {
+  if (message.type === "AppendEntries") return message.leaderId === peer;
+  return message.type !== "RequestVote" || message.candidateId === peer;
+}

@@ -1,0 +1,240 @@
+import { unreachable } from "../../common/assert.ts";
+import type { NodeId } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import { afterCongestion, type Cancel } from "../../common/ports.ts";
+import { type Deferred, deferred } from "../../common/promises.ts";
+import { isAnswer } from "../../raft/messages.ts";
+import type { EntrySender, Handshake, PeerMessage } from "../peer-transport.ts";
+import { BatchQueue } from "./batch-queue.ts";
+import {
+  type LogStream,
+  type LogStreamContext,
+  type OutgoingListener,
+  type Packed,
+  RECENT_MS,
+  type ReceivedLogMessage,
+} from "./log-stream.ts";
+import { Turns } from "./turns.ts";
+
+/** A log that this node leads, and whose AppendEntries the stream carries. */
+interface Led {
+  /** Of the follower's last answer; absent before the first. */
+  answeredMs: number | undefined;
+  /** The peer says that the log is not open there. */
+  isUnknown: boolean;
+}
+
+interface Meeting {
+  readonly logId: LogId;
+  readonly answered: Deferred<Handshake>;
+  readonly cancelTimer: Cancel;
+}
+
+interface OutgoingEvents {
+  readonly ended: () => void;
+  /** A log waited for its turn when the stream ended. */
+  readonly stillWaits: (logId: LogId, send: EntrySender) => void;
+}
+
+/** The stream that this node has opened to a peer: requests of all named logs, and the answers. */
+export class OutgoingStream<Item extends Packed> implements OutgoingListener {
+  readonly #context: LogStreamContext;
+  readonly #peer: NodeId;
+  readonly #stream: LogStream<Item>;
+  readonly #events: OutgoingEvents;
+  readonly #queue: BatchQueue<Item>;
+  readonly #turns: Turns;
+  readonly #led = new Map<LogId, Led>();
+  readonly #meetings = new Map<number, Meeting>();
+  #lastCallId = 0;
+  #state: "opening" | "open" | "ended" = "opening";
+
+  constructor(
+    context: LogStreamContext,
+    peer: NodeId,
+    open: (listener: OutgoingListener) => LogStream<Item>,
+    events: OutgoingEvents,
+  ) {
+    this.#context = context;
+    this.#peer = peer;
+    this.#events = events;
+    this.#stream = open(this);
+    this.#queue = new BatchQueue(context, this.#stream, {
+      drained: () => this.#turns.next(),
+      overflowed: () => this.abort(),
+    });
+    this.#turns = new Turns(context.limits, this.#queue);
+  }
+
+  /** The logs that this node leads and whose follower at the peer answers. */
+  get answeredLogs(): readonly LogId[] {
+    return [...this.#led].flatMap(([logId, led]) => (led.answeredMs === undefined ? [] : logId));
+  }
+
+  send(logId: LogId, message: PeerMessage): void {
+    const { message: raft, frames } = message;
+    if (raft.type === "AppendEntries") {
+      this.#lead(logId);
+      const bytes = frames.reduce((sum, chunk) => sum + chunk.length, 0);
+      if (bytes > 0) this.#turns.sent(logId, raft.prevLogIndex, bytes);
+    }
+    this.#queue.add({ logId, kind: "raft", message });
+  }
+
+  inTurn(logId: LogId, send: EntrySender): void {
+    this.#turns.take(logId, send);
+  }
+
+  meet(logId: LogId, handshake: Handshake, timeoutMs: number): Promise<Handshake> {
+    const callId = ++this.#lastCallId;
+    const answered = deferred<Handshake>();
+    const { scheduler } = this.#context;
+    const cancelTimer = afterCongestion(scheduler, timeoutMs, this.#stream.sinceCongested, () =>
+      this.#endMeeting(callId, new LogError("TIMEOUT", `${this.#peer} did not answer`)),
+    );
+    this.#meetings.set(callId, { logId, answered, cancelTimer });
+    this.#queue.add({ logId, kind: "meet", callId, handshake });
+    return answered.promise;
+  }
+
+  /** Ends the AppendEntries of one log, and tells its follower. */
+  stopLeading(logId: LogId): void {
+    if (this.#release(logId)) this.#queue.add({ logId, kind: "closed" });
+  }
+
+  /** The log has closed here. */
+  forget(logId: LogId): void {
+    this.stopLeading(logId);
+    this.#turns.forget(logId);
+    this.#failMeetings("the log is closed", logId);
+  }
+
+  /** Data moves on the connection; answers may wait behind it. */
+  dataMoves(): void {
+    if (this.#state !== "open") return;
+    const recentMs = this.#context.clock.nowMs() - RECENT_MS;
+    for (const [logId, { answeredMs = recentMs, isUnknown }] of this.#led)
+      if (!isUnknown && answeredMs <= recentMs)
+        this.#context.handlers.get(logId)?.streamBusy?.(this.#peer);
+  }
+
+  abort(): void {
+    if (this.#state === "ended") return;
+    this.ended();
+    this.#stream.abort();
+  }
+
+  opened(): void {
+    if (this.#state !== "opening") return;
+    this.#state = "open";
+    for (const logId of this.#led.keys()) this.#report(logId, "streamOpened");
+    this.#queue.start();
+  }
+
+  received(batch: readonly ReceivedLogMessage[]): void {
+    for (const message of batch) if (this.#state === "open") this.#receive(message);
+    this.#turns.next();
+  }
+
+  ended(): void {
+    if (this.#state === "ended") return;
+    if (this.#state === "open")
+      for (const logId of this.#led.keys()) this.#report(logId, "streamClosed");
+    this.#state = "ended";
+    this.#led.clear();
+    this.#queue.end();
+    this.#failMeetings(`${this.#peer} cannot be reached`);
+    this.#events.ended();
+    for (const { logId, send } of this.#turns.end()) this.#events.stillWaits(logId, send);
+  }
+
+  #receive(received: ReceivedLogMessage): void {
+    const { logId } = received;
+    switch (received.kind) {
+      case "raft":
+        return this.#answered(logId, received.message);
+      case "meet":
+        return this.#met(received);
+      case "closed":
+        return void this.#release(logId);
+      case "unknown":
+        return this.#isUnknown(logId);
+      case "invalid":
+        return this.stopLeading(logId);
+      default:
+        return unreachable(received);
+    }
+  }
+
+  #answered(logId: LogId, answer: PeerMessage): void {
+    const { message } = answer;
+    if (!isAnswer(message)) return this.stopLeading(logId);
+    const led = this.#led.get(logId);
+    const isResult = message.type === "AppendEntriesResult";
+    if (isResult) {
+      if (led === undefined) return;
+      led.answeredMs = this.#context.clock.nowMs();
+      led.isUnknown = false;
+      this.#turns.answered(logId, message);
+    }
+    const fault = this.#context.handlers.get(logId)?.received(this.#peer, answer);
+    if (fault !== undefined && isResult) this.stopLeading(logId);
+  }
+
+  #met({ logId, callId, handshake }: ReceivedLogMessage & { kind: "meet" }): void {
+    const { nodeId } = handshake.identity;
+    if (this.#meetings.get(callId)?.logId !== logId) return;
+    if (nodeId === this.#peer) return this.#endMeeting(callId, handshake);
+    const wrong = `${this.#peer} answers in the name of another node`;
+    this.#endMeeting(callId, new LogError("INVALID_ARGUMENT", wrong));
+  }
+
+  #isUnknown(logId: LogId): void {
+    const led = this.#led.get(logId);
+    if (led !== undefined) led.isUnknown = true;
+    this.#turns.release(logId);
+    this.#failMeetings(`the log is not open on ${this.#peer}`, logId);
+  }
+
+  #lead(logId: LogId): void {
+    if (this.#led.has(logId)) return;
+    this.#led.set(logId, { answeredMs: undefined, isUnknown: false });
+    if (this.#state === "open") this.#report(logId, "streamOpened");
+  }
+
+  /** Returns whether the stream carried AppendEntries of the log. */
+  #release(logId: LogId): boolean {
+    if (!this.#led.delete(logId)) return false;
+    this.#queue.dropEntries(logId);
+    this.#turns.release(logId);
+    if (this.#state === "open") this.#report(logId, "streamClosed");
+    this.#context.scheduler.defer(() => this.#turns.next());
+    return true;
+  }
+
+  /** Deferred: the handler may be in the midst of a call of `send`. */
+  #report(logId: LogId, event: "streamOpened" | "streamClosed"): void {
+    const { handlers, scheduler } = this.#context;
+    const handler = handlers.get(logId);
+    scheduler.defer(() => {
+      if (handlers.get(logId) === handler) handler?.[event](this.#peer);
+    });
+  }
+
+  /** Those of one log; default: of all. */
+  #failMeetings(reason: string, of?: LogId): void {
+    for (const [callId, { logId }] of this.#meetings)
+      if (of === undefined || logId === of)
+        this.#endMeeting(callId, new LogError("UNAVAILABLE", reason));
+  }
+
+  #endMeeting(callId: number, outcome: Handshake | LogError): void {
+    const meeting = this.#meetings.get(callId);
+    if (meeting === undefined) return;
+    this.#meetings.delete(callId);
+    meeting.cancelTimer();
+    if (outcome instanceof LogError) meeting.answered.reject(outcome);
+    else meeting.answered.resolve(outcome);
+  }
+}

@@ -270,11 +270,11 @@ export class SegmentList {
   }
 
   /** The segments without footer, oldest first, each with the one after it. */
-  unsealed(): readonly { readonly segment: OpenSegment; readonly next: Segment | undefined }[] {
-    return this.#unsealed.map((segment) => {
+  *unsealed(): Iterable<{ readonly segment: OpenSegment; readonly next: Segment | undefined }> {
+    for (const segment of this.#unsealed) {
       const at = this.#lastPosition(({ firstIndex }) => firstIndex <= segment.firstIndex);
-      return { segment, next: this.#segments[at + 1] };
-    });
+      yield { segment, next: this.#segments[at + 1] };
+    }
   }
 
   /** The segment that holds the entry at `index`. */

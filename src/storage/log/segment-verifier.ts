@@ -61,9 +61,12 @@ export class SegmentVerifier {
 
   /** The first sealed segment that ends at or after `index`. */
   #segmentAt(index: LogIndex): SealedSegment | undefined {
-    return this.#contents.segments.all.find(
-      (segment): segment is SealedSegment => segment.sealed && segment.lastIndex >= index,
-    );
+    const { segments } = this.#contents;
+    for (let at = segments.endingUpTo((index - 1) as LogIndex); at < segments.all.length; at++) {
+      const segment = segments.all[at];
+      if (segment?.sealed === true) return segment;
+    }
+    return undefined;
   }
 
   /** Verifies a piece of `segment`, unless it leaves the log meanwhile. */

@@ -122,8 +122,18 @@ export class WriteAheadLog {
     return this.#contents.terms.toLogTerms();
   }
 
-  segments(): readonly SegmentStatus[] {
-    return this.#contents.segments.all.map((segment) => segment.status());
+  /** @param upTo only those that end at or before this entry */
+  segments(upTo?: LogIndex): readonly SegmentStatus[] {
+    const { segments } = this.#contents;
+    const count = upTo === undefined ? undefined : segments.endingUpTo(upTo);
+    return segments.all.slice(0, count).map((segment) => segment.status());
+  }
+
+  /** The segment that ends with this entry, found without listing all. */
+  segmentEndingAt(lastIndex: LogIndex): SegmentStatus | undefined {
+    const { segments } = this.#contents;
+    const found = segments.all[segments.endingUpTo((lastIndex - 1) as LogIndex)];
+    return found?.lastIndex === lastIndex ? found.status() : undefined;
   }
 
   /** The sealed segment that begins with this entry, found without listing all. */

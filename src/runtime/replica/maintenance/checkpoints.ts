@@ -48,7 +48,7 @@ export class Checkpointer {
     const { directory, log } = this.#context;
     if (isIntact(directory.checkpoints, index)) return;
     this.#waiting.set(index, image);
-    const segment = log.segments().find(({ lastIndex }) => lastIndex === index);
+    const segment = log.segmentEndingAt(index);
     if (segment?.state === "sealed") this.sealed(segment);
   }
 
@@ -105,7 +105,7 @@ export async function checkpointBefore(
   const image = await deriveImage(log, checkpoints, originOf(identity.current), index);
   // The cleaner may have deleted segments meanwhile, whose entries would be missing in the image.
   if (log.start !== logStart) return checkpointBefore(context, segment);
-  const before = log.segments().find(({ lastIndex }) => lastIndex === index);
+  const before = log.segmentEndingAt(index);
   const start = before && startAfter(log, before);
   if (start !== undefined) return encodeCheckpoint({ start, state: encodeStateImage(image) });
   throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);

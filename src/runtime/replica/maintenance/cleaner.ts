@@ -145,7 +145,7 @@ export class Cleaner {
   /** The oldest segments that snapshot, log start, compaction and remote store allow to delete. */
   #deletable(): readonly SegmentStatus[] {
     const { log, state } = this.#context;
-    const segments = log.segments();
+    const segments = log.segments(state.snapshot.index);
     const covered = countCovered(segments, state.snapshot.index, state.appliedIndex);
     const going: SegmentStatus[] = [];
     for (const segment of segments.slice(0, covered)) {

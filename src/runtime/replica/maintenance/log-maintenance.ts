@@ -31,6 +31,9 @@ import { decideRetention, type FollowerPosition, hasRecords } from "./retention.
 /** How often the retention rules are checked without traffic; they also are at every seal. */
 const CHECK_EVERY_MS = 1000;
 
+/** A check reads all segments. For each of so many in the log, one seal goes without a check. */
+const SEGMENTS_PER_SKIPPED_CHECK = 500;
+
 /** The leader keeps old segments for a follower that it heard from within this time. */
 const FOLLOWER_LIVE_MS = 10_000;
 
@@ -57,6 +60,7 @@ export class LogMaintenance implements MaintenanceApi {
   #periodIndex: LogIndex | undefined;
   /** Entries of the retention rules are not applied yet. */
   #proposed = false;
+  #sealsWithoutCheck = 0;
   #cancel: Cancel | undefined;
   #stopped = false;
 
@@ -104,7 +108,8 @@ export class LogMaintenance implements MaintenanceApi {
         resolve();
       }
     // Otherwise disk use would depend on how much is written between two checks.
-    this.#check();
+    if (this.#sealsWithoutCheck > 0) this.#sealsWithoutCheck--;
+    else this.#check();
     this.#cleaner.wake();
     this.#tier.wake();
   }
@@ -268,7 +273,9 @@ export class LogMaintenance implements MaintenanceApi {
   #check(): void {
     if (this.#proposed || this.#stopped || !this.#proposals.open) return;
     if (this.#context.state.settings === undefined) return;
-    const entries = entriesFor(this.#retentionInput());
+    const input = this.#retentionInput();
+    this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
+    const entries = entriesFor(input);
     if (entries.length === 0) return;
     this.#proposed = true;
     const settled = () => (this.#proposed = false);

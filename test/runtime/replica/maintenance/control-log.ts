@@ -55,6 +55,10 @@ export class ControlLog {
     return 7;
   }
 
+  segmentEndingAt(index: number) {
+    return this.segments().find(({ lastIndex }) => lastIndex === index);
+  }
+
   segments() {
     const found: { lastIndex: LogIndex; state: string }[] = [];
     for (let last = 3; last < this.tail.last.index; last += 3)

@@ -96,7 +96,7 @@ describe("An append from plain JavaScript", () => {
     ["the value is undefined", undefined, { key: "k", value: undefined }],
     ["the value is undefined", json, { key: "k", value: undefined }],
     ["no value: it has key, vaule", undefined, { key: "k", vaule: "v" }],
-    ["no value: it is a Promise", undefined, Promise.resolve("v")],
+    ["the record is a Promise", undefined, Promise.resolve("v")],
     ['a record has no "header"', undefined, { value: "v", header: { a: "1" } }],
     ['a record has no "sequence"', undefined, { value: "v", sequence: 1 }],
     ["the record is an array", undefined, [{ value: "v" }]],

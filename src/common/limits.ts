@@ -55,6 +55,10 @@ export const MAX_SNAPSHOT_BYTES = 2 ** 42;
  * nodes take a few each.
  */
 export const RESERVED_FILES = 128;
+/** Of these, the named logs together may keep so many open to write. */
+export const MIN_NAMED_LOG_FILES = 16;
+/** They keep up to so many, where the connections leave more: three for each busy log. */
+export const MAX_NAMED_LOG_FILES = 192;
 /** Fewest open files that a node needs: its own, and some for connections. */
 export const MIN_OPEN_FILES = 192;
 /** Connections of the client port. So many idle ones take 40 MB. */

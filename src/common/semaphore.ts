@@ -1,9 +1,10 @@
 import { LogError } from "./errors.ts";
 
-/** Lets a limited number of jobs run at once. The others wait, in the order of their arrival. */
+/** Lets a limited number of jobs run at once. The others wait in order, urgent ones first. */
 export class Semaphore {
   #free: number;
   readonly #waiting = new Set<() => void>();
+  readonly #urgent = new Set<() => void>();
 
   constructor(permits: number) {
     this.#free = permits;
@@ -17,12 +18,13 @@ export class Semaphore {
   }
 
   /** Waits for a permit. @throws LogError when `signal` ends the wait; then none is taken */
-  acquire(signal?: AbortSignal): Promise<void> {
+  acquire(signal?: AbortSignal, priority?: "urgent"): Promise<void> {
     if (signal?.aborted === true) return Promise.reject(LogError.from(signal.reason));
     if (this.tryAcquire()) return Promise.resolve();
+    const queue = priority === "urgent" ? this.#urgent : this.#waiting;
     return new Promise((resolve, reject) => {
       const abort = (): void => {
-        this.#waiting.delete(admit);
+        queue.delete(admit);
         reject(LogError.from(signal?.reason));
       };
       const admit = (): void => {
@@ -30,17 +32,36 @@ export class Semaphore {
         resolve();
       };
       signal?.addEventListener("abort", abort, { once: true });
-      this.#waiting.add(admit);
+      queue.add(admit);
     });
   }
 
+  /** As `acquire`. @returns false when `signal` has ended the wait */
+  acquireUnless(signal: AbortSignal): Promise<boolean> {
+    return this.acquire(signal).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** Runs `job` with a permit. */
+  async run<T>(job: () => Promise<T>, priority?: "urgent"): Promise<T> {
+    if (!this.tryAcquire()) await this.acquire(undefined, priority);
+    try {
+      return await job();
+    } finally {
+      this.release();
+    }
+  }
+
   release(): void {
-    const [admit] = this.#waiting;
+    const queue = this.#urgent.size > 0 ? this.#urgent : this.#waiting;
+    const [admit] = queue;
     if (admit === undefined) {
       this.#free++;
       return;
     }
-    this.#waiting.delete(admit);
+    queue.delete(admit);
     admit();
   }
 }

@@ -12,6 +12,7 @@ import type { PayloadCipher } from "../storage/encryption/payload-cipher.ts";
 import type { SpaceMarks } from "../storage/index.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
 import type { LogTransport, PeerTransport } from "../transport/peer-transport.ts";
+import type { BudgetOptions, NodeBudgets } from "./budgets.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
@@ -19,7 +20,7 @@ import type { EmbeddedState } from "./replica/embedded-state.ts";
 import type { Tracer } from "./tracer.ts";
 
 /** The options of one node; `config.ts` reads them from file, environment and flags. */
-export interface NodeOptions {
+export interface NodeOptions extends BudgetOptions {
   readonly nodeId: NodeId;
   readonly dataDirectory: string;
   /** The voters with which the cluster is founded, this node among them. None if it joins. */
@@ -36,11 +37,7 @@ export interface NodeOptions {
   readonly electionTimeoutMsMax: number;
   readonly heartbeatIntervalMs: number;
   readonly maxInflightMessages: number;
-  readonly maxInflightBytes: number;
   readonly maxAppendEntriesBytes: number;
-  readonly maxUncommittedBytes: number;
-  /** How fast the scrubber reads sealed segments. Absent: it does not run. */
-  readonly scrubBytesPerSecond?: number | undefined;
   /** Worker threads that compact. Absent: one. */
   readonly cleanerThreads?: number | undefined;
   /** How fast a compaction reads and writes, both together. Absent: no limit. */
@@ -49,8 +46,6 @@ export interface NodeOptions {
   readonly compressionType?: CompressionType | undefined;
   /** Plain bytes in each block of a compressed file. Absent: the default. */
   readonly compressionBlockBytes?: number | undefined;
-  /** Space for what readers fetch from the remote store. Absent: the default. */
-  readonly remoteCacheBytes?: number | undefined;
   /** When the disk counts as low, and the size of `RESERVE`. Absent: the default. */
   readonly space?: SpaceMarks | undefined;
   /** The settings that this node proposes if it is the first leader; then the log's count. */
@@ -111,6 +106,8 @@ export interface NodeContext extends Surroundings {
   readonly transport: LogTransport & Partial<Pick<PeerTransport, "contact">>;
   readonly options: NodeOptions;
   readonly members: ClusterMembers;
+  /** The same for all logs of the node. */
+  readonly budgets: NodeBudgets;
   readonly compactionWorkers: CompactionWorkers;
   readonly tracer: Tracer;
   readonly metrics: RuntimeMetrics;

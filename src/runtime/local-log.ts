@@ -4,6 +4,7 @@ import type { NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
+import type { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import { logContext } from "./log-context.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
@@ -17,6 +18,7 @@ import { Replica } from "./replica/replica.ts";
 /** What a log needs of its node. */
 export interface LogHost {
   readonly ports: NodePorts;
+  readonly budgets: NodeBudgets;
   readonly startedAtMs: number;
   /** The disk is getting another id: nothing may be sent until that is durable. */
   isSilent(): boolean;
@@ -73,6 +75,7 @@ export class LocalLog implements NodeLogApi {
       registry,
       named,
       defaultLog,
+      budgets: host.budgets,
       closed: this.#closing.signal,
       transport: parts.connect(this.peerHandler),
       // Work that was under way finds the files of a deleted log closed or gone.

@@ -10,7 +10,8 @@ import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
 import { Tracer } from "./tracer.ts";
 
 /** What a log has of its own, beside the ports of its node. */
-export interface LogParts extends Pick<NodeContext, "defaultLog" | "fail" | "transport"> {
+export interface LogParts
+  extends Pick<NodeContext, "budgets" | "defaultLog" | "fail" | "transport"> {
   readonly options: NodeOptions;
   readonly registry: NodeMetrics;
   readonly named: NamedLog | undefined;
@@ -20,9 +21,10 @@ export interface LogParts extends Pick<NodeContext, "defaultLog" | "fail" | "tra
 
 /** The context of one log. What `ports` has, all logs of the node share. */
 export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
-  const { closed, defaultLog, fail, named, options, registry, transport } = parts;
-  const { clock, encryption, fileSystem, observe, random, traceDetails = false } = ports;
+  const { budgets, closed, defaultLog, fail, named, options, registry, transport } = parts;
+  const { clock, encryption, observe, random, traceDetails = false } = ports;
   const { nodeId } = options;
+  const fileSystem = named === undefined ? ports.fileSystem : budgets.sharedDisk;
   const metrics = new RuntimeMetrics(registry, clock);
   const trace = (event: TraceEvent): void => {
     metrics.trace.traced(event);
@@ -40,6 +42,8 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     named,
     defaultLog,
     options,
+    budgets,
+    fileSystem,
     transport,
     encryption: encryption?.forLog(named?.id),
     scheduler: named === undefined ? ports.scheduler : until(closed, ports.scheduler),

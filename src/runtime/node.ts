@@ -9,6 +9,7 @@ import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
 import type { LogOptions } from "../storage/log-directory.ts";
 import { NamedDirectories } from "../storage/named-directories.ts";
 import type { PeerHandler } from "../transport/peer-transport.ts";
+import { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { LocalLog, type LogHost } from "./local-log.ts";
@@ -61,10 +62,16 @@ export class LogNode implements NodeApi {
   readonly #refusedBy = new Map<NodeId, string>();
   #closed = false;
 
-  private constructor(options: NodeOptions, ports: NodePorts, directory: DataDirectory) {
-    const { clock, fileSystem, transport } = ports;
+  private constructor(
+    options: NodeOptions,
+    ports: NodePorts,
+    budgets: NodeBudgets,
+    directory: DataDirectory,
+  ) {
+    const { clock, transport } = ports;
     const host: LogHost = {
       ports,
+      budgets,
       startedAtMs: clock.nowMs(),
       isSilent: () => this.#disowning !== undefined,
       apartBecause: () => this.#apartBecause(),
@@ -86,8 +93,10 @@ export class LogNode implements NodeApi {
     const { context, deleted, validation } = this.#default;
     this.deleted = deleted;
     this.#context = context;
-    const directories = new NamedDirectories(fileSystem, options.dataDirectory, directory, {
-      ...logOptions(options, ports),
+    const directories = new NamedDirectories(budgets.sharedDisk, options.dataDirectory, directory, {
+      ...logOptions(options, ports, budgets),
+      // Of many logs, most may get no records for a long time.
+      isJournalLazy: true,
       diskForgot: host.diskForgot,
     });
     this.#named = new NamedLogs(host, this.#default, directories);
@@ -95,6 +104,7 @@ export class LogNode implements NodeApi {
     this.#eraser = new RemoteEraser(this.#default);
     this.catalogue = new CatalogueChanges(this.#default);
     this.#space = new DiskSpaceMonitor(context, directory.space, (low) => {
+      budgets.diskSpaceChanged(low);
       this.#default.replica?.diskSpaceChanged(low);
       this.#named.diskSpaceChanged(low);
     });
@@ -122,13 +132,14 @@ export class LogNode implements NodeApi {
   static async start(options: NodeOptions, ports: NodePorts): Promise<LogNode> {
     const { fileSystem, random, transport } = ports;
     const { nodeId, dataDirectory, space = DEFAULT_SPACE_MARKS } = options;
+    const budgets = new NodeBudgets(options, ports);
     const directory = await openDataDirectory(fileSystem, dataDirectory, {
       nodeId,
       random,
       space,
-      ...logOptions(options, ports),
+      ...logOptions(options, ports, budgets),
     });
-    const node = new LogNode(options, ports, directory);
+    const node = new LogNode(options, ports, budgets, directory);
     try {
       await transport.start(node.#peerHandler());
     } catch (thrown) {
@@ -371,8 +382,13 @@ export class LogNode implements NodeApi {
   }
 }
 
-function logOptions(options: NodeOptions, { scheduler }: NodePorts): LogOptions {
+function logOptions(
+  options: NodeOptions,
+  { scheduler }: NodePorts,
+  { storage }: NodeBudgets,
+): LogOptions {
   return {
+    budgets: storage,
     scheduler,
     cacheBytes: Math.min(2 * options.maxAppendEntriesBytes, MAX_TAIL_CACHE_BYTES),
   };

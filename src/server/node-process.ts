@@ -71,7 +71,8 @@ export async function runNode(
   addSystemMetrics(metrics, version);
   addProcessMetrics(metrics);
   access.addMetrics(metrics);
-  const node = await LogNode.start(config.node, {
+  const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
+  const node = await LogNode.start(nodeOptions, {
     ...time,
     fileSystem: measuredFileSystem(nodeFileSystem, systemClock, metrics),
     transport,

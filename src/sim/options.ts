@@ -153,6 +153,8 @@ export function nodeOptions(
     maxUncommittedBytes,
     maxInflightBytes: 1 << 20,
     scrubBytesPerSecond: options.scrubBytesPerSecond,
+    // So few that files are closed and opened again all the time.
+    namedLogFiles: 3,
     compressionType: options.compression === true ? "deflate" : "none",
     compressionBlockBytes: COMPRESSION_BLOCK_BYTES,
     space: { lowBytes: lowBytes(options), reserveBytes: RESERVE_BYTES },

@@ -2,6 +2,7 @@ import { assert } from "../common/assert.ts";
 import { Term } from "../common/brand.ts";
 import type { DiskProgress } from "../common/disk-mark.ts";
 import type { Scheduler } from "../common/ports.ts";
+import type { StorageBudgets } from "./budgets.ts";
 import type { FileSystem } from "./disk/file-system.ts";
 import { HardStateStore, type StoredHardState } from "./disk/hard-state.ts";
 import { initialChain } from "./disk/identity.ts";
@@ -32,8 +33,12 @@ import type { DiskIdentity, KnownDisks, LogListener } from "./types.ts";
 export interface LogOptions {
   /** Absent: the log writes every group into its segment at once, without a journal. */
   readonly scheduler?: Scheduler | undefined;
+  /** The journal is created after the first append of records, and not at the start. */
+  readonly isJournalLazy?: boolean | undefined;
   /** Newest frames of the log that are kept in memory. Default: `MAX_TAIL_CACHE_BYTES`. */
   readonly cacheBytes?: number;
+  /** Absent: the log shares nothing with others. */
+  readonly budgets?: StorageBudgets | undefined;
 }
 
 /** What the directory of every log has, beside its entries. */
@@ -113,7 +118,7 @@ async function openLog(
   directory: string,
   { identity, hardState, checkpoints, space, notes }: Records,
   listener: LogListener,
-  { scheduler, cacheBytes }: LogOptions,
+  { scheduler, cacheBytes, budgets, isJournalLazy }: LogOptions,
 ): Promise<WriteAheadLog> {
   const { cluster } = identity.current;
   assert(cluster !== undefined, "the log is opened once the cluster is known");
@@ -135,7 +140,8 @@ async function openLog(
     notes,
     journalPath: join(directory, JOURNAL_FILE),
     cacheBytes,
-    journaling: scheduler && { scheduler, space },
+    budgets,
+    journaling: scheduler && { scheduler, space, isLazy: isJournalLazy },
   });
   const { term } = log.tail.last;
   // Entries of a new term may be durable before the term is; no vote of it was reported.

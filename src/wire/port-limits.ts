@@ -2,9 +2,11 @@ import { FatalError } from "../common/errors.ts";
 import {
   MAX_CLIENT_CONNECTIONS,
   MAX_HTTP_CONNECTIONS,
+  MAX_NAMED_LOG_FILES,
   MAX_PEER_CONNECTIONS,
   MAX_PORT_CALLS,
   MAX_PORT_REQUEST_BYTES,
+  MIN_NAMED_LOG_FILES,
   MIN_OPEN_FILES,
   RESERVED_FILES,
 } from "../common/limits.ts";
@@ -17,6 +19,8 @@ export interface PortLimits {
   readonly client: GrpcPortLimits;
   readonly peer: GrpcPortLimits;
   readonly http: ConnectionLimits;
+  /** Files that the named logs may keep open to write. */
+  readonly namedLogFiles: number;
 }
 
 /**
@@ -33,11 +37,13 @@ export function portLimits(openFiles = Number.POSITIVE_INFINITY): PortLimits {
   const http = Math.min(MAX_HTTP_CONNECTIONS, Math.floor(connections / 8));
   const peer = Math.min(MAX_PEER_CONNECTIONS, Math.floor(connections / 4));
   const client = Math.min(MAX_CLIENT_CONNECTIONS, connections - http - peer);
+  const spare = connections - http - peer - client;
   const calls = { calls: MAX_PORT_CALLS, requestBytes: MAX_PORT_REQUEST_BYTES };
   return {
     client: { ...shared(client), ...calls },
     peer: { ...shared(peer), ...calls },
     http: shared(http),
+    namedLogFiles: Math.min(MAX_NAMED_LOG_FILES, MIN_NAMED_LOG_FILES + spare),
   };
 }
 

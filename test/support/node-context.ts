@@ -1,6 +1,7 @@
 import { LogIndex } from "../../src/common/brand.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import type { RaftEvent, RaftStatus } from "../../src/raft/index.ts";
+import { NodeBudgets } from "../../src/runtime/budgets.ts";
 import { ClusterMembers } from "../../src/runtime/cluster-members.ts";
 import type { NodeContext, NodeOptions } from "../../src/runtime/context.ts";
 import { Tracer } from "../../src/runtime/tracer.ts";
@@ -31,14 +32,20 @@ export function testContext(given: Given = {}): NodeContext {
   const { options, transport, trace = () => undefined, traceDetails = false, ...rest } = given;
   const clock = given.clock ?? { nowMs: () => 0, wallMs: () => 0 };
   const { clientAddresses = new Map(), nodeId = "n1", voters = ["n1", "n2", "n3"] } = options ?? {};
+  const allOptions = { nodeId, voters, settings: DEFAULT_LOG_SETTINGS, ...options } as NodeOptions;
+  const {
+    scheduler = { after: () => () => undefined, defer: (run) => run() },
+    fileSystem = {} as NodeContext["fileSystem"],
+  } = given;
   return {
     nodeId,
-    options: { nodeId, voters, settings: DEFAULT_LOG_SETTINGS, ...options } as NodeOptions,
+    options: allOptions,
+    budgets: new NodeBudgets(allOptions, { clock, fileSystem, scheduler }),
     members: new ClusterMembers({ clientAddresses, nodeId, voters }),
     clock,
-    scheduler: { after: () => () => undefined, defer: (run) => run() },
+    scheduler,
     random: { next: () => 0 },
-    fileSystem: {} as NodeContext["fileSystem"],
+    fileSystem,
     transport: transport as PeerTransport,
     compactionWorkers: {} as NodeContext["compactionWorkers"],
     tracer: new Tracer(nodeId, clock, trace, traceDetails),

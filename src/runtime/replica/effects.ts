@@ -6,6 +6,7 @@ import { membersOf } from "../../common/membership.ts";
 import type { Effect } from "../../raft/index.ts";
 import type { FrameRun } from "../../storage/types.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
+import type { Sender } from "../inflight-windows.ts";
 import { memberFacts } from "../tracer.ts";
 import type { ProposalQueue } from "./appends/proposals.ts";
 import type { Applier } from "./applier.ts";
@@ -30,11 +31,13 @@ interface ReplicaParts {
 type EffectOf<Type extends Effect["type"]> = Extract<Effect, { type: Type }>;
 
 /** Carries out what the core asks for: one method for each effect (docs/internals/raft.md). */
-export class Effects {
+export class Effects implements Sender {
   readonly #context: ReplicaContext;
   readonly #parts: ReplicaParts;
   readonly #applier: Applier;
   readonly #deadline: Deadline;
+  /** How much is being read from the disk for each follower. */
+  readonly #reading = new Map<NodeId, number>();
 
   constructor(context: ReplicaContext, parts: ReplicaParts, applier: Applier) {
     this.#context = context;
@@ -45,6 +48,12 @@ export class Effects {
 
   stop(): void {
     this.#deadline.stop();
+    this.#context.budgets.inflight.leave(this);
+  }
+
+  inflightBytes(peer: NodeId): number {
+    const progress = this.#context.core.status().peers.find((one) => one.peer === peer);
+    return (progress?.inflightBytes ?? 0) + (this.#reading.get(peer) ?? 0);
   }
 
   run(effect: Effect, payload: EventPayload): void {
@@ -172,20 +181,28 @@ export class Effects {
   }
 
   #sendEntries(effect: EffectOf<"sendEntries">): void {
-    const { core, log, fail } = this.#context;
-    const first = LogIndex(effect.prev.index + 1);
+    const { budgets, core, log, fail } = this.#context;
+    const { to, term, prev } = effect;
+    // A later heartbeat tries again.
+    const sendNothing = () => core.post({ type: "sent", to, term, last: prev.index, bytes: 0 });
+    const maxBytes = budgets.inflight.room(this, to, effect.maxBytes);
+    if (maxBytes === 0) return sendNothing();
+    const first = LogIndex(prev.index + 1);
     // A transport copies the frames before its `send` returns.
-    const run =
-      log.peek(first, effect.maxBytes) ?? log.read(first, effect.maxBytes, log.tail.last.index);
+    const run = log.peek(first, maxBytes) ?? log.read(first, maxBytes, log.tail.last.index);
+    budgets.inflight.sent(this, to, run instanceof Promise ? maxBytes : run.byteLength);
     if (!(run instanceof Promise)) return this.#sendRun(effect, run);
+    this.#reading.set(to, maxBytes);
     run.then(
-      (frames) => this.#sendRun(effect, frames),
+      (frames) => {
+        this.#reading.delete(to);
+        this.#sendRun(effect, frames);
+      },
       (thrown: unknown) => {
-        const { to, term, prev } = effect;
-        // A corrupt entry is being repaired, and a later heartbeat tries again. A read whose
-        // entries were truncated belongs to an earlier term.
-        if (thrown instanceof LogError || core.status().currentTerm !== term)
-          return core.post({ type: "sent", to, term, last: prev.index, bytes: 0 });
+        this.#reading.delete(to);
+        // A corrupt entry is being repaired. A read whose entries were truncated belongs to an
+        // earlier term.
+        if (thrown instanceof LogError || core.status().currentTerm !== term) return sendNothing();
         fail(thrown);
       },
     );

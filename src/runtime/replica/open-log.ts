@@ -9,7 +9,7 @@ import {
   SNAPSHOT_DIRECTORY,
 } from "../../storage/disk/layout.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
-import { BlockCache, DEFAULT_REMOTE_CACHE_BYTES } from "../../storage/remote/block-cache.ts";
+import { BlockCache } from "../../storage/remote/block-cache.ts";
 import { missing, RemoteLog } from "../../storage/remote/remote-log.ts";
 import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import type { LogListener } from "../../storage/types.ts";
@@ -48,6 +48,7 @@ export async function recoverLog(
     logDirectory: join(options.dataDirectory, LOG_DIRECTORY),
     hardState: directory.hardState,
     bytesPerSecond: options.cleanerBytesPerSecond ?? 0,
+    budgets: context.budgets.storage,
     workers: context.compactionWorkers,
     notes,
     // Only another node can repair the compacted log.
@@ -60,7 +61,7 @@ export async function recoverLog(
 
 /** Reads through a cache on this node's disk. */
 export function remoteLogOf(
-  { fileSystem, options, remoteStore, scheduler }: NodeContext,
+  { budgets, fileSystem, options, remoteStore, scheduler }: NodeContext,
   { space }: LogDirectory,
   state: LogState,
 ): RemoteLog {
@@ -70,7 +71,7 @@ export function remoteLogOf(
   const cache = new BlockCache({
     fileSystem,
     directory: join(options.dataDirectory, REMOTE_CACHE_DIRECTORY),
-    maxBytes: options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES,
+    budget: budgets.remoteCache,
     hasRoomFor: (bytes) => space.hasRoomFor(bytes),
     async fetch(object, position, length) {
       const found = await store.get(object, position, length);
@@ -78,5 +79,5 @@ export function remoteLogOf(
       return found;
     },
   });
-  return new RemoteLog(segments, store, cache);
+  return new RemoteLog(segments, store, cache, budgets.storage.indexEntries);
 }

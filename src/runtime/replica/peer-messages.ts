@@ -1,6 +1,7 @@
 import type { NodeId, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { Message } from "../../raft/messages.ts";
+import { byteLengthOf } from "../../storage/disk/file-system.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
 import { PeerConfirmations } from "./peer-confirmations.ts";
 import { DivergenceError, receiveFrames } from "./received-frames.ts";
@@ -30,6 +31,8 @@ export class PeerMessages {
     const { clockMs } = message;
     if (clockMs !== undefined && message.message.type === "AppendEntries") time.received(clockMs);
     else if (clockMs !== undefined) time.heard(from, clockMs);
+    // Its leader sends the entries again, as after any lost message.
+    if (!this.#hasRoomFor(message)) return undefined;
     const answeredIn = countedIn(message.message);
     // An answer of a newer term ends this node's own term at once; it counts for nothing.
     if (answeredIn !== leader.term) return this.#deliver(from, message);
@@ -38,6 +41,11 @@ export class PeerMessages {
       refusal = this.#deliver(from, message);
     });
     return refusal;
+  }
+
+  #hasRoomFor({ frames }: PeerMessage): boolean {
+    const { budgets, named } = this.#context;
+    return frames.length === 0 || budgets.mayReceive(named?.id, byteLengthOf(frames));
   }
 
   #deliver(from: NodeId, message: PeerMessage): string | undefined {

@@ -35,7 +35,6 @@ import { PeerMessages } from "./peer-messages.ts";
 import { KeyIndex } from "./reads/key-index.ts";
 import { LogReader } from "./reads/log-reader.ts";
 import type { ReplicaContext } from "./replica-context.ts";
-import { Scrubber } from "./scrubber.ts";
 import { FileRepair } from "./snapshots/file-repair.ts";
 import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
@@ -69,7 +68,6 @@ export class Replica implements LogApi {
   readonly #applier: Applier;
   readonly #effects: Effects;
   readonly #entryRepair: EntryRepair;
-  readonly #scrubber: Scrubber | undefined;
   /** The settings that were last traced. */
   #settings: LogSettings | undefined;
   /** The newest committed one that was followed. */
@@ -84,7 +82,6 @@ export class Replica implements LogApi {
   #ended: Promise<void> = Promise.resolve();
 
   private constructor(context: ReplicaContext, core: CoreLoop, restored: RestoredState) {
-    const { scrubBytesPerSecond } = context.options;
     this.#context = context;
     this.#restored = restored;
     this.#encryptionKeys = restored.state.encryptionKeys;
@@ -106,8 +103,6 @@ export class Replica implements LogApi {
       this.#applied(index, term),
     );
     this.#entryRepair = new EntryRepair(context, this.#applier, () => this.#followCorruption());
-    this.#scrubber =
-      scrubBytesPerSecond === undefined ? undefined : new Scrubber(context, scrubBytesPerSecond);
     this.fileRepair = new FileRepair(context, this.#cleaner);
     this.fileServer = new FileServer(context);
     this.snapshotSender = new SnapshotSender(context, pins, this.fileRepair);
@@ -213,7 +208,7 @@ export class Replica implements LogApi {
     }
     this.#entryRepair.start();
     this.fileRepair.repairIfCorrupt();
-    this.#scrubber?.start();
+    this.#context.budgets.scrubber?.add(this.#context);
     tracer.trace("node.ready", { lastIndex: last.index, term: currentTerm });
   }
 
@@ -306,7 +301,7 @@ export class Replica implements LogApi {
     this.core.stop();
     this.#effects.stop();
     this.#entryRepair.stop();
-    this.#scrubber?.stop();
+    this.#context.budgets.scrubber?.remove(this.#context);
     this.messages.confirmations.stop();
     this.snapshotSender.abort();
     this.snapshotReceiver.stop();

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { LogError } from "../../common/errors.ts";
 import { hashOfFile, readWhole } from "../disk/files.ts";
-import { FilePool } from "../disk/file-pool.ts";
+import type { FilePool } from "../disk/file-pool.ts";
 import { type File, type FileSystem, isAbsent, isNoRoom } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
 import {
@@ -29,10 +29,10 @@ export class CompactedFiles {
   /** Files to delete when their last reader is done. */
   readonly #leaving = new Set<string>();
 
-  constructor(fileSystem: FileSystem, directory: string) {
+  constructor(fileSystem: FileSystem, directory: string, pool: FilePool) {
     this.#fileSystem = fileSystem;
     this.#directory = directory;
-    this.#pool = new FilePool(fileSystem);
+    this.#pool = pool;
   }
 
   async use<T>(name: string, read: (file: File) => Promise<T>): Promise<T> {
@@ -70,7 +70,7 @@ export class CompactedFiles {
   }
 
   close(): Promise<void> {
-    return this.#pool.close();
+    return this.#pool.close(this.#directory);
   }
 
   /** Exports the manifest and these of its files, and pins them. */

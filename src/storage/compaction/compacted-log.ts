@@ -4,6 +4,7 @@ import type { LogIndex, Offset } from "../../common/brand.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { deflatedFrom, deflateName, removeDeflated } from "../compression/compressed-file.ts";
+import { StorageBudgets } from "../budgets.ts";
 import { type File, type FileSystem, isAbsent } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
 import type { FrameRun, RecordLocation, SegmentStatus } from "../types.ts";
@@ -50,6 +51,8 @@ export interface CompactedLogOptions {
   readonly logDirectory: string;
   readonly hardState: CompactedRecord;
   readonly workers: CompactionWorkers;
+  /** Absent: it shares nothing with other logs. */
+  readonly budgets?: StorageBudgets | undefined;
   /** The most memory for a run's key table. */
   readonly keyTableBytes?: number;
   /** How much a run reads and writes in a second; 0: no limit. */
@@ -74,8 +77,8 @@ export class CompactedLog {
   readonly #options: CompactedLogOptions;
   #manifest: Manifest;
   readonly #files: CompactedFiles;
-  readonly #reader = new CompactedLogReader();
-  readonly #scrubber = new CompactedLogScrubber(this.#reader.indexEntries);
+  readonly #reader: CompactedLogReader;
+  readonly #scrubber: CompactedLogScrubber;
   /** Everything that replaces the manifest, one at a time. */
   readonly #changes = new Sequencer();
   /** An install before `adopt`: its files are no leftovers, and nothing else may change. */
@@ -105,7 +108,10 @@ export class CompactedLog {
   ) {
     this.#options = options;
     this.#manifest = manifest;
-    this.#files = new CompactedFiles(options.fileSystem, options.directory);
+    const { directory, fileSystem, budgets = new StorageBudgets(fileSystem) } = options;
+    this.#files = new CompactedFiles(fileSystem, directory, budgets.compactedFiles);
+    this.#reader = new CompactedLogReader(budgets.indexEntries);
+    this.#scrubber = new CompactedLogScrubber(this.#reader.indexEntries);
     this.#unusable = new Map(corruption.map((one) => [one.file, one]));
     this.#storedBytes = storedBytes;
     for (const one of corruption) this.#note(one);

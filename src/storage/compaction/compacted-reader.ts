@@ -1,5 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
+import type { Budget, Holder } from "../../common/budget.ts";
 import {
   checkFrame,
   decodeHeader,
@@ -76,8 +77,13 @@ export interface IndexedFile {
 
 /** Finds and reads frames of files with index entries, and verifies them. */
 export class CompactedLogReader {
-  readonly indexEntries = new IndexEntryLookup();
+  readonly indexEntries: IndexEntryLookup;
   readonly #cursors = new Map<string, Cursor>();
+
+  /** `budget` is for the index entries that it keeps in memory. */
+  constructor(budget?: Budget) {
+    this.indexEntries = new IndexEntryLookup(budget);
+  }
 
   /**
    * Reads frames of `file` from offset `from` on; absent: it has none there.
@@ -352,8 +358,17 @@ interface Page {
 }
 
 /** Finds index entries of compacted files, with a bounded cache of pages. */
-class IndexEntryLookup {
+class IndexEntryLookup implements Holder {
   readonly #pages = new Map<string, Page>();
+  readonly #budget: Budget | undefined;
+
+  constructor(budget: Budget | undefined) {
+    this.#budget = budget;
+  }
+
+  release(): void {
+    this.#pages.clear();
+  }
 
   /** The last index entry whose `key` is at most `target`; absent: there is none. */
   async floor(
@@ -412,6 +427,7 @@ class IndexEntryLookup {
     this.#pages.set(key, page);
     const oldest = this.#pages.keys().next();
     if (this.#pages.size > MAX_PAGES && oldest.done !== true) this.#pages.delete(oldest.value);
+    this.#budget?.report(this, this.#pages.size * PAGE_INDEX_ENTRIES * COMPACTED_INDEX_ENTRY_BYTES);
     return page;
   }
 }

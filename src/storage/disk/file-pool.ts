@@ -1,4 +1,5 @@
 import type { File, FileSystem } from "./file-system.ts";
+import { join } from "./layout.ts";
 
 const MAX_OPEN_FILES = 32;
 
@@ -46,8 +47,11 @@ export class FilePool {
     if (pooled !== undefined) await this.#drop(path, pooled);
   }
 
-  async close(): Promise<void> {
-    for (const [path, pooled] of [...this.#files]) await this.#drop(path, pooled);
+  /** Closes the files in `directory`. Those of other logs stay open. */
+  async close(directory: string): Promise<void> {
+    const prefix = join(directory, "");
+    for (const path of [...this.#files.keys()])
+      if (path.startsWith(prefix)) await this.forget(path);
   }
 
   #take(path: string): PooledFile {

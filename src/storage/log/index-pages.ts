@@ -1,4 +1,5 @@
 import type { LogIndex } from "../../common/brand.ts";
+import type { Holder } from "../../common/budget.ts";
 import { viewOf } from "../../common/frame.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
 import { INDEX_ENTRY_BYTES } from "./index-entry.ts";
@@ -57,13 +58,12 @@ function pageKey({ stem }: SealedSegment, number: number): string {
 }
 
 /** Index entries of sealed segments, from a bounded cache of pages. Each is verified when used. */
-export class IndexEntryPages {
+export class IndexEntryPages implements Holder {
   readonly #files: SegmentFiles;
   readonly #pages = new Map<string, Promise<Page>>();
   /** How often the `.index` file of a segment was replaced, by its stem. */
   readonly #versions = new Map<string, number>();
-  readonly #bounds = new BoundsCache();
-  #surveyed: Promise<unknown> = Promise.resolve();
+  #bounds = new BoundsCache();
   #epoch = 0;
 
   constructor(files: SegmentFiles) {
@@ -94,6 +94,11 @@ export class IndexEntryPages {
   drop(segment: SealedSegment): void {
     this.#versions.delete(segment.stem);
     this.#dropPages(segment);
+  }
+
+  release(): void {
+    this.#pages.clear();
+    this.#bounds = new BoundsCache();
   }
 
   #dropPages(segment: SealedSegment): void {
@@ -161,11 +166,9 @@ export class IndexEntryPages {
   ): Promise<PageBounds> {
     const known = this.#bounds.get(segment.stem);
     if (known !== undefined) return Promise.resolve(known);
-    const bounds = this.#surveyed.then(
-      () => this.#bounds.get(segment.stem) ?? this.#survey(segment, key, target, trail),
+    return this.#files.budgets.surveys.run(
+      async () => this.#bounds.get(segment.stem) ?? this.#survey(segment, key, target, trail),
     );
-    this.#surveyed = bounds.catch(() => undefined);
-    return bounds;
   }
 
   /** Reads every index entry; keeps where pages begin, and the pages that the search needs. */
@@ -258,6 +261,8 @@ export class IndexEntryPages {
     this.#pages.set(key, page);
     const oldest = this.#pages.keys().next();
     if (this.#pages.size > MAX_PAGES && oldest.done !== true) this.#pages.delete(oldest.value);
+    const bytes = this.#pages.size * PAGE_INDEX_ENTRIES * INDEX_ENTRY_BYTES + this.#bounds.bytes;
+    this.#files.budgets.indexEntries.report(this, bytes);
   }
 
   /** Pages number..to in one read. */
@@ -335,6 +340,10 @@ export class BoundsCache {
 
   constructor(maxPages = MAX_BOUNDED_PAGES) {
     this.#maxPages = maxPages;
+  }
+
+  get bytes(): number {
+    return this.#pages * 2 * Float64Array.BYTES_PER_ELEMENT;
   }
 
   get(stem: string): PageBounds | undefined {

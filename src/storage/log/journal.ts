@@ -40,7 +40,7 @@ const SLOT_BYTES = 2 * JOURNAL_COPY_BYTES;
 const SLOTS = 128;
 export const JOURNAL_BYTES = SLOTS * SLOT_BYTES;
 
-/** The groups of a log that are in no segment yet. Its file exists while the log is open. */
+/** The groups of a log that are in no segment yet. A log that closes removes it. */
 export class Journal {
   readonly #file: File;
   readonly #fileSystem: FileSystem;

@@ -1,9 +1,10 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import type { EntryId } from "../../raft/types.ts";
+import { StorageBudgets } from "../budgets.ts";
 import { deflatedFrom, deflateName } from "../compression/compressed-file.ts";
 import { removeIfPresent, replaceFile } from "../disk/files.ts";
-import { FilePool } from "../disk/file-pool.ts";
+import type { FilePool } from "../disk/file-pool.ts";
 import type { File, FileSystem } from "../disk/file-system.ts";
 import { join, nameOf } from "../disk/layout.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
@@ -81,15 +82,22 @@ export interface ResetRecord {
  */
 export class SegmentFiles {
   readonly fileSystem: FileSystem;
+  readonly budgets: StorageBudgets;
   /** The files that reads use. */
   readonly pool: FilePool;
   readonly #directory: string;
   /** Absent offline, where no segment is created or removed. */
   readonly #hardState: HardStateStore | undefined;
 
-  constructor(fileSystem: FileSystem, directory: string, hardState?: HardStateStore) {
+  constructor(
+    fileSystem: FileSystem,
+    directory: string,
+    hardState?: HardStateStore,
+    budgets = new StorageBudgets(fileSystem),
+  ) {
     this.fileSystem = fileSystem;
-    this.pool = new FilePool(fileSystem);
+    this.budgets = budgets;
+    this.pool = budgets.segmentFiles;
     this.#directory = directory;
     this.#hardState = hardState;
   }
@@ -100,6 +108,11 @@ export class SegmentFiles {
 
   indexPath(stem: string): string {
     return join(this.#directory, `${stem}.index`);
+  }
+
+  /** Closes the files that reads have used. */
+  closeRead(): Promise<void> {
+    return this.pool.close(this.#directory);
   }
 
   /** Creates an `.index` file. */
@@ -149,7 +162,7 @@ export class SegmentFiles {
     return (snapshot ?? this.#named().current.snapshot)?.index ?? (0 as LogIndex);
   }
 
-  async record(recorded: PrefixRemoval | { readonly journal: boolean }): Promise<void> {
+  async record(recorded: PrefixRemoval): Promise<void> {
     await this.#named().update(recorded);
   }
 

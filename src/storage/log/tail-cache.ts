@@ -1,9 +1,12 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex } from "../../common/brand.ts";
+import type { Holder } from "../../common/budget.ts";
 import { type FrameBlock, headerChainAt, headerTermAt, viewOf } from "../../common/frame.ts";
 import type { FrameRun } from "../types.ts";
 
 const FIRST_SLOTS = 1024;
+/** Each further slab is twice as large, up to half of the limit. A quiet log needs little. */
+const FIRST_SLAB_BYTES = 16 << 10;
 
 /** Memory that is filled from start to end with short pieces. */
 interface Slab {
@@ -35,7 +38,7 @@ interface Chunk extends Piece {
  * used again. V8 frees buffers that live as long as these only with full collections: a node would
  * hold 60 MB of them.
  */
-export class TailCache {
+export class TailCache implements Holder {
   readonly #limitBytes: number;
   readonly #slabBytes: number;
   #chunks: Chunk[] = [];
@@ -44,6 +47,8 @@ export class TailCache {
   #first: number;
   #next: number;
   #end = 0;
+  /** Entries up to it are in their segments. */
+  #written: number;
   /** Chain of the entry before the first one held. */
   #prevChain: number;
   /** The one that is being filled. */
@@ -55,6 +60,7 @@ export class TailCache {
   constructor(lastIndex: LogIndex, chain: number, limitBytes: number) {
     this.#first = lastIndex + 1;
     this.#next = lastIndex + 1;
+    this.#written = lastIndex;
     this.#prevChain = chain;
     this.#limitBytes = limitBytes;
     this.#slabBytes = Math.ceil(limitBytes / 2);
@@ -65,11 +71,19 @@ export class TailCache {
     return this.#first as LogIndex;
   }
 
+  /** About the memory that it takes. */
+  get bytes(): number {
+    const held = this.#end - (this.#chunks[0]?.start ?? this.#end);
+    const unused = (this.#slab?.memory.length ?? 0) - (this.#slab?.used ?? 0);
+    return held + unused + this.#free.length * this.#slabBytes + this.#starts.byteLength;
+  }
+
   /** Removes everything. The next entry follows `lastIndex`, whose chain is `chain`. */
   restart(lastIndex: LogIndex, chain: number): void {
     this.#chunks = [];
     this.#first = lastIndex + 1;
     this.#next = lastIndex + 1;
+    this.#written = lastIndex;
     this.#prevChain = chain;
   }
 
@@ -88,6 +102,7 @@ export class TailCache {
   /** Removes the entries from `from` on. `chain` is that of the entry before. */
   truncate(from: LogIndex, chain: number): void {
     if (from >= this.#next) return;
+    this.#written = Math.min(this.#written, from - 1);
     if (from <= this.#first) {
       this.#chunks = [];
       this.#first = from;
@@ -107,21 +122,36 @@ export class TailCache {
    * again: no write may be under way.
    */
   evict(writtenIndex: LogIndex): void {
-    let dropped = 0;
-    for (const [at, chunk] of this.#chunks.entries()) {
-      const next = this.#chunks[at + 1];
-      if (next === undefined || next.firstIndex > writtenIndex + 1) break;
-      if (this.#end - chunk.start <= this.#limitBytes) break;
-      this.#prevChain = this.#chainOf(next.firstIndex - 1);
-      this.#first = next.firstIndex;
-      dropped++;
-    }
-    if (dropped === 0) return;
-    for (const { slab } of this.#chunks.splice(0, dropped)) {
+    this.#written = writtenIndex;
+    for (const { slab } of this.#dropWritten(this.#limitBytes)) {
       if (slab === undefined) continue;
       slab.chunks--;
       if (slab.chunks === 0 && slab !== this.#slab) this.#reuse(slab);
     }
+  }
+
+  /** Gives up the frames that are written. Their memory is not used again: a write may need it. */
+  release(): void {
+    this.#slab = undefined;
+    this.#free.length = 0;
+    if (this.#written < this.#next - 1) return void this.#dropWritten(0);
+    const last = (this.#next - 1) as LogIndex;
+    this.restart(last, this.#next === this.#first ? this.#prevChain : this.#chainOf(last));
+    if (this.#starts.length > FIRST_SLOTS) this.#starts = new Float64Array(FIRST_SLOTS);
+  }
+
+  /** Removes the oldest chunks that are written, down to `keptBytes`, but never the newest. */
+  #dropWritten(keptBytes: number): readonly Chunk[] {
+    let dropped = 0;
+    for (const [at, chunk] of this.#chunks.entries()) {
+      const next = this.#chunks[at + 1];
+      if (next === undefined || next.firstIndex > this.#written + 1) break;
+      if (this.#end - chunk.start <= keptBytes) break;
+      this.#prevChain = this.#chainOf(next.firstIndex - 1);
+      this.#first = next.firstIndex;
+      dropped++;
+    }
+    return this.#chunks.splice(0, dropped);
   }
 
   /** Chain of an entry that is held, or of the one before the first; else absent. */
@@ -222,9 +252,10 @@ export class TailCache {
 
   #slabFor(bytes: number): Slab {
     const present = this.#slab;
-    if (present !== undefined && present.used + bytes <= this.#slabBytes) return present;
+    if (present !== undefined && present.used + bytes <= present.memory.length) return present;
+    const wanted = Math.max(FIRST_SLAB_BYTES, 2 * (present?.memory.length ?? 0), 2 * bytes);
     this.#slab = this.#free.pop() ?? {
-      memory: new Uint8Array(this.#slabBytes),
+      memory: new Uint8Array(Math.min(wanted, this.#slabBytes)),
       used: 0,
       chunks: 0,
     };
@@ -233,6 +264,7 @@ export class TailCache {
   }
 
   #reuse(slab: Slab): void {
+    if (slab.memory.length < this.#slabBytes) return;
     slab.used = 0;
     if (this.#free.length * this.#slabBytes < this.#limitBytes) this.#free.push(slab);
   }

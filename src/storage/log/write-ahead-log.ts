@@ -18,6 +18,7 @@ import type {
 import { EntryRewriter } from "./entry-rewriter.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { IndexEntryPages } from "./index-pages.ts";
+import type { Journaling } from "./journaling.ts";
 import type { LogContents } from "./log-contents.ts";
 import { LogHalt } from "./log-halt.ts";
 import { LogStartMover } from "./log-start.ts";
@@ -27,7 +28,7 @@ import { SealedRepair } from "./rebuild.ts";
 import { SegmentVerifier } from "./segment-verifier.ts";
 import { Sealer } from "./sealer.ts";
 import type { PrefixRemoval, ResetRecord, SegmentFiles } from "./segment-files.ts";
-import { type Journaling, LogWriter } from "./writer.ts";
+import { LogWriter } from "./writer.ts";
 
 /**
  * The segmented write-ahead log. A call changes {@link LogContents} at once; {@link LogWriter},
@@ -38,6 +39,7 @@ export class WriteAheadLog {
   readonly #contents: LogContents;
   readonly #files: SegmentFiles;
   readonly #halt: LogHalt;
+  readonly #indexEntries: IndexEntryPages;
   readonly #reader: FrameReader;
   readonly #sealedRepair: SealedRepair;
   readonly #sealer: Sealer;
@@ -70,6 +72,7 @@ export class WriteAheadLog {
     this.#contents = contents;
     this.#files = files;
     this.#halt = halt;
+    this.#indexEntries = indexEntries;
     this.#reader = reader;
     this.#sealedRepair = sealedRepair;
     this.#sealer = sealer;
@@ -355,10 +358,10 @@ export class WriteAheadLog {
       await segment.files?.log.close();
       await segment.files?.index.close();
     }
-    await this.#files.pool.close();
+    await this.#files.closeRead();
+    this.#files.budgets.frames.leave(this.#contents.cache);
+    this.#files.budgets.indexEntries.leave(this.#indexEntries);
     // Everything is in the segments.
-    if (this.#journaling === undefined) return;
-    await this.#files.record({ journal: false });
-    await this.#journaling.journal.remove();
+    await this.#journaling?.end();
   }
 }

@@ -1,11 +1,12 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex } from "../../common/brand.ts";
 import { MAX_GROUP_BYTES } from "../../common/limits.ts";
-import type { Cancel, Scheduler } from "../../common/ports.ts";
+import type { Cancel } from "../../common/ports.ts";
 import { deferred } from "../../common/promises.ts";
 import type { LogListener } from "../types.ts";
 import { indexEntryPosition } from "./index-entry.ts";
 import { type Journal, JOURNAL_BYTES } from "./journal.ts";
+import type { Journaling } from "./journaling.ts";
 import type { LogContents } from "./log-contents.ts";
 import type { LogHalt } from "./log-halt.ts";
 import type { Sealer } from "./sealer.ts";
@@ -31,12 +32,6 @@ const MAX_OWN_BYTES = MAX_GROUP_BYTES - JOURNAL_BYTES;
  */
 const SETTLE_AFTER_MS = 500;
 
-/** A journal for small groups, and the timer that empties it. */
-export interface Journaling {
-  readonly journal: Journal;
-  readonly scheduler: Scheduler;
-}
-
 /** Entries to write, or other work on the files. */
 type Work = WriteGroup | (() => Promise<void>);
 
@@ -57,6 +52,7 @@ export class LogWriter {
   #current: WriteGroup | undefined;
   /** Entries that only the journal has. */
   #journaled: WriteGroup | undefined;
+  #hasHadRecords = false;
   #cancelSettling: Cancel | undefined;
   #run: Promise<void> | undefined;
 
@@ -74,13 +70,7 @@ export class LogWriter {
     this.#halt = halt;
     this.#listener = listener;
     this.#journaling = journaling;
-    this.#indexEntries = new IndexEntryWriter(
-      contents,
-      sealer,
-      halt,
-      listener,
-      journaling?.journal,
-    );
+    this.#indexEntries = new IndexEntryWriter(contents, sealer, halt, listener, journaling);
   }
 
   /** Writes the frames first..last, which are in the cache, and their index entries. */
@@ -88,6 +78,10 @@ export class LogWriter {
     const newest = this.#work.at(-1);
     if (typeof newest === "object" && newest.segment === segment) newest.last = last;
     else this.#add({ segment, first, last });
+    const journaling = this.#journaling;
+    if (journaling === undefined || this.#hasHadRecords) return;
+    this.#hasHadRecords = hasRecords({ segment, first, last });
+    if (this.#hasHadRecords && !journaling.isStarted) this.#add(() => journaling.start());
   }
 
   cut(cut: SuffixCut): void {
@@ -163,8 +157,8 @@ export class LogWriter {
     const { segment } = group;
     if (!isEmptyGroup(group)) segment.files ??= await this.#roll(segment);
     if (!isEmptyGroup(group)) {
-      const journaling = this.#journalingFor(group);
-      if (journaling !== undefined) await this.#writeToJournal(group, journaling);
+      const journal = this.#journalFor(group);
+      if (journal !== undefined) await this.#writeToJournal(group, journal);
       else {
         this.#current = this.#withJournaled(group);
         await this.#writeFrames(this.#current, segment.files);
@@ -174,14 +168,15 @@ export class LogWriter {
   }
 
   /** Absent where the group must go into its segment at once. */
-  #journalingFor({ segment, first, last }: WriteGroup): Journaling | undefined {
+  #journalFor({ segment, first, last }: WriteGroup): Journal | undefined {
     // A sealed segment always has a successor with an entry.
     if (segment.diskBytes === 0) return undefined;
     const bytes = this.#contents.cache.byteLength(first, last);
-    return this.#journaling?.journal.hasRoomFor(bytes) === true ? this.#journaling : undefined;
+    const journal = this.#journaling?.journal;
+    return journal?.hasRoomFor(bytes) === true ? journal : undefined;
   }
 
-  async #writeToJournal(group: WriteGroup, { journal, scheduler }: Journaling): Promise<void> {
+  async #writeToJournal(group: WriteGroup, journal: Journal): Promise<void> {
     const { cache } = this.#contents;
     // Earlier entries are durable first: in the journal, or in the segment with index entries.
     if (this.#contents.durable < group.first - 1) await this.#indexEntries.idle();
@@ -192,7 +187,7 @@ export class LogWriter {
     await journal.write(cache.slices(first, last), prevChain, last);
     if (isEmptyGroup(group)) return;
     this.#journaled = this.#withJournaled(group);
-    this.#cancelSettling ??= scheduler.after(SETTLE_AFTER_MS, () =>
+    this.#cancelSettling ??= this.#journaling?.scheduler.after(SETTLE_AFTER_MS, () =>
       this.#add(() => this.#settle()),
     );
     this.#indexEntries.persisted(group.last);
@@ -232,6 +227,7 @@ export class LogWriter {
     if (isEmptyGroup(group)) return;
     cache.evict(group.last);
     this.#indexEntries.add(group);
+    this.#files.budgets.frames.report(cache, cache.bytes);
   }
 
   /**
@@ -272,7 +268,7 @@ class IndexEntryWriter {
   readonly #sealer: Sealer;
   readonly #halt: LogHalt;
   readonly #listener: LogListener;
-  readonly #journal: Journal | undefined;
+  readonly #journaling: Journaling | undefined;
   #waiting: WriteGroup[] = [];
   #writing: WriteGroup[] = [];
   #run: Promise<void> | undefined;
@@ -282,9 +278,9 @@ class IndexEntryWriter {
     sealer: Sealer,
     halt: LogHalt,
     listener: LogListener,
-    journal: Journal | undefined,
+    journaling: Journaling | undefined,
   ) {
-    this.#journal = journal;
+    this.#journaling = journaling;
     this.#contents = contents;
     this.#sealer = sealer;
     this.#halt = halt;
@@ -335,7 +331,7 @@ class IndexEntryWriter {
     await files.index.writeAndSync([indexEntries], indexEntryPosition(segment.start, first));
     const left = extentOf(this.#writing);
     if (left === undefined) return;
-    this.#journal?.settled(left.last);
+    this.#journaling?.journal?.settled(left.last);
     this.persisted(left.last);
   }
 
@@ -366,6 +362,10 @@ interface WriteGroup {
   readonly first: LogIndex;
   /** Falls when the suffix is truncated meanwhile. Below `first` the group is empty. */
   last: LogIndex;
+}
+
+function hasRecords({ segment: { indexEntries }, first, last }: WriteGroup): boolean {
+  return indexEntries.offsetAfter(last) > indexEntries.indexEntry(first).offset;
 }
 
 function isEmptyGroup(group: WriteGroup): boolean {

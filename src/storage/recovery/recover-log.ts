@@ -1,21 +1,14 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { type FatalError, LogError } from "../../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../../common/limits.ts";
+import type { StorageBudgets } from "../budgets.ts";
 import { corruptionAt } from "../disk/corruption.ts";
-import type { Scheduler } from "../../common/ports.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { copyBytes, removeIfPresent } from "../disk/files.ts";
 import { join } from "../disk/layout.ts";
-import type { DirectorySpace } from "../disk/reserve.ts";
 import { encodeIndexHeader, INDEX_HEADER_BYTES, indexEntryPosition } from "../log/index-entry.ts";
-import {
-  Journal,
-  JOURNAL_BYTES,
-  type JournalFault,
-  lookAtJournal,
-  lostGroup,
-  missingEntries,
-} from "../log/journal.ts";
+import { type JournalFault, lookAtJournal, lostGroup, missingEntries } from "../log/journal.ts";
+import { Journaling, type JournalingOptions } from "../log/journaling.ts";
 import { LogContents, type Segment } from "../log/log-contents.ts";
 import { logOrigin } from "../log/log-tail.ts";
 import { rebuildIndex } from "../log/rebuild.ts";
@@ -24,7 +17,6 @@ import { SegmentFiles } from "../log/segment-files.ts";
 import type { FilePair } from "../log/segment.ts";
 import { TermRuns } from "../log/term-runs.ts";
 import { WriteAheadLog } from "../log/write-ahead-log.ts";
-import type { Journaling } from "../log/writer.ts";
 import type { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
 import type { Checkpoint, FaultyEntry, HardStateRecord, LogListener, LogStart } from "../types.ts";
@@ -322,9 +314,9 @@ interface SegmentedLogOptions {
   /** Newest frames that are kept in memory. Default: {@link MAX_TAIL_CACHE_BYTES}. */
   readonly cacheBytes?: number | undefined;
   /** Absent: every group goes into its segment at once, and a journal is only emptied. */
-  readonly journaling?:
-    | { readonly scheduler: Scheduler; readonly space: DirectorySpace }
-    | undefined;
+  readonly journaling?: JournalingOptions | undefined;
+  /** Absent: the log shares nothing with others. */
+  readonly budgets?: StorageBudgets | undefined;
 }
 
 /**
@@ -334,7 +326,7 @@ interface SegmentedLogOptions {
  */
 export async function openSegmentedLog(options: SegmentedLogOptions): Promise<WriteAheadLog> {
   const { fileSystem, directory, hardState, chainSeed, listener, checkpoints, notes } = options;
-  const disk = new SegmentFiles(fileSystem, directory, hardState);
+  const disk = new SegmentFiles(fileSystem, directory, hardState, options.budgets);
   await fileSystem.makeDirectory(directory);
   const { reset } = hardState.current;
   if (reset !== undefined) {
@@ -404,14 +396,12 @@ function unusable(file: string, { byte = 0, what }: JournalFault): FatalError {
   return corruptionAt({ file, byte }, what);
 }
 
-/** Absent where the disk has no room for a journal: the log works without it. */
 async function startJournaling(options: SegmentedLogOptions): Promise<Journaling | undefined> {
-  const { fileSystem, journalPath, hardState, journaling } = options;
-  await removeIfPresent(fileSystem, journalPath);
-  if (!(await journaling?.space.hasRoomFor(JOURNAL_BYTES))) return undefined;
-  const journal = await Journal.create(fileSystem, journalPath);
-  await hardState.update({ journal: true });
-  return journaling && { journal, scheduler: journaling.scheduler };
+  await removeIfPresent(options.fileSystem, options.journalPath);
+  if (options.journaling === undefined) return undefined;
+  const journaling = new Journaling(options, options.journaling);
+  if (options.journaling.isLazy !== true) await journaling.start();
+  return journaling;
 }
 
 /** Where the oldest segment begins, as the checkpoint before it says; absent where none does. */

@@ -1,3 +1,4 @@
+import type { Budget, Holder } from "../../common/budget.ts";
 import { FatalError } from "../../common/errors.ts";
 import { type FileSystem, withFile } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
@@ -14,7 +15,8 @@ interface BlockCacheOptions {
   readonly fileSystem: FileSystem;
   /** Only this cache writes there. What an earlier process left is deleted. */
   readonly directory: string;
-  readonly maxBytes: number;
+  /** Bytes on the disk, for this cache and those of the other logs. */
+  readonly budget: Budget;
   /** Whether the disk has space for so many bytes more. */
   readonly hasRoomFor: (bytes: number) => Promise<boolean>;
   /** Fetches `length` bytes of an object, fewer only at its end. */
@@ -30,7 +32,7 @@ interface KeptBlock {
  * Blocks of remote objects, on this node's disk. Readers verify what they get, so nothing here is
  * synced, and a block that cannot be written or read is fetched again.
  */
-export class BlockCache {
+export class BlockCache implements Holder {
   readonly #options: BlockCacheOptions;
   /** By object and number; the order is that of the last use. */
   readonly #kept = new Map<string, KeptBlock>();
@@ -80,7 +82,11 @@ export class BlockCache {
 
   /** Gives all space back: the disk is full. */
   clear(): Promise<void> {
-    return this.#inTurn(() => this.#dropAll());
+    return this.#closed ? this.#changing : this.#inTurn(() => this.#dropAll());
+  }
+
+  release(): void {
+    this.clear().catch(() => undefined);
   }
 
   async #dropAll(): Promise<void> {
@@ -93,6 +99,7 @@ export class BlockCache {
   async close(): Promise<void> {
     this.#closed = true;
     await this.#changing;
+    this.#options.budget.leave(this);
   }
 
   async #copy(object: string, number: number, from: number, into: Uint8Array): Promise<number> {
@@ -149,18 +156,19 @@ export class BlockCache {
   }
 
   async #keep(key: string, bytes: Uint8Array): Promise<void> {
-    const { directory, fileSystem, hasRoomFor, maxBytes } = this.#options;
+    const { budget, directory, fileSystem, hasRoomFor } = this.#options;
     if (bytes.length === 0 || this.#closed || this.#kept.has(key)) return;
     await this.#ready();
     if (!(await hasRoomFor(bytes.length))) return this.#dropAll();
     for (const oldest of [...this.#kept.keys()]) {
-      if (this.#bytes + bytes.length <= maxBytes) break;
+      if (this.#bytes + bytes.length <= budget.limit) break;
       await this.#drop(oldest);
     }
     const path = join(directory, String(this.#files++));
     await withFile(fileSystem, path, "create", (file) => file.write([bytes], 0));
     this.#kept.set(key, { path, bytes: bytes.length });
     this.#bytes += bytes.length;
+    budget.report(this, this.#bytes);
   }
 
   /** Tried again after a failure: the disk may be full at first. */

@@ -1,5 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
+import type { Budget } from "../../common/budget.ts";
 import { LogError } from "../../common/errors.ts";
 import type { RemoteSegment } from "../../common/remote-segment.ts";
 import {
@@ -27,10 +28,16 @@ export class RemoteLog {
   readonly #cache: BlockCache | undefined;
   /** As the committed entries name them, oldest first. */
   readonly #segments: () => readonly RemoteSegment[];
-  readonly #reader = new CompactedLogReader();
+  readonly #reader: CompactedLogReader;
   readonly #files = new Map<string, IndexedFile>();
 
-  constructor(segments: () => readonly RemoteSegment[], store?: RemoteStore, cache?: BlockCache) {
+  constructor(
+    segments: () => readonly RemoteSegment[],
+    store?: RemoteStore,
+    cache?: BlockCache,
+    indexEntries?: Budget,
+  ) {
+    this.#reader = new CompactedLogReader(indexEntries);
     this.#segments = segments;
     this.store = store;
     this.#cache = cache;

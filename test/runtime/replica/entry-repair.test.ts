@@ -5,13 +5,12 @@ import { encodeFrame, type Frame } from "../../../src/common/frame.ts";
 import type { Scheduler } from "../../../src/common/ports.ts";
 import type { RaftEvent } from "../../../src/raft/index.ts";
 import { EntryRepair } from "../../../src/runtime/replica/entry-repair.ts";
-import { Scrubber } from "../../../src/runtime/replica/scrubber.ts";
 import type { Leadership } from "../../../src/runtime/replica/leadership.ts";
 import { encodeMembers } from "../../../src/statemachine/members.ts";
-import type { FaultyEntry, SegmentStatus } from "../../../src/storage/types.ts";
+import type { FaultyEntry } from "../../../src/storage/types.ts";
 import type { FetchAnswer } from "../../../src/transport/peer-transport.ts";
 import { testReplicaContext } from "../../support/node-context.ts";
-import { turns, until } from "../../support/until.ts";
+import { until } from "../../support/until.ts";
 
 const IMMEDIATE: Scheduler = {
   after: (_delayMs, run) => {
@@ -197,50 +196,5 @@ describe("the repair of corrupt entries", () => {
     await until(() => bench.asked > 4);
     bench.repair.stop();
     expect(bench.traced).toEqual([]);
-  });
-});
-
-/** A scrubber whose timer fires when a test says so, over parts that record each read. */
-function scrubberOver(compactedSegments: number) {
-  const looked: string[] = [];
-  let due: (() => void) | undefined;
-  const part = (name: string) => () => {
-    looked.push(name);
-    return Promise.resolve({ bytes: 10, roundEnded: true });
-  };
-  const segments = () => Array<SegmentStatus>(compactedSegments);
-  const context = testReplicaContext({
-    log: { scrub: part("log"), faulty: [] },
-    compacted: { scrub: part("compacted"), segments },
-    scheduler: {
-      after: (_ms, run) => {
-        due = run;
-        return () => (due = undefined);
-      },
-      defer: (run) => run(),
-    },
-  });
-  const scrubber = new Scrubber(context, 1 << 20);
-  const reads = async (count: number) => {
-    for (let i = 0; i < count; i++) {
-      due?.();
-      await turns(2);
-    }
-  };
-  scrubber.start();
-  return { looked, reads };
-}
-
-describe("the scrubber", () => {
-  it("reads the log, then the compacted log, and begins again", async () => {
-    const { looked, reads } = scrubberOver(1);
-    await reads(4);
-    expect(looked).toEqual(["log", "compacted", "log", "compacted"]);
-  });
-
-  it("skips an empty compacted log", async () => {
-    const { looked, reads } = scrubberOver(0);
-    await reads(2);
-    expect(looked).toEqual(["log", "log"]);
   });
 });

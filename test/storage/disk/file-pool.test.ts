@@ -23,18 +23,22 @@ describe("the pool of files for reads", () => {
     const end = deferred<void>();
     let done = 0;
     const reads = Array.from({ length: 100 }, (_, segment) =>
-      pool.use(`${segment}.log`, () => end.promise).then(() => done++),
+      pool
+        .use(`logs/${segment % 2 === 0 ? "1" : "10"}/${segment}.log`, () => end.promise)
+        .then(() => done++),
     );
     await turns(5);
     expect(files.open).toBe(32);
     // A file that is open already has room for any number of readers.
-    await pool.use("0.log", () => Promise.resolve());
+    await pool.use("logs/1/0.log", () => Promise.resolve());
     end.resolve();
     await Promise.all(reads);
     expect(done).toBe(100);
     // One is opened while the one that makes room for it is closed.
     expect(files.most).toBeLessThanOrEqual(64);
-    await pool.close();
+    await pool.close("logs/1");
+    expect(files.open).toBe(16);
+    await pool.close("logs/10");
     expect(files.open).toBe(0);
   });
 });

@@ -10,12 +10,13 @@ import {
   type StoppedRun,
 } from "../../../src/sim/disk/index.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
+import { sharedDisk } from "../../../src/storage/disk/shared-disk.ts";
 import type { FileSystem } from "../../../src/storage/index.ts";
 import { withoutSync } from "../../support/altered-file-system.ts";
 import { testKey } from "../../support/encryption.ts";
 import { digestOf } from "./support/disk-digest.ts";
 import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
-import { data, LARGE_SEGMENTS, newDisk, other, PATIENT } from "./support/log-bench.ts";
+import { data, LARGE_SEGMENTS, LAZY, newDisk, other, PATIENT } from "./support/log-bench.ts";
 
 interface Beginning {
   readonly disk: SimDisk;
@@ -334,5 +335,26 @@ describe("the crash table", () => {
         (fileSystem) => withoutSync(/\.index$/, fileSystem),
       ),
     ).rejects.toThrow(/stopped (before|after)/);
+  });
+});
+
+describe("a crash at any disk operation loses nothing of a named log", () => {
+  it("while it creates its journal, rolls and cuts, with one open file", async () => {
+    scheduler = LAZY;
+    const cells = await survivesEveryCrash(
+      await after((tracked) => tracked.append(1, [other("noop")])),
+      async (tracked) => {
+        for (const inputs of [[other("noop")], [data(1)], [data(2)], entries(3)]) {
+          tracked.append(1, inputs);
+          await tracked.settle();
+        }
+        tracked.truncate(4);
+        tracked.append(2, [data(3)]);
+        await tracked.settle();
+      },
+      undefined,
+      (fileSystem) => sharedDisk(fileSystem, 1),
+    );
+    expect(cells).toBeGreaterThan(50);
   });
 });

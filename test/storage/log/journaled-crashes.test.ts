@@ -14,6 +14,7 @@ import {
   data,
   Heard,
   LARGE_SEGMENTS,
+  LAZY,
   newDisk,
   openLog,
   other,
@@ -175,6 +176,23 @@ describe("a log with a journal", () => {
       await heard.until(() => heard.durable === index);
     }
     expect(log.durable).toBe(4);
+  });
+
+  it("may create it only when it gets records", async () => {
+    const disk = await newDisk();
+    const { log, heard } = await openLog(disk.mount(), new Heard(), LAZY);
+    const exists: boolean[] = [];
+    for (const input of [other("noop"), other("noop"), data(1), data(2)]) {
+      exists.push(disk.files().includes("data/journal"));
+      append(log, 1, [input], HUGE_SEGMENTS);
+      await heard.until(() => heard.durable === log.tail.last.index);
+    }
+    expect(exists.slice(0, 3)).toEqual([false, false, false]);
+    disk.crash(ALL_LOST);
+    const { notes } = await openLog(disk.mount());
+    expect(notes).toEqual(
+      expect.arrayContaining([expect.stringContaining("moved entries 4 to 4")]),
+    );
   });
 
   it("halts when both copies of a group are corrupt and a newer one is not", async () => {

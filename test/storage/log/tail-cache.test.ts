@@ -25,6 +25,7 @@ type Step =
   | { readonly type: "append"; readonly sizes: readonly number[] }
   | { readonly type: "truncate"; readonly back: number }
   | { readonly type: "evict"; readonly back: number }
+  | { readonly type: "release" }
   | { readonly type: "read"; readonly back: number; readonly maxBytes: number };
 
 const step: fc.Arbitrary<Step> = fc.oneof(
@@ -34,6 +35,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   }),
   fc.record({ type: fc.constant("truncate" as const), back: fc.nat(12) }),
   fc.record({ type: fc.constant("evict" as const), back: fc.nat(6) }),
+  fc.constant({ type: "release" as const }),
   fc.record({
     type: fc.constant("read" as const),
     back: fc.nat(20),
@@ -51,6 +53,7 @@ function tailOf(frames: readonly Frame[]): LogTail {
 function run(steps: readonly Step[]): void {
   const cache = new TailCache(0 as LogIndex, SEED, LIMIT);
   let frames: Frame[] = [];
+  let written = 0;
   const taken: { readonly chunks: readonly Uint8Array[]; readonly expected: Buffer }[] = [];
   for (const step of steps) {
     const last = frames.length;
@@ -65,11 +68,17 @@ function run(steps: readonly Step[]): void {
       case "truncate": {
         const from = Math.max(1, last - step.back);
         frames = frames.slice(0, from - 1);
+        written = Math.min(written, from - 1);
         cache.truncate(from as LogIndex, tailOf(frames).chain);
         break;
       }
       case "evict":
-        cache.evict(Math.max(0, last - step.back) as LogIndex);
+        written = Math.max(written, last - step.back);
+        cache.evict(written as LogIndex);
+        break;
+      case "release":
+        cache.release();
+        if (written === last) expect(cache.bytes).toBe(8192);
         break;
       case "read": {
         const from = Math.max(1, last - step.back) as LogIndex;
@@ -87,6 +96,7 @@ function run(steps: readonly Step[]): void {
         break;
       }
     }
+    expect(cache.firstIndex).toBeLessThanOrEqual(written + 1);
     for (let index = cache.firstIndex - 1; index <= frames.length; index++)
       expect(cache.chainAt(index as LogIndex)).toBe(frames[index - 1]?.header.chain ?? SEED);
   }

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
+import { Budget } from "../../../src/common/budget.ts";
 import { headerIndexAt, viewOf } from "../../../src/common/frame.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { deferred } from "../../../src/common/promises.ts";
@@ -70,7 +71,7 @@ async function stored(cacheBytes = 1 << 30, idleEntries = 0) {
   const cache = new BlockCache({
     fileSystem,
     directory: "data/remote-cache",
-    maxBytes: cacheBytes,
+    budget: new Budget(cacheBytes),
     hasRoomFor: async () => true,
     async fetch(object, position, length) {
       fetched.push(`${object.slice(-20, -17)} ${position / BLOCK_BYTES}`);

@@ -246,11 +246,15 @@ export class Cleaner {
     // Entries that are applied during the compaction may move the snapshot.
     const order = { ...orderOf(state, settings), logId: this.#context.named?.id };
     await this.#saveCheckpoint(last);
-    tracer.trace("compaction.started", { upTo: snapshot.index });
+    if (this.#stopped || this.#suspended) return;
     this.#compaction = new AbortController();
     const { signal } = this.#compaction;
+    const { cleaning } = this.#context.budgets;
+    const isPermitted = cleaning.tryAcquire() || (await cleaning.acquireUnless(signal));
     const before = compacted.counters;
     try {
+      if (!isPermitted) return;
+      tracer.trace("compaction.started", { upTo: snapshot.index });
       const outcome = await compacted.compact(order, segments, { signal });
       this.#patience = MAX_HELD_BACK_SEGMENTS;
       if (outcome.kind === "skipped") this.#skipped = { upTo: snapshot.index, ratio };
@@ -263,6 +267,7 @@ export class Cleaner {
         recordsDropped: recordsDropped - before.recordsDropped,
       });
     } finally {
+      if (isPermitted) cleaning.release();
       this.#compaction = undefined;
     }
   }
@@ -271,11 +276,15 @@ export class Cleaner {
   async #compress(compressor: Compressor): Promise<void> {
     const { settings, snapshot } = this.#context.state;
     if (settings === undefined || this.#stopped || this.#suspended) return;
+    const { cleaning } = this.#context.budgets;
+    // Another log has its turn. The next wake tries again.
+    if (!cleaning.tryAcquire()) return;
     const leaving = { upTo: snapshot.index, all: compacts(settings) };
     this.#compression = new AbortController();
     try {
       if (await compressor.run(leaving, this.#compression.signal)) this.#again = true;
     } finally {
+      cleaning.release();
       this.#compression = undefined;
     }
   }

@@ -1,4 +1,5 @@
 import { Offset } from "../../../common/brand.ts";
+import type { Holder } from "../../../common/budget.ts";
 import { LogError } from "../../../common/errors.ts";
 import {
   FRAME_HEADER_BYTES,
@@ -12,23 +13,15 @@ import type { FrameRun } from "../../../storage/types.ts";
 import { splitBatch } from "../../../wire/record-batch.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { HighWatermarkWaiters, reachBound } from "./high-watermark-waiters.ts";
+import type { KeyBudgets } from "./key-budgets.ts";
 import { NewestRecords } from "./newest-records.ts";
 import { OrderedKeys } from "./ordered-keys.ts";
 import type { CallOptions, KeyIndexApi, NewestRecord } from "./read-api.ts";
 import { bytesOfRun } from "./record-source.ts";
 import type { LogReader } from "./log-reader.ts";
 
-/** The most keys that a node can read by key. They take at most 170 MB. */
-export const MAX_INDEXED_KEYS = 1 << 22;
-/** The most memory for keys in order, besides that. With more keys, a list searches the log. */
-export const MAX_ORDERED_KEY_BYTES = 64 << 20;
 /** More keys of one prefix would take too long to look up at once, and are in most batches. */
 const MAX_LISTED_KEYS = 10_000;
-
-export interface KeyLimits {
-  readonly maxKeys?: number | undefined;
-  readonly maxOrderedBytes?: number | undefined;
-}
 
 /** So much of the log is read at once; its keys take a few milliseconds at most. */
 const READ_BYTES = 512 << 10;
@@ -50,8 +43,9 @@ export class KeyIndex implements KeyIndexApi {
   readonly #context: ReplicaContext;
   readonly #reader: Reader;
   readonly #caughtUp: () => void;
-  readonly #maxKeys: number;
-  readonly #maxOrderedBytes: number;
+  readonly #budgets: KeyBudgets;
+  readonly #ofKeys: Holder = { release: () => this.#giveUp("shared") };
+  readonly #ofOrder: Holder = { release: () => (this.#ordered = undefined) };
   readonly #waiters = new HighWatermarkWaiters(Offset(0));
   /** Absent while the log is not compacted by key, or has too many keys. */
   #records: NewestRecords | undefined;
@@ -61,7 +55,8 @@ export class KeyIndex implements KeyIndexApi {
   #position = Offset(0);
   /** The compaction that the index last read. */
   #compaction = "";
-  #isFull = false;
+  /** Present: there were too many keys, in this log alone or in all logs of the node. */
+  #full: { readonly limit: "own" | "shared"; readonly departures: number } | undefined;
   #isReading = false;
   /** A compaction waits for the index. */
   #isAwaited = false;
@@ -70,17 +65,11 @@ export class KeyIndex implements KeyIndexApi {
   #isStopped = false;
 
   /** `caughtUp` is called when a compaction may start that {@link covers} has delayed. */
-  constructor(
-    context: ReplicaContext,
-    reader: Reader,
-    caughtUp: () => void,
-    { maxKeys = MAX_INDEXED_KEYS, maxOrderedBytes = MAX_ORDERED_KEY_BYTES }: KeyLimits = {},
-  ) {
+  constructor(context: ReplicaContext, reader: Reader, caughtUp: () => void) {
     this.#context = context;
     this.#reader = reader;
     this.#caughtUp = caughtUp;
-    this.#maxKeys = maxKeys;
-    this.#maxOrderedBytes = maxOrderedBytes;
+    this.#budgets = context.budgets.keys;
   }
 
   get position(): Offset {
@@ -89,16 +78,15 @@ export class KeyIndex implements KeyIndexApi {
 
   /** More is applied: records, or other settings. */
   applied(): void {
-    const { compacted, state } = this.#context;
+    const { state } = this.#context;
     if (state.settings === undefined || !compacts(state.settings)) {
       if (this.#records !== undefined) this.#release();
-      this.#isFull = false;
+      this.#full = undefined;
       return;
     }
-    // A compaction may have dropped enough keys.
-    if (this.#isFull && compactionOf(compacted) === this.#compaction) return;
+    if (this.#isStopped || this.#isStillFull) return;
     if (this.#records === undefined) this.#begin();
-    if (this.#isReading || this.#isStopped || this.#position >= state.highWatermark) return;
+    if (this.#isReading || this.#position >= state.highWatermark) return;
     void this.#readAll();
   }
 
@@ -122,6 +110,7 @@ export class KeyIndex implements KeyIndexApi {
   }
 
   async reached(offset: Offset, options: CallOptions = {}): Promise<void> {
+    if (this.#full?.limit === "shared") this.applied();
     const problem = this.problem(Offset(0));
     if (problem !== undefined) throw problem;
     const bound = { ...options, minHighWatermark: offset };
@@ -136,10 +125,7 @@ export class KeyIndex implements KeyIndexApi {
   problem(offset: Offset): LogError | undefined {
     if (this.#records !== undefined)
       return this.#position < offset ? (this.#lost ?? notRead(offset)) : undefined;
-    if (this.#isFull)
-      return new LogError("INVALID_ARGUMENT", `the log has more than ${this.#maxKeys} keys`, {
-        hint: "so many cannot be read by key: read the log with a tail",
-      });
+    if (this.#full !== undefined) return tooManyKeys(this.#full.limit, this.#budgets.keys.limit);
     if (this.#context.state.settings === undefined)
       return new LogError("UNAVAILABLE", "this node does not know the settings of the log yet");
     return new LogError("INVALID_ARGUMENT", "the log is not compacted by key", {
@@ -157,15 +143,24 @@ export class KeyIndex implements KeyIndexApi {
   stop(): void {
     this.#isStopped = true;
     this.#waiters.close();
+    this.#leaveBudgets();
+  }
+
+  /** A compaction may have dropped enough keys, or another log may have given its own up. */
+  get #isStillFull(): boolean {
+    if (this.#full === undefined) return false;
+    const { departures, limit } = this.#full;
+    if (limit === "shared" && departures !== this.#budgets.keys.departures) return false;
+    return compactionOf(this.#context.compacted) === this.#compaction;
   }
 
   #begin(): void {
     const { compacted, random } = this.#context;
     const isNeeded = ({ offset, isTombstone }: NewestRecord) =>
       offset >= (isTombstone ? compacted.upTo.nextOffset : this.#reader.logStartOffset);
-    this.#records = new NewestRecords(random, this.#maxKeys, isNeeded);
+    this.#records = new NewestRecords(random, this.#budgets.keys.limit, isNeeded);
     this.#ordered = new OrderedKeys(this.#records);
-    this.#isFull = false;
+    this.#full = undefined;
     this.#position = Offset(0);
     this.#waiters.advance(this.#position);
     this.#compaction = compactionOf(compacted);
@@ -199,23 +194,32 @@ export class KeyIndex implements KeyIndexApi {
     const from = Offset(Math.max(this.#position, this.#reader.logStartOffset));
     const { run, nextOffset } = await this.#reader.read(from, READ_BYTES, "local");
     // The settings have changed twice meanwhile.
-    if (records !== this.#records) return;
+    if (records !== this.#records || this.#isStopped) return;
     const compaction = compactionOf(compacted);
     if (compaction !== this.#compaction && from < compacted.upTo.nextOffset) return this.#begin();
     this.#compaction = compaction;
-    if (!addRecords(records, this.#ordered, run)) {
-      this.#isFull = true;
-      return this.#release();
-    }
-    if ((this.#ordered?.bytes ?? 0) > this.#maxOrderedBytes) this.#ordered = undefined;
+    if (!addRecords(records, this.#ordered, run)) return this.#giveUp("own");
     this.#position = nextOffset;
     this.#waiters.advance(nextOffset);
+    this.#budgets.orderedBytes.report(this.#ofOrder, this.#ordered?.bytes ?? 0);
+    this.#budgets.keys.report(this.#ofKeys, records.size);
+  }
+
+  #giveUp(limit: "own" | "shared"): void {
+    this.#release();
+    this.#full = { limit, departures: this.#budgets.keys.departures };
+  }
+
+  #leaveBudgets(): void {
+    this.#budgets.keys.leave(this.#ofKeys);
+    this.#budgets.orderedBytes.leave(this.#ofOrder);
   }
 
   /** Gives the memory back. Who waits is refused; compactions do not wait any more. */
   #release(): void {
     this.#records = undefined;
     this.#ordered = undefined;
+    this.#leaveBudgets();
     this.#waiters.advance(Offset(Number.MAX_SAFE_INTEGER));
   }
 }
@@ -223,6 +227,16 @@ export class KeyIndex implements KeyIndexApi {
 /** Changes when records are dropped. Another node may have dropped more of the same entries. */
 function compactionOf({ manifest, upTo }: ReplicaContext["compacted"]): string {
   return `${upTo.index} ${manifest?.cleanTo}`;
+}
+
+function tooManyKeys(limit: "own" | "shared", maxKeys: number): LogError {
+  const message =
+    limit === "own"
+      ? `the log has more than ${maxKeys} keys`
+      : `the logs have more than ${maxKeys} keys together, and this one has the most`;
+  return new LogError("INVALID_ARGUMENT", message, {
+    hint: "so many cannot be read by key: read the log with a tail",
+  });
 }
 
 function notRead(bound: Offset): LogError {

@@ -65,13 +65,15 @@ const FIRST_SLOTS = 16;
 const SLOT_WORDS = 5;
 const TOMBSTONE_BIT = 0x8000_0000;
 const TWO_32 = 0x1_0000_0000;
+/** Stands for every table that has had no key yet. It is too small for one. */
+const NO_TABLE = new Uint32Array(SLOT_WORDS);
 
 /** The offset of the newest record of each key, in 27 to 53 bytes a key. */
 export class NewestRecords {
   readonly #hash: KeyHash;
   readonly #maxKeys: number;
   readonly #isNeeded: (record: NewestRecord) => boolean;
-  readonly #tables: Uint32Array[] = [];
+  readonly #tables: Uint32Array[] = Array.from({ length: TABLES }, () => NO_TABLE);
   /** Slots in use of each table. */
   readonly #used = new Uint32Array(TABLES);
   #size = 0;
@@ -82,7 +84,6 @@ export class NewestRecords {
     this.#hash = new KeyHash(word(), word());
     this.#maxKeys = maxKeys;
     this.#isNeeded = isNeeded;
-    for (let i = 0; i < TABLES; i++) this.#tables.push(new Uint32Array(FIRST_SLOTS * SLOT_WORDS));
   }
 
   get size(): number {

@@ -96,9 +96,16 @@ export class SnapshotSender {
   async #transfer(to: NodeId, term: Term, leaderId: NodeId): Promise<EntryId | undefined> {
     const transfer: Transfer = { abort: new AbortController(), source: undefined };
     this.#transfers.set(to, transfer);
-    const last = await this.#sendContent(to, term, leaderId, transfer);
-    if (this.#transfers.get(to) === transfer) this.#transfers.delete(to);
-    return last;
+    const permits = this.#context.budgets.snapshotsTo(to);
+    // A transfer that waits holds back no segments.
+    const isPermitted =
+      permits.tryAcquire() || (await permits.acquireUnless(transfer.abort.signal));
+    try {
+      return isPermitted ? await this.#sendContent(to, term, leaderId, transfer) : undefined;
+    } finally {
+      if (isPermitted) permits.release();
+      if (this.#transfers.get(to) === transfer) this.#transfers.delete(to);
+    }
   }
 
   async #sendContent(

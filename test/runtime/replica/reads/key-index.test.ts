@@ -4,7 +4,8 @@ import { LogError } from "../../../../src/common/errors.ts";
 import { encodeFrame } from "../../../../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";
 import { systemScheduler } from "../../../../src/common/system-ports.ts";
-import { KeyIndex, type KeyLimits } from "../../../../src/runtime/replica/reads/key-index.ts";
+import { keyBudgets } from "../../../../src/runtime/replica/reads/key-budgets.ts";
+import { KeyIndex } from "../../../../src/runtime/replica/reads/key-index.ts";
 import { KeyHash, NewestRecords } from "../../../../src/runtime/replica/reads/newest-records.ts";
 import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../../src/statemachine/settings.ts";
@@ -95,11 +96,15 @@ class KeyedLog {
   readonly #frames: Uint8Array[] = [];
   readonly #dropped = new Set<number>();
 
-  constructor(limits?: KeyLimits) {
+  constructor(keys = keyBudgets()) {
     const { compacted, state } = this;
     const random = seededRandom(3);
     const context = testReplicaContext({ compacted, random, scheduler: systemScheduler, state });
-    this.index = new KeyIndex(context, this, () => void this.wakes++, limits);
+    this.index = new KeyIndex(
+      { ...context, budgets: Object.assign(context.budgets, { keys }) },
+      this,
+      () => void this.wakes++,
+    );
   }
 
   /** Appends `key=value`, or `key` for a tombstone. */
@@ -170,7 +175,7 @@ describe("the key index", () => {
   });
 
   it("finds the keys of a prefix, until they take too much memory", async () => {
-    const log = new KeyedLog({ maxOrderedBytes: 8192 });
+    const log = new KeyedLog(keyBudgets(100, 8192));
     log.append("a0=1", "a1=1", "b=1", "a2=1", "a3=1", "a1=2", "a2");
     log.logStartOffset = Offset(1);
     await log.newest("b");
@@ -249,7 +254,7 @@ describe("the key index", () => {
   });
 
   it("gives up where there are too many keys, until a compaction has dropped some", async () => {
-    const log = new KeyedLog({ maxKeys: 2 });
+    const log = new KeyedLog(keyBudgets(2));
     log.append("a=1", "b=1", "c=1");
     await expect(log.newest("a")).rejects.toThrow("the log has more than 2 keys");
     log.append("c");
@@ -257,6 +262,20 @@ describe("the key index", () => {
     log.compact(4, [2, 3]);
     log.append("a=2");
     expect(await log.newest("a")).toBe(4);
+  });
+});
+
+describe("the key indexes of a node", () => {
+  it("have one limit: the largest gives up, until another log has gone", async () => {
+    const budgets = keyBudgets(4);
+    const [large, small] = [new KeyedLog(budgets), new KeyedLog(budgets)];
+    large.append("a=1", "b=1", "c=1");
+    expect(await large.newest("c")).toBe(2);
+    small.append("a=1", "b=1");
+    expect(await small.newest("b")).toBe(1);
+    await expect(large.newest("c")).rejects.toThrow("more than 4 keys together");
+    small.index.stop();
+    expect(await large.newest("c")).toBe(2);
   });
 });
 

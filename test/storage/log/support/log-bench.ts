@@ -99,6 +99,9 @@ export interface OpenLog {
 /** Never empties the journal: that happens when it is full, at a roll, and when the log closes. */
 export const PATIENT: Scheduler = { after: () => () => undefined, defer: () => undefined };
 
+/** The same, for a log that creates its journal at the first append of records. */
+export const LAZY: Scheduler = { ...PATIENT };
+
 /** With `scheduler` it has a journal. `cacheBytes`: newest frames that stay in memory. */
 export async function openLog(
   fileSystem: FileSystem,
@@ -110,6 +113,7 @@ export async function openLog(
     nodeId: "n1",
     random: seededRandom(1),
     scheduler,
+    isJournalLazy: scheduler === LAZY,
     space: { lowBytes: 0, reserveBytes: 0 },
     ...(cacheBytes === undefined ? {} : { cacheBytes }),
   });

@@ -1,0 +1,119 @@
+import type { Cancel, Scheduler } from "../common/ports.ts";
+import type { CompactedLog } from "../storage/compaction/index.ts";
+import type { WriteAheadLog } from "../storage/log/write-ahead-log.ts";
+import type { Tracer } from "./tracer.ts";
+
+/** Bytes that are read at once: few enough that nobody notices. */
+const READ_BYTES = 1 << 20;
+/** The shortest pause when every log has been read. */
+const REST_MS = 1000;
+/** A log that has been read waits for the larger ones, but at most for so many of their reads. */
+const MAX_RESTED_READS = 4096;
+
+interface ScrubbedLog {
+  readonly log: WriteAheadLog;
+  readonly compacted: CompactedLog;
+  readonly tracer: Tracer;
+  readonly fail: (thrown: unknown) => void;
+}
+
+/**
+ * Finds corruption before anybody needs the bytes: reads and verifies all logs of a node again and
+ * again, in turns, and no faster than `bytesPerSecond` together. Each log and its compacted log
+ * report what is corrupt.
+ */
+export class Scrubber {
+  readonly #scheduler: Scheduler;
+  readonly #bytesPerSecond: number;
+  readonly #rounds = new Map<ScrubbedLog, Round>();
+  /** Those whose round has not ended, in the order of their turns. */
+  #due = new Set<Round>();
+  #reads = 0;
+  #cancel: Cancel | undefined;
+  #isReading = false;
+
+  constructor(scheduler: Scheduler, bytesPerSecond: number) {
+    this.#scheduler = scheduler;
+    this.#bytesPerSecond = bytesPerSecond;
+  }
+
+  add(log: ScrubbedLog): void {
+    this.#rounds.set(log, new Round(log));
+    if (this.#cancel === undefined && !this.#isReading) this.#readAfter(REST_MS);
+  }
+
+  remove(log: ScrubbedLog): void {
+    const round = this.#rounds.get(log);
+    if (round === undefined) return;
+    round.stop();
+    this.#rounds.delete(log);
+    this.#due.delete(round);
+    if (this.#rounds.size > 0) return;
+    this.#cancel?.();
+    this.#cancel = undefined;
+  }
+
+  #readAfter(delayMs: number): void {
+    this.#cancel = this.#scheduler.after(delayMs, () => {
+      this.#cancel = undefined;
+      void this.#read();
+    });
+  }
+
+  async #read(): Promise<void> {
+    if (this.#due.size === 0 || ++this.#reads > MAX_RESTED_READS) {
+      this.#due = new Set([...this.#due, ...this.#rounds.values()]);
+      this.#reads = 0;
+    }
+    this.#isReading = true;
+    let bytes = 0;
+    for (const round of this.#due) {
+      const read = await round.read(Math.min(READ_BYTES, this.#bytesPerSecond));
+      if (this.#due.delete(round) && !read.hasEnded) this.#due.add(round);
+      bytes = read.bytes;
+      // Logs without sealed segments cost no timer.
+      if (bytes > 0 || !read.hasEnded) break;
+    }
+    this.#isReading = false;
+    if (this.#rounds.size === 0) return;
+    const restMs = this.#due.size === 0 ? REST_MS : 0;
+    this.#readAfter(Math.max(1000 * (bytes / this.#bytesPerSecond), restMs));
+  }
+}
+
+/** The way through one log: its sealed segments, then the compacted ones. */
+class Round {
+  readonly #context: ScrubbedLog;
+  #bytes = 0;
+  /** All of the log was read in this round. */
+  #inCompacted = false;
+  #isStopped = false;
+
+  constructor(context: ScrubbedLog) {
+    this.#context = context;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Reads on; after the end it begins again. A failure is reported to the log. */
+  async read(maxBytes: number): Promise<{ readonly bytes: number; readonly hasEnded: boolean }> {
+    const { log, compacted, fail, tracer } = this.#context;
+    try {
+      const part = this.#inCompacted ? compacted : log;
+      const { bytes, roundEnded: partEnded } = await part.scrub(maxBytes);
+      this.#bytes += bytes;
+      const hasEnded = partEnded && (this.#inCompacted || compacted.segments().length === 0);
+      if (partEnded) this.#inCompacted = !hasEnded;
+      if (hasEnded && this.#bytes > 0 && !this.#isStopped) {
+        tracer.detail("scrub.passed", { bytes: this.#bytes, faulty: log.faulty.length });
+        this.#bytes = 0;
+      }
+      return { bytes, hasEnded };
+    } catch (thrown) {
+      fail(thrown);
+      return { bytes: 0, hasEnded: true };
+    }
+  }
+}

@@ -1,0 +1,131 @@
+import { assert } from "../../common/assert.ts";
+import { Semaphore } from "../../common/semaphore.ts";
+import { altered, type File, type FileSystem } from "./file-system.ts";
+import { HARD_STATE_FILE, KNOWN_DISKS_FILE, nameOf, pairOf } from "./layout.ts";
+
+/** As many as Node.js has threads for files. More would wait there, where no vote can overtake. */
+const MAX_SYNCS = 4;
+
+/** An election waits for these files. */
+const URGENT_NAMES: readonly string[] = [...pairOf(HARD_STATE_FILE), ...pairOf(KNOWN_DISKS_FILE)];
+
+/**
+ * The same file system for many logs at once. Their syncs take turns, those of votes first. Of the
+ * files that logs keep open to write, at most `maxOpenFiles` have a descriptor while they are not
+ * in use; the others are opened again when they are needed.
+ */
+export function sharedDisk(beneath: FileSystem, maxOpenFiles: number): FileSystem {
+  const disk: Disk = { beneath, maxOpenFiles, syncs: new Semaphore(MAX_SYNCS), open: new Set() };
+  return altered(beneath, {
+    async open(path, mode, writes) {
+      const file = await beneath.open(path, mode, writes);
+      return mode === "read" ? file : new SharedFile(disk, file, writes === "synced");
+    },
+    syncDirectory: (path) => disk.syncs.run(() => beneath.syncDirectory(path)),
+  });
+}
+
+interface Disk {
+  readonly beneath: FileSystem;
+  readonly maxOpenFiles: number;
+  readonly syncs: Semaphore;
+  /** The files that are kept open and have a descriptor, in the order of their last use. */
+  readonly open: Set<SharedFile>;
+}
+
+class SharedFile implements File {
+  readonly path: string;
+  readonly #disk: Disk;
+  readonly #priority: "urgent" | undefined;
+  /** A log keeps it open for long. Other files are closed soon, and may be renamed before. */
+  readonly #isKept: boolean;
+  /** Absent while it has no descriptor. */
+  #file: Promise<File> | undefined;
+  /** The closing of its last descriptor. A failure belongs to the next call. */
+  #parked: Promise<void> = Promise.resolve();
+  #calls = 0;
+  /** Another descriptor might not be told that these bytes were lost. */
+  #isUnsynced = false;
+  #isClosed = false;
+
+  constructor(disk: Disk, file: File, isKept: boolean) {
+    this.path = file.path;
+    this.#disk = disk;
+    this.#priority = URGENT_NAMES.includes(nameOf(file.path)) ? "urgent" : undefined;
+    this.#isKept = isKept;
+    this.#file = Promise.resolve(file);
+    this.#used();
+  }
+
+  size(): Promise<number> {
+    return this.#use((file) => file.size());
+  }
+
+  read(into: Uint8Array, position: number): Promise<number> {
+    return this.#use((file) => file.read(into, position));
+  }
+
+  write(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    this.#isUnsynced = true;
+    return this.#use((file) => file.write(chunks, position));
+  }
+
+  truncate(length: number): Promise<void> {
+    this.#isUnsynced = true;
+    return this.#use((file) => file.truncate(length));
+  }
+
+  writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    return this.#inTurn((file) => file.writeAndSync(chunks, position));
+  }
+
+  sync(): Promise<void> {
+    return this.#inTurn(async (file) => {
+      await file.sync();
+      this.#isUnsynced = false;
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#disk.open.delete(this);
+    await this.#parked;
+    await (await this.#file)?.close();
+  }
+
+  /** A file that waits for its turn needs no descriptor. */
+  #inTurn(call: (file: File) => Promise<void>): Promise<void> {
+    return this.#disk.syncs.run(() => this.#use(call), this.#priority);
+  }
+
+  async #use<T>(call: (file: File) => Promise<T>): Promise<T> {
+    assert(!this.#isClosed, `${this.path} was closed`);
+    this.#calls++;
+    try {
+      this.#file ??= this.#parked.then(() => this.#disk.beneath.open(this.path, "write", "synced"));
+      return await call(await this.#file);
+    } finally {
+      this.#calls--;
+      this.#used();
+    }
+  }
+
+  #used(): void {
+    if (!this.#isKept || this.#isClosed) return;
+    const { maxOpenFiles, open } = this.#disk;
+    open.delete(this);
+    open.add(this);
+    for (const idlest of open) {
+      if (open.size <= maxOpenFiles) return;
+      if (idlest.#calls === 0 && !idlest.#isUnsynced) idlest.#park();
+    }
+  }
+
+  #park(): void {
+    const opened = this.#file;
+    this.#file = undefined;
+    this.#disk.open.delete(this);
+    this.#parked = Promise.resolve(opened).then((file) => file?.close());
+    this.#parked.catch(() => undefined);
+  }
+}

@@ -1,0 +1,136 @@
+import { describe, expect, it } from "vitest";
+import { InflightWindows } from "../../src/runtime/inflight-windows.ts";
+import { Scrubber } from "../../src/runtime/scrubber.ts";
+import type { SegmentStatus } from "../../src/storage/types.ts";
+import { testContext, testReplicaContext } from "../support/node-context.ts";
+import { turns } from "../support/until.ts";
+
+const MIB = 1 << 20;
+
+/** A scrubber of 2 MiB a second, whose timer fires when a test says so. */
+function scrubberBench() {
+  /** Each read, and each pause in milliseconds. */
+  const steps: (string | number)[] = [];
+  let due: (() => void) | undefined;
+  const after = (delayMs: number, run: () => void) => {
+    expect(due).toBeUndefined();
+    steps.push(delayMs);
+    due = run;
+    return () => (due = undefined);
+  };
+  const scrubber = new Scrubber({ after, defer: (run) => run() }, 2 * MIB);
+  const part = (name: string, mibs: number) => {
+    let reads = 0;
+    return async () => {
+      if (mibs === 0) return { bytes: 0, roundEnded: true };
+      steps.push(name);
+      return { bytes: MIB, roundEnded: ++reads % mibs === 0 };
+    };
+  };
+  const add = (name: string, mibs: number, compactedMibs = 0) => {
+    const log = testReplicaContext({
+      log: { scrub: part(name, mibs), faulty: [] },
+      compacted: {
+        scrub: part(`${name} compacted`, compactedMibs),
+        segments: () => Array<SegmentStatus>(compactedMibs),
+      },
+    });
+    scrubber.add(log);
+    return log;
+  };
+  const fire = async (times: number) => {
+    for (let at = 0; at < times; at++) {
+      const run = due;
+      due = undefined;
+      run?.();
+      await turns(1);
+    }
+    return steps.splice(0);
+  };
+  return { add, fire, scrubber };
+}
+
+describe("the scrubber", () => {
+  it("reads the log, then the compacted log, and begins again", async () => {
+    const { add, fire } = scrubberBench();
+    add("a", 1, 1);
+    expect(await fire(3)).toEqual([1000, "a", 500, "a compacted", 1000, "a", 500]);
+  });
+
+  it("reads all logs in turns at one rate, and needs no timer for empty ones", async () => {
+    const { add, fire } = scrubberBench();
+    add("large", 3);
+    for (let at = 0; at < 50; at++) add("empty", 0);
+    add("small", 1);
+    const round = ["large", 500, "small", 500, "large", 500, "large", 1000];
+    expect(await fire(8)).toEqual([1000, ...round, ...round]);
+  });
+
+  it("goes on without a log that is removed, and ends with the last", async () => {
+    const { add, fire, scrubber } = scrubberBench();
+    const [a, b] = [add("a", 9), add("b", 9)];
+    await fire(1);
+    scrubber.remove(b);
+    expect(await fire(2)).toEqual(["a", 500, "a", 500]);
+    scrubber.remove(a);
+    expect(await fire(2)).toEqual([]);
+  });
+});
+
+describe("the window of bytes in flight to a follower", () => {
+  function windowBench() {
+    const time = { nowMs: 0 };
+    const windows = new InflightWindows({ nowMs: () => time.nowMs }, 16 * MIB);
+    const logs = Array.from({ length: 100 }, () => {
+      const log = { bytes: 0, inflightBytes: () => log.bytes };
+      return log;
+    });
+    /** Sends what may be sent, up to the log's own window. */
+    const fill = (log: (typeof logs)[number]) => {
+      for (let room = 1; room > 0 && log.bytes < 16 * MIB; log.bytes += room) {
+        room = windows.room(log, "n2", MIB);
+        windows.sent(log, "n2", room);
+      }
+      return log.bytes;
+    };
+    return { fill, logs, time, windows };
+  }
+
+  it("is one for all logs, and starves none", () => {
+    const { fill, logs, windows } = windowBench();
+    expect(logs.map(fill)).toEqual([16 * MIB, ...Array<number>(99).fill(64 << 10)]);
+    expect(logs.map((log) => windows.room(log, "n3", MIB))).toEqual(logs.map(() => MIB));
+  });
+
+  it("has room again for what was acknowledged", () => {
+    const { fill, logs, time } = windowBench();
+    const [first, second] = logs;
+    fill(first);
+    fill(second);
+    first.bytes = 4 * MIB;
+    time.nowMs += 10;
+    expect(fill(second)).toBe(12 * MIB);
+  });
+});
+
+describe("a disk that is nearly full", () => {
+  const options = { maxUncommittedBytes: 64 * MIB };
+
+  it("takes what may be uncommitted once for all logs, and small entries of each", () => {
+    const { budgets } = testContext({ options });
+    budgets.diskSpaceChanged(true);
+    let taken = 0;
+    for (let round = 0; round < 64; round++)
+      for (let log = 0; log < 100; log++) if (budgets.mayReceive(`${log}`, MIB)) taken++;
+    expect(taken).toBe(64);
+    expect(budgets.mayReceive("99", 200)).toBe(true);
+    budgets.diskSpaceChanged(false);
+    expect(budgets.mayReceive("99", MIB)).toBe(true);
+  });
+
+  it("leaves a single log to its leader", () => {
+    const { budgets } = testContext({ options });
+    budgets.diskSpaceChanged(true);
+    expect([1, 2].map(() => budgets.mayReceive(undefined, 64 * MIB))).toEqual([true, true]);
+  });
+});

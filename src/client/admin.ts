@@ -21,7 +21,8 @@ import type {
   WireSegment,
 } from "../wire/log-messages.ts";
 import { allSegments, statusWithSegments } from "../wire/segment-pages.ts";
-import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
+import { callCluster, type CallOptions, type ClientContext, logIdOf, openScope } from "./calls.ts";
+import { sourceContext, storedSource } from "./group-source.ts";
 import { checkFrom, type From, startOffset } from "./read-options.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
@@ -88,10 +89,19 @@ export interface ConsumerGroup {
   readonly name: string | undefined;
   /** All records below this offset are processed. */
   readonly nextOffset: number;
-  /** From there to the high watermark. */
+  /** From there to the high watermark of the log that it reads. */
   readonly lag: number;
+  /** The name of the log that it reads, where that is another one; `null`: it was deleted. */
+  readonly source?: string | null;
+  /** A restore or a rescue has lost records of the source that it had passed: it needs a seek. */
+  readonly stopped?: boolean;
   /** Milliseconds since 1970 of its latest entry in the log. */
   readonly usedTimestamp: number;
+}
+
+export interface SeekGroupOptions extends CallOptions {
+  /** The log that a new group reads. Default: the source that the group has, or this log. */
+  readonly source?: string | undefined;
 }
 
 export interface Names {
@@ -170,7 +180,7 @@ export interface Admin {
    * Sets the position of a group, which is made if it is new. Its members begin again there.
    * Resolves with the offset of the next record.
    */
-  seekGroup(group: string, from: From, options?: CallOptions): Promise<number>;
+  seekGroup(group: string, from: From, options?: SeekGroupOptions): Promise<number>;
   /** Deletes a named producer or a group, and what the log knows of it. */
   forgetName(kind: "producer" | "group", name: string, options?: CallOptions): Promise<void>;
   segments(options?: MemberOptions): Promise<MemberSegments>;
@@ -230,12 +240,28 @@ export function createAdmin(context: ClientContext): Admin {
     async names(options = {}) {
       return namesOf(await callMember(context, "Names", {}, options));
     },
-    async seekGroup(group, from, options) {
+    async seekGroup(group, from, options = {}) {
       checkFrom(from);
-      const nextOffset = await startOffset(context, from, options);
-      const request = { group, nextOffset };
-      await callCluster(context, "change", "SeekGroup", request, options);
-      return nextOffset;
+      const seekIn = async (source: ClientContext): Promise<number> => {
+        const sourceId = source === context ? undefined : await logIdOf(source, options);
+        const nextOffset = await startOffset(source, from, options);
+        await callCluster(context, "change", "SeekGroup", { group, nextOffset, sourceId }, options);
+        return nextOffset;
+      };
+      try {
+        return await seekIn(sourceContext(context, options.source));
+      } catch (thrown) {
+        // The leader refuses a seek that does not name the source that the group has.
+        const isRefused = LogError.from(thrown).code === "INVALID_ARGUMENT";
+        if (!isRefused || options.source !== undefined) throw thrown;
+        const source = storedSource(
+          context,
+          group,
+          await callMember(context, "Names", {}, options),
+        );
+        if (source === context) throw thrown;
+        return seekIn(source);
+      }
     },
     async forgetName(kind, name, options) {
       await callCluster(context, "change", "ForgetName", { kind, name }, options);
@@ -255,9 +281,10 @@ function namesOf({ highWatermark, names }: NamesResponse): Names {
     producers: producers.map(({ name, next, producerId: id, usedTimestamp }) => {
       return { id, name, lastSequence: next === 0 ? undefined : next - 1, usedTimestamp };
     }),
-    groups: groups.map(({ name, next, producerId: id, usedTimestamp }) => {
-      const lag = Math.max(0, highWatermark - next);
-      return { id, name, nextOffset: next, lag, usedTimestamp };
+    groups: groups.map(({ name, next, producerId: id, source, usedTimestamp }) => {
+      const lag = Math.max(0, (source?.highWatermark ?? highWatermark) - next);
+      const group = { id, name, nextOffset: next, lag, usedTimestamp };
+      return source ? { ...group, source: source.name ?? null, stopped: source.stopped } : group;
     }),
   };
 }

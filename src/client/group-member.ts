@@ -3,7 +3,7 @@ import { DEFAULT_LEASE_MS } from "../common/limits.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { GroupOpened } from "../wire/log-messages.ts";
 import { LeaderLivenessCheck } from "./append-stream.ts";
-import { Backoff, type ClientContext } from "./calls.ts";
+import { Backoff, type ClientContext, logIdOf } from "./calls.ts";
 import { MemberStream } from "./member-stream.ts";
 import { Scope, sleep, within } from "./scope.ts";
 import { type From, startOffset } from "./read-options.ts";
@@ -14,6 +14,8 @@ const SETTLED_MS = 1000;
 /** Errors that stay when the call is made again. */
 export const FINAL: ReadonlySet<ErrorCode> = new Set([
   "INVALID_ARGUMENT",
+  "LOG_NOT_FOUND",
+  "OFFSET_BEYOND_END",
   "PERMISSION_DENIED",
   "RECORD_TOO_LARGE",
   "SEQUENCE_CONFLICT",
@@ -21,12 +23,14 @@ export const FINAL: ReadonlySet<ErrorCode> = new Set([
 
 export interface MemberSettings {
   readonly name: string;
+  /** The log that is read: that of the group, or another one. */
+  readonly source: ClientContext;
   readonly from: From | undefined;
   readonly leaseMs: number | undefined;
   /** This member is active: for the first time, or again after a lost connection. */
   readonly activated: (opened: GroupOpened) => void;
-  /** Another member has been active since this one was. */
-  readonly replaced: () => void;
+  /** Another member has been active since this one was, or a log of the group is deleted. */
+  readonly lostTurn: (deleted?: LogError) => void;
 }
 
 /** Keeps a place in a group: one stream after the other, at whichever node leads. */
@@ -88,8 +92,9 @@ export class GroupMember {
       const isReplaced = reason.code === "PRODUCER_FENCED";
       if (isReplaced) {
         this.#epoch = 0;
-        this.#settings.replaced();
+        this.#settings.lostTurn();
       }
+      if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
       lostMs ??= nowMs;
       const isTooLong = nowMs - lostMs >= policy.maxElapsedMs;
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
@@ -103,11 +108,12 @@ export class GroupMember {
 
   /** One stream from the joining to its end; resolves with the reason of the end. */
   async #serve(address: string, left: AbortSignal): Promise<LogError> {
-    const { from = "start", leaseMs = DEFAULT_LEASE_MS, name } = this.#settings;
-    this.#first ??= await startOffset(this.#context, from, { signal: left });
+    const { from = "start", leaseMs = DEFAULT_LEASE_MS, name, source } = this.#settings;
+    const sourceId = source === this.#context ? undefined : await logIdOf(source, { signal: left });
+    this.#first ??= await startOffset(source, from, { signal: left });
     const channel = await this.#context.binding.channel(address, left);
     left.throwIfAborted();
-    const join = { group: name, leaseMs, epoch: this.#epoch, firstOffset: this.#first };
+    const join = { group: name, leaseMs, epoch: this.#epoch, firstOffset: this.#first, sourceId };
     const stream = new MemberStream(this.#context, address, channel, join, (opened) => {
       liveness.term = opened.term;
       if (!left.aborted) this.#activated(stream, opened);

@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_BATCH_RECORDS } from "../common/limits.ts";
+import { namingLog } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
 import { Sequencer } from "../common/promises.ts";
 import type { GroupOpened } from "../wire/log-messages.ts";
@@ -7,6 +8,7 @@ import type { AppendAck } from "./append-buffer.ts";
 import { changed } from "./binding.ts";
 import { Backoff, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
 import { FINAL, GroupMember } from "./group-member.ts";
+import { sourceContext } from "./group-source.ts";
 import {
   appended,
   checkAppendable,
@@ -39,6 +41,11 @@ import {
 } from "./read-options.ts";
 
 export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
+  /**
+   * The name of the log that the group reads. Position and results stay in the log of the group.
+   * A group keeps the source that it was made with. Default: the log of the group.
+   */
+  readonly source?: string | undefined;
   /** Where a new group begins. Default `start`. One that has a position continues there. */
   readonly from?: From | undefined;
   /**
@@ -94,7 +101,7 @@ export interface GroupConsumer<V = Uint8Array>
   seek(from: From, options?: CallOptions): Promise<void>;
   /** Offset after the last committed record; undefined until this member is active. */
   readonly committed: number | undefined;
-  /** Records between the committed position and the newest end of the log that the client knows. */
+  /** Records between the committed position and the newest known end of the log that it reads. */
   readonly lag: number;
   /** Offsets that `onTrimmed: "skip-to-start"` skipped at this member. */
   readonly skipped: number;
@@ -114,6 +121,8 @@ const DEFAULT_MAX_RECORDS = 1000;
 
 export class LogGroup<V> implements GroupConsumer<V> {
   readonly #context: ClientContext;
+  /** The log that is read: the same, or another one. */
+  readonly #source: ClientContext;
   readonly #name: string;
   readonly #options: GroupOptions<V>;
   readonly #onClosed: () => void;
@@ -142,15 +151,17 @@ export class LogGroup<V> implements GroupConsumer<V> {
     checkFrom(options.from);
     checkReadOptions(options);
     this.#context = context;
+    this.#source = sourceContext(context, options.source);
     this.#name = name;
     this.#options = options;
     this.#onClosed = onClosed;
     this.#member = new GroupMember(context, {
       name,
+      source: this.#source,
       from: options.from,
       leaseMs: options.leaseMs,
       activated: (opened) => this.#activated(opened),
-      replaced: () => this.#endTurn(),
+      lostTurn: (deleted) => this.#endTurn(deleted),
     });
     this.#reading.signal.addEventListener("abort", () => this.#leaveIfStopped());
     this.#reading.follow(options.signal);
@@ -169,7 +180,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   get lag(): number {
-    return Math.max(0, this.#context.seenEnd - (this.#committed ?? 0));
+    return Math.max(0, this.#source.seenEnd - (this.#committed ?? 0));
   }
 
   [Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
@@ -277,7 +288,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     checkFrom(from);
     using scope = openScope(this.#context, options);
     const { signal } = scope;
-    const next = await startOffset(this.#context, from, { signal });
+    const next = await startOffset(this.#source, from, { signal });
     await this.#inOrder(async () => {
       if (this.#isClosed) throw closed();
       const turn = this.#turn ?? (await this.#nextTurn(signal));
@@ -347,7 +358,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   #beginTurn(generation: number, offset: number, before?: Turn<V>): void {
     this.#endTurn();
     const { codec, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
-    const tail = new TailIterator<V>(this.#context, {
+    const tail = new TailIterator<V>(this.#source, {
       from: { offset },
       codec,
       keyPrefix,
@@ -360,7 +371,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
         onSkipped?.(offsets);
       },
       onUndecodable: (record, error) => {
-        if (onUndecodable === undefined) throw undecodable(this.#name, record, error);
+        if (onUndecodable === undefined)
+          throw undecodable(this.#context, this.#name, record, error);
         deliver(turn, record);
         return onUndecodable(record, error);
       },
@@ -372,11 +384,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#turn = turn;
   }
 
-  #endTurn(): void {
+  #endTurn(reason = replaced()): void {
     const turn = this.#turn;
     this.#turn = undefined;
     void turn?.tail.close();
-    turn?.scope.end(replaced());
+    turn?.scope.end(reason);
   }
 
   #commitLater(): void {
@@ -507,11 +519,17 @@ function plainOr(codec: Codec<unknown> = plainValues): Codec<unknown> {
   };
 }
 
-function undecodable(group: string, { offset }: LogRecord, error: LogError): LogError {
+function undecodable(
+  { binding }: ClientContext,
+  group: string,
+  { offset }: LogRecord,
+  error: LogError,
+): LogError {
+  const seek = namingLog(`\`balsa group seek ${group} --to ${offset + 1}\``, binding.name);
   return new LogError(error.code, error.message, {
     cause: error.cause,
     hint:
-      `\`balsa group seek ${group} --to ${offset + 1}\` skips this record; in the program, ` +
+      `${seek} skips this record; in the program, ` +
       "onUndecodable skips all such records, and keyPrefix those with other keys",
   });
 }

@@ -14,6 +14,7 @@ export type {
   NamedProducer,
   Names,
   PeerProgress,
+  SeekGroupOptions,
   SegmentInfo,
   SegmentOutlook,
   SnapshotTransfer,

@@ -70,7 +70,7 @@ export class LogBinding {
   failed(address: string, thrown: unknown): LogError {
     const error = LogError.from(thrown);
     if (error.code !== "LOG_NOT_FOUND") return this.#naming(this.#cluster.failed(address, error));
-    if (error.message !== deletedLog().message) return error;
+    if (error.message !== deletedLog().message) return this.#naming(error);
     return changed(error, deletedLog(this.name).message, {});
   }
 

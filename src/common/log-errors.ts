@@ -8,6 +8,13 @@ export function deletedLog(name?: string): LogError {
   });
 }
 
+/** The position of the group means nothing in a later log of the same name. */
+export function deletedSource(group: string): LogError {
+  return new LogError("LOG_NOT_FOUND", `the source of the group ${group} was deleted`, {
+    hint: "a new log of that name is another log: to read it, first run `balsa group delete NAME`",
+  });
+}
+
 /** @param guess a similar name, which the caller has the right to know */
 export function unknownLog(name: string, guess?: string): LogError {
   const meant = guess === undefined ? "" : `did you mean ${guess}? `;

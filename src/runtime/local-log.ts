@@ -1,6 +1,6 @@
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import type { NamedLog } from "../common/log-id.ts";
+import type { LogId, NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
@@ -26,6 +26,8 @@ export interface LogHost {
   apartBecause(): string | undefined;
   /** Gives the disk another id, and resolves when that is durable. */
   diskForgot(reason: string): Promise<void>;
+  /** The high watermark of a log, with "" for the default one; absent: it is not open here. */
+  readonly endOf: (logId: LogId) => number | undefined;
   fail(thrown: unknown): void;
 }
 
@@ -83,7 +85,7 @@ export class LocalLog implements NodeLogApi {
     });
     addStatusGauges(registry, () => this.status());
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
-    addReplicaGauges(registry, () => this.#replica?.statistics());
+    addReplicaGauges(registry, () => this.#replica?.statistics(host.endOf));
     this.validation = new PeerValidation(this.context, directory, {
       admissionChanged: (peer, admitted) =>
         this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),

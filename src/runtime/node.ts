@@ -76,6 +76,8 @@ export class LogNode implements NodeApi {
       isSilent: () => this.#disowning !== undefined,
       apartBecause: () => this.#apartBecause(),
       diskForgot: (reason) => this.#diskForgot(reason),
+      endOf: (id) =>
+        (id === "" ? this.#default : this.#named.find(id))?.replica?.state.highWatermark,
       fail: (thrown) => this.#halt(thrown),
     };
     this.nodeId = options.nodeId;

@@ -2,9 +2,10 @@ import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../common/limits.ts";
 import type { CursorOpened, GroupPlace } from "../runtime/replica/appends/append-api.ts";
-import { accept, type ServerDuplex } from "../wire/call-port.ts";
+import { accept, type ServerCall, type ServerDuplex } from "../wire/call-port.ts";
 import type {
   ForgetNameRequest,
+  JoinGroup,
   JoinGroupRequest,
   JoinGroupResponse,
   NamesResponse,
@@ -14,6 +15,7 @@ import type {
 } from "../wire/log-messages.ts";
 import type { Received } from "../wire/method.ts";
 import type { ServiceContext } from "./context.ts";
+import { checkedSource, describeSources } from "./group-sources.ts";
 
 const MIN_LEASE_MS = 100;
 const MAX_LEASE_MS = 3_600_000;
@@ -29,26 +31,31 @@ export async function openName(
 }
 
 /** `Names`: what this node knows, and the end of the log, from which a group's lag follows. */
-export async function names({ node }: ServiceContext): Promise<NamesResponse> {
+export async function names({ host, node }: ServiceContext): Promise<NamesResponse> {
   const { highWatermark } = node.status();
-  const { cursors } = node.log();
-  const found = cursors.all().map(({ epoch, id, kind, name, next, usedMs }) => ({
+  const cursors = node.log().cursors.all();
+  const sources = await describeSources(host, cursors);
+  const found = cursors.map(({ epoch, id, kind, name, next, usedMs }) => ({
     kind,
     ...(name !== undefined && { name }),
     producerId: id,
     producerEpoch: epoch,
     next,
     usedTimestamp: usedMs,
+    source: sources.get(id) ?? null,
   }));
   return { names: found, highWatermark };
 }
 
 /** `SeekGroup`. */
 export async function seekGroup(
-  { node }: ServiceContext,
-  { group, nextOffset }: SeekGroupRequest,
+  context: ServiceContext,
+  { group, nextOffset, sourceId }: SeekGroupRequest,
+  _signal: AbortSignal,
+  call: ServerCall,
 ): Promise<object> {
-  await node.log().cursors.seek(group, nextOffset as Offset);
+  const source = checkedSource(context, group, sourceId, call);
+  await context.node.log().cursors.seek(group, nextOffset as Offset, source);
   return {};
 }
 
@@ -112,7 +119,7 @@ class GroupStream {
     }
   }
 
-  #join({ epoch, firstOffset, group, leaseMs }: NonNullable<JoinGroupRequest["join"]>): void {
+  #join({ epoch, firstOffset, group, leaseMs, sourceId }: JoinGroup): void {
     if (leaseMs !== 0 && (leaseMs < MIN_LEASE_MS || leaseMs > MAX_LEASE_MS))
       throw new LogError("INVALID_ARGUMENT", `lease_ms is ${leaseMs}`, {
         hint: `give a number from ${MIN_LEASE_MS} to ${MAX_LEASE_MS}`,
@@ -121,6 +128,7 @@ class GroupStream {
       leaseMs: leaseMs || DEFAULT_LEASE_MS,
       epoch,
       first: firstOffset as Offset,
+      source: checkedSource(this.#context, group, sourceId, this.#call),
       activated: (opened) => this.#activated(opened),
       ended: (reason) => this.#end(reason),
     });

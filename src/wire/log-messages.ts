@@ -186,6 +186,11 @@ export interface JoinGroup {
   readonly epoch: number;
   /** Where a new group begins. */
   readonly firstOffset: number;
+  /**
+   * The log that the group reads, as ResolveLog names it: all positions are its offsets. Unset: the
+   * log that has the group. A group keeps its first source, and refuses members with another one.
+   */
+  readonly sourceId?: string | undefined;
 }
 
 export interface JoinGroupResponse {
@@ -224,11 +229,25 @@ export interface WireName {
   readonly next: number;
   /** Milliseconds since 1970 of its latest entry in the log. */
   readonly usedTimestamp: number;
+  /** Of a group that reads another log. */
+  readonly source: WireGroupSource | null;
+}
+
+export interface WireGroupSource {
+  /** Empty: the default log. */
+  readonly id: string;
+  /** Unset: it was deleted. */
+  readonly name?: string | undefined;
+  readonly highWatermark: number;
+  /** A restore or a rescue has lost records that the group had passed. It needs a SeekGroup. */
+  readonly stopped: boolean;
 }
 
 export interface SeekGroupRequest {
   readonly group: string;
   readonly nextOffset: number;
+  /** As in JoinGroup. */
+  readonly sourceId?: string | undefined;
 }
 
 export type SeekGroupResponse = object;

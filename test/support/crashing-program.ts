@@ -21,6 +21,11 @@ export class CrashingProgram implements AsyncDisposable {
     this.#child = this.#start();
   }
 
+  /** Starts it again if it has ended with an error, as a supervisor would. */
+  revive(): void {
+    if ((this.#child.exitCode ?? 0) !== 0) this.#child = this.#start();
+  }
+
   pause(): void {
     this.#child.kill("SIGSTOP");
   }

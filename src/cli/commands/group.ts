@@ -1,9 +1,11 @@
-import type { ConsumerGroup } from "../../client/index.ts";
+import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
 import { logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
+import { chosenLog } from "../log-flag.ts";
 import { grouped } from "../numbers.ts";
 import { type Column, printObject, printRows } from "../output.ts";
+import { namingLog } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { say } from "../terminal.ts";
 import { parseFrom } from "../read-position.ts";
@@ -13,19 +15,32 @@ const groupPositional = { group: { required: true, describe: "Name of the group"
 const COLUMNS: readonly Column<ConsumerGroup>[] = [
   { header: "GROUP", value: ({ name }) => name ?? "(encrypted)" },
   { header: "NEXT OFFSET", align: "right", value: ({ nextOffset }) => grouped(nextOffset) },
-  { header: "LAG", align: "right", value: ({ lag }) => grouped(lag) },
+  { header: "LAG", align: "right", value: lagText },
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];
+
+/** Only in a log that has such groups. */
+const SOURCE: Column<ConsumerGroup> = { header: "SOURCE", value: sourceText };
+
+function lagText({ lag, source, stopped }: ConsumerGroup): string {
+  if (source === null) return "-";
+  return stopped === true ? "stopped" : grouped(lag);
+}
+
+function sourceText({ source }: ConsumerGroup): string {
+  return source === null ? "(deleted)" : (source ?? "-");
+}
 
 export const list = defineCommand({
   details:
     "The log keeps the position of a consumer group, and one member at a time is active.\n" +
-    "The lag is what the group has not committed yet, in records.",
+    "The lag is what the group has not committed yet, in records of the log that it reads.",
   flags: logFlags,
   examples: [["group list", "position and lag of every group"]],
   async run(args) {
     const { groups } = await withLog(args, ({ admin }) => admin.names());
-    await printRows(args.writeOut, groups, COLUMNS);
+    const hasSources = groups.some(({ source }) => source !== undefined);
+    await printRows(args.writeOut, groups, hasSources ? [...COLUMNS, SOURCE] : COLUMNS);
   },
 });
 
@@ -39,11 +54,14 @@ export const describe = defineCommand({
     const found = groups.find(({ name }) => name === args.group);
     if (found === undefined)
       throw invalidValue("group", `the log has no group "${args.group}"`, "`balsa group list`");
-    const { id, lag, nextOffset, usedTimestamp } = found;
+    const { id, lag, nextOffset, source, stopped, usedTimestamp } = found;
+    const why = "its source has lost records that it had passed: it needs `balsa group seek`";
     const lines = [
       `group        ${printable(args.group)}`,
+      ...(source === undefined ? [] : [`source       ${sourceText(found)}`]),
       `next offset  ${nextOffset}`,
-      `lag          ${lag}`,
+      `lag          ${source === null || stopped === true ? "-" : lag}`,
+      ...(stopped === true ? [`stopped      ${namingLog(why, chosenLog(args))}`] : []),
       `last used    ${new Date(usedTimestamp).toISOString()}`,
       `id           ${id}`,
     ];
@@ -61,23 +79,25 @@ export const seek = defineCommand({
       required: true,
       describe: "The next record: start, end, N, -N (the last N) or @time, as for `balsa tail -o`",
     },
+    source: { describe: "The log that a new group reads, if not the one that has the group" },
     ...logFlags,
   },
   examples: [
     ["group seek billing --to start", "process everything again"],
     ["group seek billing --to @2026-01-31", "from a day on"],
     ["group seek billing --to end", "skip all that is there"],
+    ["group seek billing --log bills --source orders --to end", "a new group that reads orders"],
   ],
   async run(args) {
     const from = parseFrom("--to", args.to);
-    await withLog(args, async (log) => {
+    await withLog(args, async (log, client) => {
       // Asked first, so that a failure does not hide a seek that has happened.
-      const { highWatermark } = await log.offsets();
-      const nextOffset = await log.admin.seekGroup(args.group, from);
+      const isOffset = typeof from === "object" && "offset" in from;
+      const highWatermark = isOffset ? await endOfSource(client, log, args) : Infinity;
+      const nextOffset = await log.admin.seekGroup(args.group, from, { source: args.source });
       const name = printable(args.group);
       say(`${name} continues at offset ${nextOffset}`);
-      const isOffset = typeof from === "object" && "offset" in from;
-      if (isOffset && nextOffset > highWatermark)
+      if (nextOffset > highWatermark)
         say(
           `warning: the log ends at offset ${highWatermark}, so ${name} will skip the next ` +
             `${grouped(nextOffset - highWatermark)} records. \`--to end\` skips none of them`,
@@ -85,6 +105,18 @@ export const seek = defineCommand({
     });
   },
 });
+
+/** The high watermark of the log that the group reads. */
+async function endOfSource(
+  client: Client,
+  log: Log,
+  { group, source }: { readonly group: string; readonly source?: string | undefined },
+): Promise<number> {
+  // It waits for a leader, which the next call does not.
+  const own = await log.offsets();
+  const name = source ?? (await log.admin.names()).groups.find((one) => one.name === group)?.source;
+  return (typeof name === "string" ? await client.log(name).offsets() : own).highWatermark;
+}
 
 export const remove = defineCommand({
   details:

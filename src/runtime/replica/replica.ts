@@ -4,6 +4,7 @@ import { membersOf } from "../../common/membership.ts";
 import { Raft } from "../../raft/index.ts";
 import type { Configuration, EntryId, LogTerms } from "../../raft/types.ts";
 import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
+import type { SourceId } from "../../statemachine/cursors.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
@@ -281,7 +282,7 @@ export class Replica implements LogApi {
   }
 
   /** What the metrics of the replica are computed from. */
-  statistics(): ReplicaStatistics {
+  statistics(endOf: (source: SourceId) => number | undefined): ReplicaStatistics {
     const { core, log, state } = this.#context;
     const { peers, commitIndex, appliedIndex } = core.status();
     const groups = state.cursors.all().filter(({ kind }) => kind === "group");
@@ -289,7 +290,10 @@ export class Replica implements LogApi {
     return {
       log,
       peers,
-      groups: groups.map(({ id, next }) => ({ id, lag: Math.max(0, state.highWatermark - next) })),
+      groups: groups.flatMap(({ id, next, source }) => {
+        const end = source === undefined ? state.highWatermark : endOf(source);
+        return end === undefined ? [] : [{ id, lag: Math.max(0, end - next) }];
+      }),
       pendingProposals: this.proposals.pending,
       committed: Math.max(0, commitIndex - atStart),
       applied: Math.max(0, appliedIndex - atStart),

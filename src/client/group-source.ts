@@ -1,0 +1,23 @@
+import { deletedSource } from "../common/log-errors.ts";
+import type { NamesResponse } from "../wire/log-messages.ts";
+import type { ClientContext } from "./calls.ts";
+
+/**
+ * The log that a group of the context's log reads: the same context, unless `name` is another log.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function sourceContext(context: ClientContext, name: string | undefined): ClientContext {
+  return name === undefined || name === context.binding.name ? context : context.forLog(name);
+}
+
+/** The same for the source that the log has stored with the group. @throws LogError LOG_NOT_FOUND */
+export function storedSource(
+  context: ClientContext,
+  group: string,
+  { names }: NamesResponse,
+): ClientContext {
+  const { source } = names.find(({ kind, name }) => kind === "group" && name === group) ?? {};
+  if (!source) return context;
+  if (source.name === undefined) throw deletedSource(group);
+  return context.forLog(source.name, source.id || undefined);
+}

@@ -1,0 +1,69 @@
+import { LogError } from "../common/errors.ts";
+import { deletedSource } from "../common/log-errors.ts";
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
+import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
+import type { CursorStatus } from "../runtime/replica/appends/append-api.ts";
+import type { SourceId } from "../statemachine/cursors.ts";
+import type { ServerCall } from "../wire/call-port.ts";
+import type { WireGroupSource } from "../wire/log-messages.ts";
+import type { ServiceContext } from "./context.ts";
+import { denied } from "./logs.ts";
+
+/**
+ * The source that a caller names for a group, as the log stores it: none for the log itself.
+ * @throws LogError PERMISSION_DENIED unless the caller may read it; LOG_NOT_FOUND when it is
+ *   deleted, or the one that the group has
+ */
+export function checkedSource(
+  { host, node }: ServiceContext,
+  group: string,
+  given: SourceId | undefined,
+  { rights = ALL_RIGHTS }: ServerCall,
+): SourceId | undefined {
+  const stored = node.log().cursors.find("group", group)?.source;
+  if (stored !== undefined && sourceLog(host, stored) === undefined) throw deletedSource(group);
+  if (given === undefined || given === (node.named?.id ?? "")) return undefined;
+  const source = sourceLog(host, given);
+  if (source === undefined) throw deletedSource(group);
+  const name = nameOf(source);
+  if (grants(rights, "read", name)) return given;
+  throw denied("read", grants(rights, "any", name) ? name : undefined);
+}
+
+/** The sources of the groups that have one, by the id of the group. */
+export async function describeSources(
+  host: NodeApi,
+  cursors: readonly CursorStatus[],
+): Promise<ReadonlyMap<number, WireGroupSource>> {
+  const groups = cursors.flatMap(({ source, ...group }) =>
+    source === undefined ? [] : [{ ...group, source }],
+  );
+  // The reads of one log share one confirmation.
+  const described = groups.map(async ({ id, source, stopped = false }) => {
+    const log = sourceLog(host, source);
+    const found = log && { name: nameOf(log), highWatermark: await endOf(log) };
+    return [id, { id: source, highWatermark: 0, stopped, ...found }] as const;
+  });
+  return new Map(await Promise.all(described));
+}
+
+/** Absent: it is deleted. @throws LogError UNAVAILABLE while it is not open here */
+function sourceLog(host: NodeApi, id: SourceId): NodeLogApi | undefined {
+  try {
+    return host.of(id || undefined);
+  } catch (thrown) {
+    if (LogError.from(thrown).code === "LOG_NOT_FOUND") return undefined;
+    throw thrown;
+  }
+}
+
+function nameOf({ named }: NodeLogApi): string {
+  return named?.name ?? DEFAULT_LOG_NAME;
+}
+
+/** As a majority confirms it; without one, as this node knows it. */
+async function endOf(log: NodeLogApi): Promise<number> {
+  const ends = log.log().reader.offsets("linearizable");
+  return (await ends.catch(() => log.status())).highWatermark;
+}

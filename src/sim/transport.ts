@@ -25,12 +25,7 @@ import { LogPipe, type SimItem } from "./log-pipe.ts";
 import { copyOf, type Endpoint, type Pipe, type SimNetwork } from "./network.ts";
 
 /** So small that logs often wait for their turn. */
-const SIM_LIMITS: LogStreamLimits = {
-  batchBytes: 4096,
-  waitingBytes: 8192,
-  readBytes: 4096,
-  inflightBytes: 8192,
-};
+const SIM_LIMITS: LogStreamLimits = { batchBytes: 4096, waitingBytes: 128 << 10 };
 
 /** The peer transport of one process on the simulated network. */
 export class SimTransport implements PeerTransport {

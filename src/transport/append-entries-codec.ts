@@ -23,8 +23,9 @@ export function fromAppendEntriesRequest(request: AppendEntriesRequest): PeerMes
     readRound: request.readRound,
   };
   const frames = request.frames.length === 0 ? [] : [request.frames];
-  const { prevChain, logTimeMs } = request;
-  return { message, frames, prevChain, clockMs: unlessZero(logTimeMs) };
+  const { prevChain, logTimeMs, traced } = request;
+  const whole = { message, frames, prevChain, clockMs: unlessZero(logTimeMs) };
+  return traced.length === 0 ? whole : { ...whole, traced };
 }
 
 export function toAppendEntriesResponse(

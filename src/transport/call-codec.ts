@@ -3,6 +3,7 @@ import { unreachable } from "../common/assert.ts";
 import type { LogIndex, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
+import { isLogId, type LogId } from "../common/log-id.ts";
 import type { Message, ReadIndexResult, RequestVote, RequestVoteResult } from "../raft/messages.ts";
 import type {
   FetchEntriesRequest,
@@ -15,6 +16,7 @@ import type {
   ReadIndexResponse,
   RequestVoteRequest,
   RequestVoteResponse,
+  TimeoutNowRequest,
   WireMeeting,
   WireSnapshotOffer,
 } from "../wire/raft-messages.ts";
@@ -57,6 +59,10 @@ export function fromRequestVoteResponse(response: RequestVoteResponse): PeerMess
   const term = response.term as Term;
   const message: RequestVoteResult = { type: "RequestVoteResult", term, voteGranted, preVote };
   return { ...withoutFrames(message), clockMs: unlessZero(wallMs) };
+}
+
+export function fromTimeoutNowRequest({ term }: TimeoutNowRequest): Message {
+  return { type: "TimeoutNow", term: term as Term };
 }
 
 export function fromReadIndexRequest(request: ReadIndexRequest): Message {
@@ -343,6 +349,21 @@ export function readIdentity(metadata: Metadata): PeerIdentity | undefined {
     supportedVersion: version === undefined ? undefined : Number(version),
     ...(keys !== undefined && { keyIds: keys.split(",") }),
   };
+}
+
+const LOG_ID_KEY = "balsa-log-id";
+
+/** Names the log of a call; the default log has no id. */
+export function withLogId(metadata: Metadata, logId: LogId | undefined): Metadata {
+  if (logId !== undefined) metadata.set(LOG_ID_KEY, logId);
+  return metadata;
+}
+
+/** The log of a call for a named log. @throws LogError INVALID_ARGUMENT */
+export function readLogId(metadata: Metadata): LogId {
+  const logId = only(metadata, LOG_ID_KEY);
+  if (isLogId(logId)) return logId;
+  throw new LogError("INVALID_ARGUMENT", `the call has no valid ${LOG_ID_KEY}`);
 }
 
 function only(metadata: Metadata, key: string): string | undefined {

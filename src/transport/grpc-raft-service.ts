@@ -1,13 +1,15 @@
 import {
+  type Metadata,
   type sendUnaryData,
   type ServerDuplexStream,
   type ServerUnaryCall,
   status,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import type { NodeId, Term } from "../common/brand.ts";
+import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_MEMBERS } from "../common/limits.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { AppendEntriesResult, ReadIndexResult, RequestVoteResult } from "../raft/messages.ts";
@@ -26,20 +28,26 @@ import type {
   RequestVoteRequest,
   RequestVoteResponse,
   TimeoutNowRequest,
+  WireLogBatch,
   WireMeeting,
 } from "../wire/raft-messages.ts";
 import { respond, toStatus } from "../wire/status.ts";
-import { type AppendSpan, continueAppend } from "../wire/tracing.ts";
-import { fromAppendEntriesRequest, toAppendEntriesResponse } from "./append-entries-codec.ts";
+import {
+  type AppendEntriesEncoder,
+  fromAppendEntriesRequest,
+  toAppendEntriesResponse,
+} from "./append-entries-codec.ts";
 import {
   fromFetchEntriesRequest,
   fromFetchFileRequest,
   fromInstallSnapshotRequest,
   fromReadIndexRequest,
   fromRequestVoteRequest,
+  fromTimeoutNowRequest,
   fromWireHandshake,
   NODE_ID_KEY,
   readIdentity,
+  readLogId,
   toFetchEntriesResponse,
   toFetchFileResponse,
   toInstallSnapshotResponse,
@@ -49,34 +57,55 @@ import {
   writeIdentity,
 } from "./call-codec.ts";
 import { CALL_TIMEOUT_MS, MAX_CALLS } from "./grpc-connection.ts";
-import { type PeerHandler, TRANSFER_WINDOW } from "./peer-transport.ts";
+import { type PackedLogMessage, packLogMessage, unpackLogBatch } from "./log-batch-codec.ts";
+import type { LogMultiplexer } from "./logs/multiplexer.ts";
+import { type LogPeerHandler, type PeerHandler, TRANSFER_WINDOW } from "./peer-transport.ts";
+import { ReplicationSpans } from "./replication-spans.ts";
 import { SnapshotReceiving } from "./snapshot-streams.ts";
 
 type Call<Request> = ServerUnaryCall<Received<Request>, unknown>;
 
+interface ServicePorts {
+  readonly handler: PeerHandler;
+  readonly logs: LogMultiplexer<PackedLogMessage>;
+  readonly encoder: AppendEntriesEncoder;
+  readonly scheduler: Scheduler;
+  /** Those of the port that the other members use. */
+  readonly connections: Connections;
+  /** Called when a peer has called to meet this node. */
+  readonly isUp: (peer: NodeId) => void;
+}
+
+/** Finds the log of a call. @throws LogError when the call names none */
+type LogOfCall = (metadata: Metadata) => LogId | undefined;
+
+const DEFAULT_LOG: LogOfCall = () => undefined;
+
+/** A snapshot that is being received. */
+interface Transfer {
+  readonly peer: NodeId;
+  readonly logId: LogId | undefined;
+  readonly receiving: SnapshotReceiving;
+}
+
 /** Serves the calls and streams of other nodes. */
 export class RaftService {
   readonly #handler: PeerHandler;
+  readonly #logs: ServicePorts["logs"];
+  readonly #encoder: AppendEntriesEncoder;
   readonly #scheduler: Scheduler;
   readonly #connections: Connections;
   readonly #isUp: (peer: NodeId) => void;
   readonly #streams = new Map<NodeId, IncomingStream>();
-  readonly #snapshots = new Map<NodeId, SnapshotReceiving>();
+  readonly #snapshots = new Set<Transfer>();
   readonly #votes: PendingCalls<RequestVoteRequest, RequestVoteResponse>;
   readonly #reads: PendingCalls<ReadIndexRequest, ReadIndexResponse>;
   #closed = false;
 
-  /**
-   * @param connections those of the port that the other members use
-   * @param isUp called when a peer has called to meet this node
-   */
-  constructor(
-    handler: PeerHandler,
-    scheduler: Scheduler,
-    connections: Connections,
-    isUp: (peer: NodeId) => void,
-  ) {
+  constructor({ handler, logs, encoder, scheduler, connections, isUp }: ServicePorts) {
     this.#handler = handler;
+    this.#logs = logs;
+    this.#encoder = encoder;
     this.#scheduler = scheduler;
     this.#connections = connections;
     this.#isUp = isUp;
@@ -85,7 +114,6 @@ export class RaftService {
   }
 
   get implementation(): UntypedServiceImplementation {
-    const handler = this.#handler;
     return {
       Meet: (call: Call<WireMeeting>, reply: sendUnaryData<WireMeeting>) => this.#meet(call, reply),
       RequestVote: this.#unary((peer, request: RequestVoteRequest) =>
@@ -95,14 +123,14 @@ export class RaftService {
         this.#timeoutNow(peer, request),
       ),
       ReadIndex: this.#unary((peer, request: ReadIndexRequest) => this.#readIndex(peer, request)),
-      FetchEntries: this.#unary(async (peer, request: FetchEntriesRequest) =>
-        toFetchEntriesResponse(await handler.fetch(peer, fromFetchEntriesRequest(request))),
-      ),
-      FetchFile: this.#unary(async (peer, request: FetchFileRequest) =>
-        toFetchFileResponse(await handler.piece(peer, fromFetchFileRequest(request))),
-      ),
+      FetchEntries: this.#fetchEntries(DEFAULT_LOG),
+      FetchFile: this.#fetchFile(DEFAULT_LOG),
       AppendEntries: (call: AppendEntriesServerCall) => this.#appendEntries(call),
-      InstallSnapshot: (call: InstallSnapshotServerCall) => this.#installSnapshot(call),
+      InstallSnapshot: (call: SnapshotServerCall) => this.#installSnapshot(call, DEFAULT_LOG),
+      Logs: (call: LogsServerCall) => this.#namedLogs(call),
+      FetchLogEntries: this.#fetchEntries(readLogId),
+      FetchLogFile: this.#fetchFile(readLogId),
+      InstallLogSnapshot: (call: SnapshotServerCall) => this.#installSnapshot(call, readLogId),
     };
   }
 
@@ -129,6 +157,7 @@ export class RaftService {
   /** Data from `peer` is arriving; a heartbeat may wait behind it. */
   dataArrives(peer: NodeId): void {
     if (this.#streams.has(peer)) this.#handler.streamBusy?.(peer);
+    this.#logs.dataMoves(peer, "from");
   }
 
   /** Afterwards the handler is not called any more. */
@@ -137,15 +166,56 @@ export class RaftService {
     this.endStreams("closing");
   }
 
-  /** Ends all streams; calls that wait for an answer get none. */
+  /** Ends the streams of the default log and all snapshots; calls that wait for an answer get none. */
   endStreams(reason: string): void {
     this.#votes.clear();
     this.#reads.clear();
     for (const stream of this.#streams.values()) stream.close(status.UNAVAILABLE, reason);
     this.#streams.clear();
-    for (const snapshot of this.#snapshots.values())
-      snapshot.refuse(new LogError("CLOSED", reason));
+    for (const { receiving } of this.#snapshots) receiving.refuse(new LogError("CLOSED", reason));
     this.#snapshots.clear();
+  }
+
+  /** A named log has closed. */
+  endSnapshots(of: LogId): void {
+    for (const { logId, receiving } of this.#snapshots)
+      if (logId === of) receiving.refuse(new LogError("CLOSED", "the log is closed"));
+  }
+
+  #namedLogs(call: LogsServerCall): void {
+    const peer = this.#admitStream(call);
+    if (peer === undefined) return;
+    const fail = (code: number, details: string) => void call.emit("error", { code, details });
+    if (this.#closed) return fail(status.UNAVAILABLE, "closing");
+    const listener = this.#logs.accept(peer, {
+      pack: (message) => packLogMessage(message, this.#encoder),
+      write: (messages, written) => void call.write({ messages }, written),
+      abort: () => fail(status.UNAVAILABLE, "this node has ended the stream"),
+    });
+    call.on("data", (batch: Received<WireLogBatch>) => {
+      if (batch instanceof LogError) fail(status.INVALID_ARGUMENT, batch.message);
+      else listener.received(unpackLogBatch(batch));
+    });
+    whenOver(call, () => listener.ended());
+  }
+
+  /** @throws LogError UNAVAILABLE when the log is not open here */
+  #handlerOf(logId: LogId | undefined): LogPeerHandler {
+    return logId === undefined ? this.#handler : this.#logs.handlerOf(logId);
+  }
+
+  #fetchEntries(logOf: LogOfCall) {
+    return this.#unary(async (peer, request: FetchEntriesRequest, metadata) => {
+      const handler = this.#handlerOf(logOf(metadata));
+      return toFetchEntriesResponse(await handler.fetch(peer, fromFetchEntriesRequest(request)));
+    });
+  }
+
+  #fetchFile(logOf: LogOfCall) {
+    return this.#unary(async (peer, request: FetchFileRequest, metadata) => {
+      const handler = this.#handlerOf(logOf(metadata));
+      return toFetchFileResponse(await handler.piece(peer, fromFetchFileRequest(request)));
+    });
   }
 
   #appendEntries(call: AppendEntriesServerCall): void {
@@ -160,16 +230,24 @@ export class RaftService {
     this.#handler.streamOpened(peer);
   }
 
-  #installSnapshot(call: InstallSnapshotServerCall): void {
+  #installSnapshot(call: SnapshotServerCall, logOf: LogOfCall): void {
     const peer = this.#admitStream(call);
     if (peer === undefined) return;
-    this.#snapshots.get(peer)?.refuse(new LogError("ABORTED", "a newer stream took its place"));
-    const forget = () => {
-      if (this.#snapshots.get(peer) === receiving) this.#snapshots.delete(peer);
-    };
+    try {
+      this.#receiveSnapshot(call, peer, logOf(call.metadata));
+    } catch (thrown) {
+      call.emit("error", toStatus(thrown));
+    }
+  }
+
+  #receiveSnapshot(call: SnapshotServerCall, peer: NodeId, logId: LogId | undefined): void {
+    for (const older of this.#snapshots)
+      if (older.peer === peer && older.logId === logId)
+        older.receiving.refuse(new LogError("ABORTED", "a newer stream took its place"));
+    const forget = () => this.#snapshots.delete(transfer);
     const receiving = new SnapshotReceiving(peer, {
       nodeId: this.#handler.identity().nodeId,
-      handler: () => this.#handler,
+      handler: () => this.#handlerOf(logId),
       window: TRANSFER_WINDOW,
       write: (response) => void call.write(toInstallSnapshotResponse(response)),
       end: (refusal) => {
@@ -179,7 +257,8 @@ export class RaftService {
         forget();
       },
     });
-    this.#snapshots.set(peer, receiving);
+    const transfer = { peer, logId, receiving };
+    this.#snapshots.add(transfer);
     const over = () => {
       receiving.closed();
       forget();
@@ -203,9 +282,8 @@ export class RaftService {
     return answered;
   }
 
-  async #timeoutNow(peer: NodeId, { term }: TimeoutNowRequest): Promise<object> {
-    const message = { type: "TimeoutNow", term: term as Term } as const;
-    const fault = this.#handler.received(peer, withoutFrames(message));
+  async #timeoutNow(peer: NodeId, request: TimeoutNowRequest): Promise<object> {
+    const fault = this.#handler.received(peer, withoutFrames(fromTimeoutNowRequest(request)));
     if (fault !== undefined) throw invalid(fault);
     return {};
   }
@@ -231,10 +309,13 @@ export class RaftService {
   }
 
   /** Makes a handler for a call of an admitted peer; `answer` may throw anything. */
-  #unary<Request, Response>(answer: (peer: NodeId, request: Request) => Promise<Response>) {
+  #unary<Request, Response>(
+    answer: (peer: NodeId, request: Request, metadata: Metadata) => Promise<Response>,
+  ) {
     return (call: Call<Request>, reply: sendUnaryData<Response>): void => {
       const peer = this.#admit(call);
-      if (typeof peer === "string") respond(reply, async () => answer(peer, accept(call.request)));
+      if (typeof peer === "string")
+        respond(reply, async () => answer(peer, accept(call.request), call.metadata));
       else reply(peer);
     };
   }
@@ -291,7 +372,18 @@ function readKey(peer: NodeId, requestId: number): string {
   return `${peer} ${requestId}`;
 }
 
-type InstallSnapshotServerCall = ServerDuplexStream<
+/** Calls `over` when the peer or this node has ended the stream, perhaps more than once. */
+function whenOver(call: AppendEntriesServerCall | LogsServerCall, over: () => void): void {
+  call.on("end", () => {
+    call.end();
+    over();
+  });
+  call.on("cancelled", over);
+  call.on("error", over);
+}
+
+type LogsServerCall = ServerDuplexStream<Received<WireLogBatch>, WireLogBatch>;
+type SnapshotServerCall = ServerDuplexStream<
   Received<InstallSnapshotRequest>,
   InstallSnapshotResponse
 >;
@@ -302,8 +394,6 @@ type AppendEntriesServerCall = ServerDuplexStream<
 
 /** Results that a leader may leave unread; more than its window of messages and heartbeats. */
 const MAX_UNSENT_RESULTS = 1024;
-/** Traced entries of one stream that are followed at a time; others have no span here. */
-const MAX_SPANS = 4096;
 
 /** A leader's AppendEntries stream to this node. */
 class IncomingStream {
@@ -312,8 +402,7 @@ class IncomingStream {
   readonly #handler: PeerHandler;
   readonly #scheduler: Scheduler;
   readonly #onEnd: () => void;
-  /** Spans of traced entries, until this node's disk has the entry. */
-  readonly #spans = new Map<number, AppendSpan>();
+  readonly #spans: ReplicationSpans;
   #open = true;
   #unsent = 0;
 
@@ -330,16 +419,12 @@ class IncomingStream {
     this.#handler = handler;
     this.#scheduler = scheduler;
     this.#onEnd = onEnd;
+    this.#spans = new ReplicationSpans(handler.identity().nodeId);
     call.on("data", (request: Received<AppendEntriesRequest>) => {
       const fault = this.#open ? this.#receive(request) : undefined;
       if (fault !== undefined) this.close(status.INVALID_ARGUMENT, fault);
     });
-    call.on("end", () => {
-      call.end();
-      this.#end();
-    });
-    call.on("cancelled", () => this.#end());
-    call.on("error", () => this.#end());
+    whenOver(call, () => this.#end());
   }
 
   /** Sends a result; a leader that does not read its results loses its stream. */
@@ -351,7 +436,7 @@ class IncomingStream {
       this.#scheduler.defer(() => this.close(status.RESOURCE_EXHAUSTED, reason));
       return;
     }
-    this.#endSpans(response.matchIndex);
+    this.#spans.stored(response.matchIndex);
     this.#unsent++;
     this.#call.write(response, () => this.#unsent--);
   }
@@ -366,28 +451,14 @@ class IncomingStream {
   #receive(request: Received<AppendEntriesRequest>): string | undefined {
     if (request instanceof LogError) return request.message;
     if (request.leaderId !== this.#peer) return "leader_id is not the node that speaks";
-    for (const { index, traceparent } of request.traced) this.#trace(index, traceparent);
+    this.#spans.received(request.traced);
     return this.#handler.received(this.#peer, fromAppendEntriesRequest(request));
-  }
-
-  #trace(index: number, traceparent: string): void {
-    if (this.#spans.has(index) || this.#spans.size >= MAX_SPANS) return;
-    const span = continueAppend("balsa.replicate", traceparent, this.#handler.identity().nodeId);
-    if (span !== undefined) this.#spans.set(index, span);
-  }
-
-  #endSpans(matchIndex: number, error?: LogError): void {
-    for (const [index, span] of this.#spans) {
-      if (index > matchIndex) continue;
-      span.end(error);
-      this.#spans.delete(index);
-    }
   }
 
   #end(): void {
     if (!this.#open) return;
     this.#open = false;
-    this.#endSpans(Number.POSITIVE_INFINITY, new LogError("ABORTED", "the stream ended"));
+    this.#spans.streamEnded();
     this.#onEnd();
   }
 }

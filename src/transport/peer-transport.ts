@@ -37,7 +37,7 @@ export interface PeerMessage {
    * leader's time for new entries. Absent: unknown.
    */
   readonly clockMs?: number | undefined;
-  /** Entries of a sent message that are traced. A received one has none: its stream traces them. */
+  /** Entries of the message that are traced. The receiver's stream traces them. */
   readonly traced?: readonly TracedEntry[] | undefined;
 }
 
@@ -143,9 +143,6 @@ export interface LogPeerHandler {
   snapshotOffered(from: NodeId, offer: SnapshotOffer): Promise<SnapshotSink>;
 }
 
-/** Reads entries and sends them. If it has to wait for the disk, its promise resolves then. */
-export type EntrySender = () => Promise<void> | undefined;
-
 /**
  * Messages between the replicas of one log. `AppendEntries` and its results use one long stream for
  * each follower, which the leader opens when it needs it; votes and read indexes are calls.
@@ -156,8 +153,6 @@ export interface LogTransport {
    * frames are valid during the call only.
    */
   send(to: NodeId, message: PeerMessage): void;
-  /** Calls `send`, now or when the log may send entries to `to`. Absent: it always may. */
-  inTurn?(to: NodeId, send: EntrySender): void;
   /** Closes this node's AppendEntries streams: all when it stops leading, or one. */
   closeStreams(to?: NodeId): void;
   /** Exchanges a {@link Handshake}. Rejects when there is no answer within `timeoutMs`. */

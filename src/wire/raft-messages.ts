@@ -12,7 +12,38 @@ export interface RaftService {
   readonly FetchEntries: Method<FetchEntriesRequest, FetchEntriesResponse>;
   readonly FetchFile: Method<FetchFileRequest, FetchFileResponse>;
   readonly InstallSnapshot: Method<InstallSnapshotRequest, InstallSnapshotResponse>;
+  readonly Logs: Method<WireLogBatch, WireLogBatch>;
+  readonly FetchLogEntries: Method<FetchEntriesRequest, FetchEntriesResponse>;
+  readonly FetchLogFile: Method<FetchFileRequest, FetchFileResponse>;
+  readonly InstallLogSnapshot: Method<InstallSnapshotRequest, InstallSnapshotResponse>;
 }
+
+export interface WireLogBatch {
+  readonly messages: readonly WireLogMessage[];
+}
+
+export interface WireLogMessage {
+  readonly logId: string;
+  readonly kind: WireKind;
+  /** Decoded by itself, so that an invalid one costs only its log. */
+  readonly body: Uint8Array;
+  /** A meeting and its answer have the same. */
+  readonly callId: number;
+}
+
+/** Most kinds name the message in `body`. */
+export type WireKind =
+  | "KIND_UNSPECIFIED"
+  | "APPEND_ENTRIES_REQUEST"
+  | "APPEND_ENTRIES_RESPONSE"
+  | "REQUEST_VOTE_REQUEST"
+  | "REQUEST_VOTE_RESPONSE"
+  | "TIMEOUT_NOW_REQUEST"
+  | "READ_INDEX_REQUEST"
+  | "READ_INDEX_RESPONSE"
+  | "MEETING"
+  | "CLOSED"
+  | "UNKNOWN_LOG";
 
 export interface WireMeeting {
   readonly nodeId: string;

@@ -12,7 +12,7 @@ import { describe, expect, it } from "vitest";
 import { FatalError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { writeIdentity } from "../../src/transport/call-codec.ts";
-import { OPEN_TIMEOUT_MS } from "../../src/transport/grpc-append-entries-stream.ts";
+import { OPEN_TIMEOUT_MS } from "../../src/transport/grpc-peer-stream.ts";
 import { MAX_BACKOFF_MS } from "../../src/transport/grpc-connection.ts";
 import { GrpcPeerTransport } from "../../src/transport/grpc-peer-transport.ts";
 import { raftService } from "../../src/wire/protos.ts";

@@ -209,8 +209,11 @@ export class Effects implements Sender {
   }
 
   #sendRun(effect: EffectOf<"sendEntries">, run: FrameRun): void {
-    const { nodeId, core } = this.#context;
+    const { nodeId, core, leader } = this.#context;
     const { to, term, prev, leaderCommit, readRound } = effect;
+    // After a step-down they would open a stream that nobody closes. While other logs keep the
+    // connection busy, the follower would take it for a live leader.
+    if (leader.role !== "leader" || leader.term !== term) return;
     const message = {
       type: "AppendEntries" as const,
       term,

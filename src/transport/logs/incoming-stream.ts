@@ -3,6 +3,7 @@ import type { NodeId } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { isAnswer, type Message } from "../../raft/messages.ts";
 import type { LogPeerHandler, PeerMessage } from "../peer-transport.ts";
+import type { ReplicationSpans } from "../replication-spans.ts";
 import { BatchQueue } from "./batch-queue.ts";
 import {
   type LogStream,
@@ -13,6 +14,13 @@ import {
   type ReceivedLogMessage,
 } from "./log-stream.ts";
 
+/** A log whose leader is the peer. */
+interface Followed {
+  /** When its last AppendEntries came. */
+  heardMs: number;
+  readonly spans: ReplicationSpans | undefined;
+}
+
 /** The stream that a peer has opened to this node: requests of all named logs, and the answers. */
 export class IncomingStream<Item extends Packed> implements LogStreamListener {
   readonly #context: LogStreamContext;
@@ -22,8 +30,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
   readonly #queue: BatchQueue<Item>;
   /** The logs that have asked something on this stream. No other may answer on it. */
   readonly #asked = new Set<LogId>();
-  /** The logs whose AppendEntries it carries, and when the last one came. */
-  readonly #followed = new Map<LogId, number>();
+  readonly #followed = new Map<LogId, Followed>();
   #isOpen = true;
 
   constructor(context: LogStreamContext, peer: NodeId, stream: LogStream<Item>, onEnd: () => void) {
@@ -31,14 +38,18 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
     this.#peer = peer;
     this.#stream = stream;
     this.#onEnd = onEnd;
-    this.#queue = new BatchQueue(context, stream, { overflowed: () => this.abort() });
+    this.#queue = new BatchQueue(context, stream, () => this.abort());
     this.#queue.start();
   }
 
-  answer(logId: LogId, message: PeerMessage): void {
-    const isResult = message.message.type === "AppendEntriesResult";
-    const isAwaited = isResult ? this.#followed.has(logId) : this.#asked.has(logId);
-    if (isAwaited) this.#queue.add({ logId, kind: "raft", message });
+  answer(logId: LogId, answer: PeerMessage): void {
+    const { message } = answer;
+    if (message.type === "AppendEntriesResult") {
+      const followed = this.#followed.get(logId);
+      if (followed === undefined) return;
+      followed.spans?.stored(message.matchIndex);
+    } else if (!this.#asked.has(logId)) return;
+    this.#queue.add({ logId, kind: "raft", message: answer });
   }
 
   /** The log has closed here. */
@@ -50,7 +61,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
   /** Data arrives on the connection; heartbeats may wait behind it. */
   dataMoves(): void {
     const recentMs = this.#context.clock.nowMs() - RECENT_MS;
-    for (const [logId, heardMs] of this.#followed)
+    for (const [logId, { heardMs }] of this.#followed)
       if (heardMs <= recentMs) this.#context.handlers.get(logId)?.streamBusy?.(this.#peer);
   }
 
@@ -97,11 +108,19 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
     if (isAnswer(message) || !speaksFor(this.#peer, message)) return this.#refuse(logId);
     const follows = message.type === "AppendEntries";
     if (follows) {
-      if (!this.#followed.has(logId)) handler.streamOpened(this.#peer);
-      this.#followed.set(logId, this.#context.clock.nowMs());
+      const followed = this.#followed.get(logId) ?? this.#follow(logId, handler);
+      followed.heardMs = this.#context.clock.nowMs();
+      followed.spans?.received(request.traced);
     } else this.#asked.add(logId);
     const fault = handler.received(this.#peer, request);
     if (fault !== undefined && follows) this.#refuse(logId);
+  }
+
+  #follow(logId: LogId, handler: LogPeerHandler): Followed {
+    const followed = { heardMs: 0, spans: this.#context.newSpans?.() };
+    this.#followed.set(logId, followed);
+    handler.streamOpened(this.#peer);
+    return followed;
   }
 
   #meet(handler: LogPeerHandler, request: ReceivedLogMessage & { kind: "meet" }): void {
@@ -118,6 +137,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
 
   /** Returns whether the stream carried AppendEntries of the log. */
   #stopFollowing(logId: LogId): boolean {
+    this.#followed.get(logId)?.spans?.streamEnded();
     if (!this.#followed.delete(logId)) return false;
     this.#context.handlers.get(logId)?.streamClosed(this.#peer);
     return true;

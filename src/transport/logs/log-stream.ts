@@ -1,8 +1,9 @@
 /** What the multiplexer needs of a stream between two nodes (docs/internals/wire.md). */
-import { MAX_APPEND_ENTRIES_BYTES, MAX_INFLIGHT_BYTES } from "../../common/limits.ts";
+import { MAX_INFLIGHT_BYTES } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { Clock, Scheduler, SinceCongested } from "../../common/ports.ts";
 import type { Handshake, LogPeerHandler, PeerMessage } from "../peer-transport.ts";
+import type { ReplicationSpans } from "../replication-spans.ts";
 
 /** Requests come from the node that opened the stream, answers from the other one. */
 export type LogMessage = { readonly logId: LogId } & (
@@ -23,12 +24,12 @@ export interface Packed {
   readonly bytes: number;
 }
 
-/** One end of a stream. It calls its listener only later, never within these calls. */
+/** One end of a stream. */
 export interface LogStream<Item extends Packed> {
   pack(message: LogMessage): Item;
   /** Calls `written` when the batch has left this process's memory. */
   write(batch: readonly Item[], written: () => void): void;
-  /** Ends the stream. */
+  /** Ends the stream. Its listener may be told so at once. */
   abort(): void;
   readonly sinceCongested?: SinceCongested;
 }
@@ -49,19 +50,14 @@ export interface OutgoingListener extends LogStreamListener {
 export interface LogStreamLimits {
   /** A batch is full at this size, and no other is written while as much is unwritten. */
   readonly batchBytes: number;
-  /** Entries that wait to be written, or are being read. Beyond it, logs wait for their turn. */
+  /** Messages that wait. Beyond it, the log with the most entries loses them and starts again. */
   readonly waitingBytes: number;
-  /** What entries count for while they are read. */
-  readonly readBytes: number;
-  /** Entries that the peer has not stored. Beyond it, each log sends one message at a time. */
-  readonly inflightBytes: number;
 }
 
 export const LOG_STREAM_LIMITS: LogStreamLimits = {
   batchBytes: 256 << 10,
-  waitingBytes: 4 * MAX_APPEND_ENTRIES_BYTES,
-  readBytes: MAX_APPEND_ENTRIES_BYTES,
-  inflightBytes: MAX_INFLIGHT_BYTES,
+  // The window that all logs share, and the little that each may send beyond it.
+  waitingBytes: 2 * MAX_INFLIGHT_BYTES,
 };
 
 /** What all streams of a node share. */
@@ -69,6 +65,8 @@ export interface LogStreamContext {
   readonly clock: Pick<Clock, "nowMs">;
   readonly scheduler: Scheduler;
   readonly limits: LogStreamLimits;
+  /** Absent: entries are not traced. */
+  readonly newSpans?: (() => ReplicationSpans) | undefined;
   /** The logs that are open here. */
   readonly handlers: ReadonlyMap<LogId, LogPeerHandler>;
 }

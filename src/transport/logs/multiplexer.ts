@@ -3,13 +3,7 @@ import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { isAnswer } from "../../raft/messages.ts";
-import type {
-  EntrySender,
-  LogChannel,
-  LogPeerHandler,
-  LogTransport,
-  PeerMessage,
-} from "../peer-transport.ts";
+import type { LogChannel, LogPeerHandler, LogTransport, PeerMessage } from "../peer-transport.ts";
 import { IncomingStream } from "./incoming-stream.ts";
 import type {
   LogStream,
@@ -32,8 +26,8 @@ interface MultiplexerPorts<Item extends Packed> extends Omit<LogStreamContext, "
 }
 
 /**
- * Carries the messages of all named logs over one stream for each ordered pair of nodes. To each log
- * it looks as if the log had streams of its own (docs/internals/wire.md).
+ * Carries the messages of all named logs over one stream for each ordered pair of nodes. To each
+ * log it looks as if the log had streams of its own (docs/internals/wire.md).
  */
 export class LogMultiplexer<Item extends Packed> {
   readonly #ports: MultiplexerPorts<Item>;
@@ -44,9 +38,9 @@ export class LogMultiplexer<Item extends Packed> {
   #closed = false;
 
   constructor(ports: MultiplexerPorts<Item>) {
-    const { clock, scheduler, limits } = ports;
+    const { clock, scheduler, limits, newSpans } = ports;
     this.#ports = ports;
-    this.#context = { clock, scheduler, limits, handlers: this.#handlers };
+    this.#context = { clock, scheduler, limits, newSpans, handlers: this.#handlers };
   }
 
   open(logId: LogId, handler: LogPeerHandler): LogChannel {
@@ -58,9 +52,6 @@ export class LogMultiplexer<Item extends Packed> {
       ...this.#ports.callsOf(logId),
       send: (to, message) => {
         if (isOpen()) this.#send(logId, to, message);
-      },
-      inTurn: (to, send) => {
-        if (isOpen()) this.#inTurn(logId, to, send);
       },
       closeStreams: (to) => {
         for (const [peer, stream] of this.#outgoing)
@@ -122,12 +113,6 @@ export class LogMultiplexer<Item extends Packed> {
     else this.#streamTo(to)?.send(logId, message);
   }
 
-  #inTurn(logId: LogId, to: NodeId, send: EntrySender): void {
-    const stream = this.#streamTo(to);
-    if (stream === undefined) void send();
-    else stream.inTurn(logId, send);
-  }
-
   #forget(logId: LogId): void {
     this.#handlers.delete(logId);
     for (const stream of [...this.#outgoing.values(), ...this.#incoming.values()])
@@ -139,13 +124,7 @@ export class LogMultiplexer<Item extends Packed> {
     if (known !== undefined) return known;
     const open = this.#ports.openerOf(peer);
     if (open === undefined) return undefined;
-    const stream = new OutgoingStream(this.#context, peer, open, {
-      ended: () => this.#outgoing.delete(peer),
-      stillWaits: (logId, send) =>
-        this.#context.scheduler.defer(() => {
-          if (this.#handlers.has(logId)) this.#inTurn(logId, peer, send);
-        }),
-    });
+    const stream = new OutgoingStream(this.#context, peer, open, () => this.#outgoing.delete(peer));
     this.#outgoing.set(peer, stream);
     return stream;
   }

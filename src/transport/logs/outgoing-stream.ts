@@ -5,7 +5,7 @@ import type { LogId } from "../../common/log-id.ts";
 import { afterCongestion, type Cancel } from "../../common/ports.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import { isAnswer } from "../../raft/messages.ts";
-import type { EntrySender, Handshake, PeerMessage } from "../peer-transport.ts";
+import type { Handshake, PeerMessage } from "../peer-transport.ts";
 import { BatchQueue } from "./batch-queue.ts";
 import {
   type LogStream,
@@ -15,7 +15,6 @@ import {
   RECENT_MS,
   type ReceivedLogMessage,
 } from "./log-stream.ts";
-import { Turns } from "./turns.ts";
 
 /** A log that this node leads, and whose AppendEntries the stream carries. */
 interface Led {
@@ -31,20 +30,13 @@ interface Meeting {
   readonly cancelTimer: Cancel;
 }
 
-interface OutgoingEvents {
-  readonly ended: () => void;
-  /** A log waited for its turn when the stream ended. */
-  readonly stillWaits: (logId: LogId, send: EntrySender) => void;
-}
-
 /** The stream that this node has opened to a peer: requests of all named logs, and the answers. */
 export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   readonly #context: LogStreamContext;
   readonly #peer: NodeId;
   readonly #stream: LogStream<Item>;
-  readonly #events: OutgoingEvents;
+  readonly #onEnd: () => void;
   readonly #queue: BatchQueue<Item>;
-  readonly #turns: Turns;
   readonly #led = new Map<LogId, Led>();
   readonly #meetings = new Map<number, Meeting>();
   #lastCallId = 0;
@@ -54,17 +46,13 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     context: LogStreamContext,
     peer: NodeId,
     open: (listener: OutgoingListener) => LogStream<Item>,
-    events: OutgoingEvents,
+    onEnd: () => void,
   ) {
     this.#context = context;
     this.#peer = peer;
-    this.#events = events;
+    this.#onEnd = onEnd;
     this.#stream = open(this);
-    this.#queue = new BatchQueue(context, this.#stream, {
-      drained: () => this.#turns.next(),
-      overflowed: () => this.abort(),
-    });
-    this.#turns = new Turns(context.limits, this.#queue);
+    this.#queue = new BatchQueue(context, this.#stream, () => this.abort());
   }
 
   /** The logs that this node leads and whose follower at the peer answers. */
@@ -73,17 +61,10 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   }
 
   send(logId: LogId, message: PeerMessage): void {
-    const { message: raft, frames } = message;
-    if (raft.type === "AppendEntries") {
-      this.#lead(logId);
-      const bytes = frames.reduce((sum, chunk) => sum + chunk.length, 0);
-      if (bytes > 0) this.#turns.sent(logId, raft.prevLogIndex, bytes);
-    }
+    if (message.message.type === "AppendEntries") this.#lead(logId);
     this.#queue.add({ logId, kind: "raft", message });
-  }
-
-  inTurn(logId: LogId, send: EntrySender): void {
-    this.#turns.take(logId, send);
+    const { overfullLog } = this.#queue;
+    if (overfullLog !== undefined) this.stopLeading(overfullLog);
   }
 
   meet(logId: LogId, handshake: Handshake, timeoutMs: number): Promise<Handshake> {
@@ -106,7 +87,6 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   /** The log has closed here. */
   forget(logId: LogId): void {
     this.stopLeading(logId);
-    this.#turns.forget(logId);
     this.#failMeetings("the log is closed", logId);
   }
 
@@ -134,7 +114,6 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
 
   received(batch: readonly ReceivedLogMessage[]): void {
     for (const message of batch) if (this.#state === "open") this.#receive(message);
-    this.#turns.next();
   }
 
   ended(): void {
@@ -145,8 +124,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     this.#led.clear();
     this.#queue.end();
     this.#failMeetings(`${this.#peer} cannot be reached`);
-    this.#events.ended();
-    for (const { logId, send } of this.#turns.end()) this.#events.stillWaits(logId, send);
+    this.#onEnd();
   }
 
   #receive(received: ReceivedLogMessage): void {
@@ -176,7 +154,6 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
       if (led === undefined) return;
       led.answeredMs = this.#context.clock.nowMs();
       led.isUnknown = false;
-      this.#turns.answered(logId, message);
     }
     const fault = this.#context.handlers.get(logId)?.received(this.#peer, answer);
     if (fault !== undefined && isResult) this.stopLeading(logId);
@@ -193,7 +170,6 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   #isUnknown(logId: LogId): void {
     const led = this.#led.get(logId);
     if (led !== undefined) led.isUnknown = true;
-    this.#turns.release(logId);
     this.#failMeetings(`the log is not open on ${this.#peer}`, logId);
   }
 
@@ -207,9 +183,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   #release(logId: LogId): boolean {
     if (!this.#led.delete(logId)) return false;
     this.#queue.dropEntries(logId);
-    this.#turns.release(logId);
     if (this.#state === "open") this.#report(logId, "streamClosed");
-    this.#context.scheduler.defer(() => this.#turns.next());
     return true;
   }
 

@@ -3,12 +3,10 @@ import { Metadata, status } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 import { MAX_INFLIGHT_BYTES } from "../../src/common/limits.ts";
 import { seededRandom } from "../../src/common/ports.ts";
-import {
-  AppendEntriesStream,
-  OPEN_TIMEOUT_MS,
-} from "../../src/transport/grpc-append-entries-stream.ts";
+import { PeerStream, OPEN_TIMEOUT_MS } from "../../src/transport/grpc-peer-stream.ts";
 import { MAX_BACKOFF_MS, type PeerConnection } from "../../src/transport/grpc-connection.ts";
-import type { PeerMessage } from "../../src/transport/peer-transport.ts";
+import { Congestion } from "../../src/wire/keepalive.ts";
+import { raftService } from "../../src/wire/protos.ts";
 import { ManualScheduler } from "./manual-scheduler.ts";
 
 /** A call whose other end is the test. */
@@ -38,27 +36,26 @@ class FakeCall extends EventEmitter {
 
 const heartbeat = Buffer.from("heartbeat");
 
-describe("AppendEntriesStream", () => {
+describe("PeerStream", () => {
   let time: ManualScheduler;
   let calls: FakeCall[];
   let reported: string[];
   let accepts: boolean;
-  let stream: AppendEntriesStream;
+  let stream: ReturnType<typeof openStream>;
 
   const last = (): FakeCall => calls.at(-1) as FakeCall;
 
   /** A stream to `n2` that writes down what it reports. */
-  function openStream(): AppendEntriesStream {
-    const handler = {
-      streamOpened: () => reported.push("opened"),
-      streamClosed: () => reported.push("closed"),
-      received(_from: string, { message }: PeerMessage) {
-        if (message.type === "AppendEntriesResult") reported.push(`match ${message.matchIndex}`);
-      },
+  function openStream() {
+    const user = {
+      opened: () => void reported.push("opened"),
+      ended: (wasOpen: boolean) => wasOpen && time.defer(() => reported.push("closed")),
+      received: ({ matchIndex }: { matchIndex: number }) =>
+        void reported.push(`match ${matchIndex}`),
     };
     const connection = {
       nodeId: "n2",
-      handler,
+      congestion: new Congestion(),
       client: {
         makeBidiStreamRequest() {
           calls.push(new FakeCall());
@@ -69,7 +66,8 @@ describe("AppendEntriesStream", () => {
       refused: (reason: string) => reported.push(`refused: ${reason}`),
       reconnect: () => reported.push("reconnected"),
     } as unknown as PeerConnection;
-    return new AppendEntriesStream(connection, time, time, seededRandom(1));
+    const ports = { clock: time, scheduler: time, random: seededRandom(1) };
+    return new PeerStream(connection, raftService().AppendEntries, user, ports);
   }
 
   beforeEach(() => {
@@ -238,7 +236,7 @@ describe("AppendEntriesStream", () => {
     expect(reported).toEqual(["opened"]);
   });
 
-  it("leaves no timer and reports nothing when it is closed in any state", () => {
+  it("leaves no timer and reports only its end when it is closed in any state", () => {
     const reach: (() => void)[] = [
       () => undefined,
       () => stream.send(heartbeat),
@@ -249,7 +247,7 @@ describe("AppendEntriesStream", () => {
       for (const step of reach.slice(0, steps)) step();
       stream.close();
       expect(time.timers).toBe(0);
-      const before = reported.length;
+      const before = reported.length + (stream.state === "open" ? 1 : 0);
       stream.send(heartbeat);
       time.advance(10_000);
       expect(reported).toHaveLength(before);

@@ -1,11 +1,14 @@
 import { type ClientDuplexStream, type Metadata, status, type StatusObject } from "@grpc/grpc-js";
 import { unreachable } from "../common/assert.ts";
 import { MAX_INFLIGHT_BYTES, MAX_MESSAGE_BYTES } from "../common/limits.ts";
-import type { Cancel, Clock, Random, Scheduler } from "../common/ports.ts";
-import { type Deferred, deferred } from "../common/promises.ts";
-import { raftService } from "../wire/protos.ts";
-import type { AppendEntriesResponse } from "../wire/raft-messages.ts";
-import { fromAppendEntriesResponse } from "./append-entries-codec.ts";
+import {
+  afterCongestion,
+  type Cancel,
+  type Clock,
+  type Random,
+  type Scheduler,
+} from "../common/ports.ts";
+import type { Method } from "../wire/method.ts";
 import { Backoff, type PeerConnection } from "./grpc-connection.ts";
 
 /** A stream that did not open by then is tried again over a new connection. */
@@ -17,7 +20,25 @@ const MAX_UNSENT_MESSAGES = 1024;
 /** After a stream that was open for this long, the next attempt has the shortest wait. */
 const GOOD_STREAM_MS = 1000;
 
-type AppendEntriesCall = ClientDuplexStream<Buffer, AppendEntriesResponse>;
+type Call = ClientDuplexStream<Buffer, unknown>;
+
+/** Who uses a stream. */
+export interface StreamUser<Response> {
+  /** The right peer has answered. */
+  opened(): void;
+  /** Returns why the response cannot be true, if it cannot: the stream ends. */
+  received(response: Response): string | undefined;
+  /** The stream has ended, or the attempt to open it. This may come within a call of `send`. */
+  ended(wasOpen: boolean): void;
+}
+
+export interface StreamPorts {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly random: Random;
+}
+
+type StreamMethod<Response> = Pick<Method<never, Response>, "path" | "responseDeserialize">;
 
 /** There was nothing to send. */
 interface Idle {
@@ -27,7 +48,7 @@ interface Idle {
 /** The call was made, and the peer has not identified itself yet. Messages wait. */
 interface Connecting {
   readonly tag: "connecting";
-  readonly call: AppendEntriesCall;
+  readonly call: Call;
   readonly waiting: Buffer[];
   readonly cancelTimeout: Cancel;
 }
@@ -35,7 +56,7 @@ interface Connecting {
 /** The right peer answered; messages flow both ways. */
 interface Open {
   readonly tag: "open";
-  readonly call: AppendEntriesCall;
+  readonly call: Call;
   readonly sinceMs: number;
 }
 
@@ -52,28 +73,32 @@ interface Closed {
 type State = Idle | Connecting | Open | Waiting | Closed;
 
 /**
- * This node's AppendEntries stream to one follower. A message opens it, unless the last attempt
- * failed a short time ago; nothing else does.
+ * A long stream from this node to another one. A message opens it, unless the last attempt failed a
+ * short time ago.
  */
-export class AppendEntriesStream {
+export class PeerStream<Response> {
   readonly #connection: PeerConnection;
+  readonly #method: StreamMethod<Response>;
+  readonly #user: StreamUser<Response>;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   readonly #backoff: Backoff;
   #state: State = { tag: "idle" };
-  /** Resolved by the next answer of the follower. */
-  #answer: Deferred<void> | undefined;
   #unsentBytes = 0;
   #unsentMessages = 0;
 
-  constructor(connection: PeerConnection, clock: Clock, scheduler: Scheduler, random: Random) {
+  constructor(
+    connection: PeerConnection,
+    method: StreamMethod<Response>,
+    user: StreamUser<Response>,
+    { clock, scheduler, random }: StreamPorts,
+  ) {
     this.#connection = connection;
+    this.#method = method;
+    this.#user = user;
     this.#clock = clock;
     this.#scheduler = scheduler;
     this.#backoff = new Backoff(random);
-    connection.onData = () => {
-      if (this.#state.tag === "open") connection.handler.streamBusy?.(connection.nodeId);
-    };
   }
 
   get state(): State["tag"] {
@@ -88,18 +113,27 @@ export class AppendEntriesStream {
     return this.#unsentMessages >= MAX_UNSENT_MESSAGES / 4;
   }
 
-  /** Sends an encoded AppendEntriesRequest, keeps it while connecting, or drops it. */
-  send(message: Buffer): void {
+  /** Opens the stream without a message, if it is idle. */
+  open(): void {
+    if (this.#state.tag === "idle") this.#connect();
+  }
+
+  /**
+   * Sends an encoded request, keeps it while connecting, or drops it.
+   * @param written called when a message for an open stream has left
+   */
+  send(message: Buffer, written?: () => void): void {
     const state = this.#state;
     switch (state.tag) {
       case "idle":
-        return this.#connect(message);
+        this.#connect();
+        return this.send(message);
       case "connecting":
         if (this.#admit(message)) state.waiting.push(message);
         return;
       case "open":
         // The core learns of the end of a stream, but not of a message that is missing in it.
-        if (this.#admit(message)) return this.#write(state.call, message);
+        if (this.#admit(message)) return this.#write(state.call, message, written);
         return this.#broke(state.call);
       case "backoff":
       case "closed":
@@ -107,14 +141,6 @@ export class AppendEntriesStream {
       default:
         return unreachable(state);
     }
-  }
-
-  /** Resolves when the follower has answered a message, or did not in time. */
-  async answered(): Promise<void> {
-    const answer = (this.#answer = deferred<void>());
-    const cancelTimeout = this.#scheduler.after(OPEN_TIMEOUT_MS, () => answer.resolve());
-    await answer.promise;
-    cancelTimeout();
   }
 
   /** Ends the stream; the next message opens another one at once. */
@@ -137,38 +163,36 @@ export class AppendEntriesStream {
     const sameCall = "call" in last && "call" in next && last.call === next.call;
     if ("call" in last && !sameCall) last.call.cancel();
     if (!sameCall) this.#unsentBytes = this.#unsentMessages = 0;
-    const { handler, nodeId } = this.#connection;
-    if (next.tag === "open") handler.streamOpened(nodeId);
-    // Deferred: the handler may be in the midst of a call of `send`.
-    if (last.tag === "open")
-      this.#scheduler.defer(() => {
-        if (this.#state.tag !== "closed") handler.streamClosed(nodeId);
-      });
+    if (next.tag === "open") this.#user.opened();
+    if ("call" in last && !sameCall) this.#user.ended(last.tag === "open");
   }
 
-  #connect(first: Buffer): void {
-    const { path, responseDeserialize } = raftService().AppendEntries;
+  #connect(): void {
+    const { path, responseDeserialize } = this.#method;
     const encoded = (message: Buffer): Buffer => message;
-    const { client, identity, handler, nodeId } = this.#connection;
+    const { client, identity, congestion } = this.#connection;
     const call = client.makeBidiStreamRequest(path, encoded, responseDeserialize, identity);
     call.on("metadata", (metadata: Metadata) => this.#answered(call, metadata));
-    call.on("data", (response: AppendEntriesResponse) => {
+    call.on("data", (response: Response) => {
       if (this.#state.tag !== "open" || this.#state.call !== call) return;
-      const fault = handler.received(nodeId, fromAppendEntriesResponse(response));
-      if (fault !== undefined) return this.#broke(call);
-      this.#answer?.resolve();
+      if (this.#user.received(response) !== undefined) this.#broke(call);
     });
     call.on("end", () => this.#broke(call));
     call.on("error", (error: Partial<StatusObject>) => this.#failed(call, error));
-    const cancelTimeout = this.#scheduler.after(OPEN_TIMEOUT_MS, () => {
-      this.#broke(call);
-      this.#connection.reconnect();
-    });
+    // The call may wait behind the data of another stream, which a new connection would end.
+    const cancelTimeout = afterCongestion(
+      this.#scheduler,
+      OPEN_TIMEOUT_MS,
+      congestion.sinceMs,
+      () => {
+        this.#broke(call);
+        this.#connection.reconnect();
+      },
+    );
     this.#setState({ tag: "connecting", call, waiting: [], cancelTimeout });
-    this.send(first);
   }
 
-  #answered(call: AppendEntriesCall, metadata: Metadata): void {
+  #answered(call: Call, metadata: Metadata): void {
     const state = this.#state;
     if (state.tag !== "connecting" || state.call !== call) return;
     if (this.#connection.refusal(metadata) !== undefined) {
@@ -179,7 +203,7 @@ export class AppendEntriesStream {
     this.#setState({ tag: "open", call, sinceMs: this.#clock.nowMs() });
   }
 
-  #failed(call: AppendEntriesCall, { code, details = "" }: Partial<StatusObject>): void {
+  #failed(call: Call, { code, details = "" }: Partial<StatusObject>): void {
     if (code === status.FAILED_PRECONDITION) {
       // Another attempt at once would be refused too.
       this.#backoff.exhaust();
@@ -188,7 +212,7 @@ export class AppendEntriesStream {
     this.#broke(call);
   }
 
-  #broke(call: AppendEntriesCall): void {
+  #broke(call: Call): void {
     const state = this.#state;
     if (!("call" in state) || state.call !== call) return;
     const openMs = state.tag === "open" ? this.#clock.nowMs() - state.sinceMs : 0;
@@ -208,11 +232,12 @@ export class AppendEntriesStream {
     return true;
   }
 
-  #write(call: AppendEntriesCall, message: Buffer): void {
+  #write(call: Call, message: Buffer, written?: () => void): void {
     call.write(message, () => {
       if (!("call" in this.#state) || this.#state.call !== call) return;
       this.#unsentBytes -= message.length;
       this.#unsentMessages--;
+      written?.();
     });
   }
 }

@@ -10,7 +10,7 @@ export function sourceContext(context: ClientContext, name: string | undefined):
   return name === undefined || name === context.binding.name ? context : context.forLog(name);
 }
 
-/** The same for the source that the log has stored with the group. @throws LogError LOG_NOT_FOUND */
+/** The same for the source that is stored with the group. @throws LogError LOG_NOT_FOUND */
 export function storedSource(
   context: ClientContext,
   group: string,

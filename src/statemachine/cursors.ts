@@ -17,7 +17,7 @@ export const MAX_NAME_BYTES = 200;
 const NAME_KINDS = ["producer", "group"] as const;
 export type CursorKind = (typeof NAME_KINDS)[number];
 
-/** The log that a group reads, where that is not the one that has the group. "": the default log. */
+/** The log that a group reads, if not the one that has the group. "": the default log. */
 export type SourceId = LogId;
 
 /** A named producer or a group, as an entry opened it. */

@@ -11,6 +11,7 @@ import { readTree } from "../support/tidy/source-file.ts";
 /** The pages that a reader follows in one folder, in their order. */
 const PLAIN = [
   "docs/guide/start.md",
+  "docs/guide/logs.md",
   "README.md",
   "docs/guide/other-languages.md",
   "docs/guide/troubleshooting.md",

@@ -1,0 +1,81 @@
+import { createHash } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { freePorts } from "../../src/chaos/free-ports.ts";
+import { connect } from "../../src/index.ts";
+import { SingleNode } from "./single-node.ts";
+
+/** Each token is its name. */
+const TOKENS = {
+  billing: ["read:orders", "read:bills", "append:bills"],
+  "not-orders": ["read:bills", "append:bills"],
+  "not-bills": ["read:orders", "read:bills"],
+};
+
+let folder: string;
+let node: SingleNode;
+let http: string;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), "balsa-sources-"));
+  const tokens: Record<string, object> = {};
+  for (const [name, rights] of Object.entries(TOKENS))
+    tokens[name] = { rights, sha256: createHash("sha256").update(name).digest("hex") };
+  const file = join(folder, "access.yaml");
+  writeFileSync(file, JSON.stringify({ anonymous: ["admin", "read:*", "append:*"], tokens }));
+  http = `127.0.0.1:${(await freePorts(1))[0]}`;
+  node = await SingleNode.start("--access-file", file, "--listen-http", http);
+  await using client = await connect(node.address);
+  await client.logs.create("bills");
+  await (await client.logs.create("orders")).producer().appendBatch(["a", "b", "c"]);
+});
+
+afterAll(async () => {
+  await node?.[Symbol.asyncDispose]();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+async function group(...words: readonly string[]): Promise<string> {
+  const { code, stderr, stdout } = await node.balsa(["group", ...words, "--log", "bills"]);
+  expect(code, stderr).toBe(0);
+  return `${stdout.toString()}${stderr}`;
+}
+
+async function billOne(token: string): Promise<void> {
+  await using client = await connect({ endpoints: node.address, token });
+  await using billing = client.log("bills").group("billing", { source: "orders" });
+  for await (const order of billing) return void (await billing.append([order], { commit: order }));
+}
+
+async function lagSeries(): Promise<readonly string[]> {
+  const lines = (await (await fetch(`http://${http}/metrics`)).text()).split("\n");
+  return lines.filter((line) => line.startsWith("balsa_group_lag"));
+}
+
+describe("a group with a source", () => {
+  it("needs rights on both logs", async () => {
+    const denied = { code: "PERMISSION_DENIED" };
+    await expect(billOne("not-bills")).rejects.toMatchObject(denied);
+    await billOne("billing");
+    await using client = await connect({ endpoints: node.address, token: "not-orders" });
+    await expect(billOne("not-orders")).rejects.toMatchObject(denied);
+    const seeking = client.log("bills").admin.seekGroup("billing", { offset: 0 });
+    await expect(seeking).rejects.toMatchObject(denied);
+  });
+
+  it("is shown with its source, and with the lag there", async () => {
+    expect(await group("list")).toMatch(/SOURCE\nbilling +1 +2 .* orders\n/);
+    expect(await lagSeries()).toEqual([expect.stringMatching(/log="bills".* 2$/)]);
+    expect(await group("seek", "billing", "--to", "5")).toContain("the log ends at offset 3");
+    await group("seek", "audit", "--source", "orders", "--to", "-1");
+    expect(await group("describe", "audit")).toMatch(/source +orders\nnext offset +2\nlag +1\n/);
+  });
+
+  it("has no lag once the source is deleted", async () => {
+    await node.balsa(["log", "delete", "orders", "--yes"]);
+    expect(await group("list")).toMatch(/billing +5 +- .* \(deleted\)\n/);
+    expect(await lagSeries()).toEqual([]);
+  });
+});

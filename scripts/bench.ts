@@ -18,6 +18,7 @@ import { measureIdle } from "./bench/idle.ts";
 import { measureKeys } from "./bench/keys.ts";
 import { WARM_UP_SECONDS } from "./bench/load.ts";
 import { describeMachine } from "./bench/machine.ts";
+import { measureManyLogs } from "./bench/many-logs/measure-many-logs.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
 import { allFigures, type BenchReport, printReport } from "./bench/report.ts";
@@ -89,6 +90,10 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     ...options,
     nodeFlags: (name) => profileFlags(profile, name),
   });
+  const manyLogs = await measureManyLogs(others, {
+    ...options,
+    nodeFlags: (name) => profileFlags(profile, name),
+  });
   const cases = await measureCases(options);
   // Each on a cluster of its own: nothing else runs beside it.
   const own = { directory: join(directory, "own") };
@@ -124,6 +129,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     },
     figures: allFigures({ cases, kills, scale, peers }, [
       ...paths,
+      ...manyLogs,
       ...commands,
       ...idle,
       ...tls,

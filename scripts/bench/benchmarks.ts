@@ -45,6 +45,13 @@ export const BENCHMARKS = [
     id: "P21",
     sentence: "A group that writes one result for each record, exactly once.",
   },
+  { name: "logs-idle", id: "P22", sentence: "CPU time and memory of idle nodes with 100 logs." },
+  { name: "logs-failover", id: "P23", sentence: "Time until 100 logs take appends after a kill." },
+  {
+    name: "logs-appends",
+    id: "P24",
+    sentence: "1000 appends in flight to 1, 10 and all of 100 logs.",
+  },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

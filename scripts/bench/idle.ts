@@ -14,11 +14,14 @@ const MEASURED_MS = 20_000;
 const LOG_SECONDS = 15;
 
 /** In percent of one core, of all nodes together. */
-async function shareOfCore(pids: readonly number[]): Promise<number> {
-  await sleep(SETTLE_MS);
+export async function shareOfCore(
+  pids: readonly number[],
+  { settleMs = SETTLE_MS, measuredMs = MEASURED_MS } = {},
+): Promise<number> {
+  await sleep(settleMs);
   const beforeUs = cpuTimesUs(pids);
   const beforeMs = performance.now();
-  await sleep(MEASURED_MS);
+  await sleep(measuredMs);
   const cpuMs = (cpuTimesUs(pids) - beforeUs) / 1000;
   return (100 * cpuMs) / (performance.now() - beforeMs);
 }

@@ -12,8 +12,8 @@ transport and the same syncs that decides nothing.
 
   --only NAME,NAME  only these benchmarks; failover and growth run only when they are named
   --peers           etcd, NATS and Kafka beside Balsa, where they are installed: a table of
-                    appends, and the paths (cold-append to read-process-append); with an --only
-                    that names nothing but paths, these alone
+                    appends, the paths (cold-append to read-process-append) and many logs (logs-…);
+                    with an --only that names nothing but paths and many logs, these alone
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
                     and lookup
   --kills N         leaders killed for failover (default 10)
@@ -32,6 +32,11 @@ ${columns(BENCHMARKS.map(({ name, sentence }) => [`  ${name}`, sentence])).join(
 
 /** They take minutes and answer questions of their own. */
 const WHEN_NAMED: readonly BenchmarkName[] = ["failover", "growth"];
+
+/** Whether `--peers` measures other systems beside it. */
+function hasPeers(name: BenchmarkName): boolean {
+  return isPath(name) || name.startsWith("logs-");
+}
 
 export interface BenchOptions {
   /** What is measured. */
@@ -94,9 +99,9 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
   const named = values.only === undefined ? undefined : benchmarksIn(values.only);
   const isUsual = (name: BenchmarkName) => !WHEN_NAMED.includes(name);
   return {
-    names: new Set(named ?? BENCHMARK_NAMES.filter(values.peers ? isPath : isUsual)),
+    names: new Set(named ?? BENCHMARK_NAMES.filter(values.peers ? hasPeers : isUsual)),
     peers: values.peers,
-    peerTable: values.peers && named?.every(isPath) !== true,
+    peerTable: values.peers && named?.every(hasPeers) !== true,
     kills: Math.ceil(positive("kills", values.kills)),
     gigabytes: [...new Set([1, positive("gigabytes", values.gigabytes)])].sort((a, b) => a - b),
     seconds: positive("seconds", values.seconds),

@@ -28,8 +28,11 @@ export type RaftEvent =
       /** Known to be committed, though some of it may have to be applied again. */
       readonly settled?: LogIndex | undefined;
     }
-  /** The deadline of the last `setDeadline` has passed. */
-  | { readonly type: "timedOut" }
+  /**
+   * The deadline of the last `setDeadline` has passed. Or it is near and this is a good time for
+   * heartbeats (`early`); nothing else happens before its time.
+   */
+  | { readonly type: "timedOut"; readonly early?: boolean }
   | { readonly type: "received"; readonly from: NodeId; readonly message: ReceivedMessage }
   /** Answers `confirmTerm`: the peer at its configured address has `term` on its disk. */
   | { readonly type: "termConfirmed"; readonly term: Term }

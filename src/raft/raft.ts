@@ -97,7 +97,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       return start(state);
     case "timedOut":
       state.armedMs = undefined;
-      return timedOut(state);
+      return timedOut(state, event.early === true);
     case "received":
       return receive(state, event.from, event.message);
     case "termConfirmed":
@@ -361,7 +361,7 @@ function nextDeadlineMs(state: RaftState): number {
 }
 
 /** Does what is due. That may be nothing, if the deadline has moved since it was requested. */
-function timedOut(state: RaftState): void {
+function timedOut(state: RaftState, early: boolean): void {
   const { role } = state;
   switch (role.role) {
     case "follower":
@@ -371,6 +371,7 @@ function timedOut(state: RaftState): void {
       if (state.nowMs >= role.electionDeadlineMs) campaign(state);
       return;
     case "leader":
+      if (early) role.heartbeatDueMs = state.nowMs;
       return leaderTimedOut(state, role);
     default:
       return unreachable(role);

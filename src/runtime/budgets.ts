@@ -11,12 +11,14 @@ import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
 import { InflightWindows } from "./inflight-windows.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";
+import { SharedTick } from "./shared-tick.ts";
 
 /** Snapshots on their way to one node. Two, so that small logs pass beside a large one. */
 const MAX_SNAPSHOTS_TO_PEER = 2;
 
 /** The options of a node that hold for all its logs together. */
 export interface BudgetOptions {
+  readonly heartbeatIntervalMs: number;
   readonly maxInflightBytes: number;
   readonly maxUncommittedBytes: number;
   /** How fast the scrubber reads sealed segments. Absent: it does not run. */
@@ -43,6 +45,7 @@ export class NodeBudgets {
   readonly keys: KeyBudgets = keyBudgets();
   readonly remoteCache: Budget;
   readonly inflight: InflightWindows;
+  readonly tick: SharedTick;
   /** Absent: nothing is scrubbed. */
   readonly scrubber: Scrubber | undefined;
   /** One log at a time compacts or compresses, at the full rate of the node. */
@@ -58,6 +61,7 @@ export class NodeBudgets {
     this.storage = new StorageBudgets(fileSystem);
     this.sharedDisk = sharedDisk(fileSystem, namedLogFiles);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
+    this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);
     this.inflight = new InflightWindows(clock, options.maxInflightBytes);
     this.scrubber =
       scrubBytesPerSecond === undefined ? undefined : new Scrubber(scheduler, scrubBytesPerSecond);

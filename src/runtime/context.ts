@@ -35,7 +35,6 @@ export interface NodeOptions extends BudgetOptions {
   readonly clientAddresses: ReadonlyMap<NodeId, string>;
   readonly electionTimeoutMsMin: number;
   readonly electionTimeoutMsMax: number;
-  readonly heartbeatIntervalMs: number;
   readonly maxInflightMessages: number;
   readonly maxAppendEntriesBytes: number;
   /** Worker threads that compact. Absent: one. */

@@ -7,6 +7,7 @@ import { ClusterMembers } from "./cluster-members.ts";
 import { type NodeContext, type NodeOptions, type NodePorts, pause } from "./context.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
+import type { SharedTick } from "./shared-tick.ts";
 import { Tracer } from "./tracer.ts";
 
 /** What a log has of its own, beside the ports of its node. */
@@ -46,7 +47,7 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     fileSystem,
     transport,
     encryption: encryption?.forLog(named?.id),
-    scheduler: named === undefined ? ports.scheduler : until(closed, ports.scheduler),
+    scheduler: named === undefined ? ports.scheduler : until(closed, ports.scheduler, budgets.tick),
     embedded: named === undefined ? ports.embedded : undefined,
     observe: observe && ((unstarted) => observe(unstarted, named?.id)),
     members: new ClusterMembers(options, defaultLog?.members),
@@ -58,9 +59,9 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
 }
 
 /** The process outlives a deleted log: no timer that sets itself again may keep it in memory. */
-function until(gone: AbortSignal, scheduler: Scheduler): Scheduler {
+function until(gone: AbortSignal, scheduler: Scheduler, tick: SharedTick): Scheduler {
   return {
-    after: (delayMs, run) => (gone.aborted ? () => undefined : scheduler.after(delayMs, run)),
+    after: (delayMs, run) => (gone.aborted ? () => undefined : tick.after(delayMs, run)),
     defer: (run) => scheduler.defer(run),
   };
 }

@@ -236,7 +236,7 @@ describe("PeerStream", () => {
     expect(reported).toEqual(["opened"]);
   });
 
-  it("leaves no timer and reports only its end when it is closed in any state", () => {
+  it("leaves no timer and reports nothing more once it is closed in any state", () => {
     const reach: (() => void)[] = [
       () => undefined,
       () => stream.send(heartbeat),
@@ -247,7 +247,8 @@ describe("PeerStream", () => {
       for (const step of reach.slice(0, steps)) step();
       stream.close();
       expect(time.timers).toBe(0);
-      const before = reported.length + (stream.state === "open" ? 1 : 0);
+      time.advance(0);
+      const before = reported.length;
       stream.send(heartbeat);
       time.advance(10_000);
       expect(reported).toHaveLength(before);

@@ -26,6 +26,8 @@ export interface Running {
   readonly target?: PeerTarget;
   readonly pids: readonly number[];
   readonly append: (load: Load) => Promise<Run>;
+  /** Starts a node that was killed, and waits until it has caught up. Only Balsa has it. */
+  readonly restart?: (nodeId: string) => Promise<void>;
   readonly remove: () => Promise<void>;
 }
 
@@ -35,8 +37,15 @@ async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): P
   await cluster.waitForLeader();
   return {
     target: { client: "balsa", addresses: cluster.endpoints.split(",") },
-    pids: cluster.pids,
+    get pids() {
+      return cluster.pids;
+    },
     append: (load) => runLoad("balsa-load", cluster, load),
+    restart: async (nodeId) => {
+      await cluster.kill(nodeId, "SIGKILL");
+      cluster.start(nodeId);
+      await cluster.balsa("wait", "--for", "healthy");
+    },
     remove: () => cluster.remove(),
   };
 }

@@ -1,18 +1,27 @@
 import type { Cancel } from "../../common/ports.ts";
 import type { NodeContext } from "../context.ts";
+import type { SharedTick } from "../shared-tick.ts";
 
 /**
  * The core's one deadline on a real timer. It moves at almost every message. If it moves to a later
  * time, the running timer fires and is set again, which costs less than a new timer each time.
+ * With a shared tick, the core is woken early, at the last tick before the deadline: a leader sends
+ * its heartbeats then, and a follower asks for the deadline that it has by now.
  */
 export class Deadline {
   readonly #context: Pick<NodeContext, "clock" | "scheduler">;
-  readonly #reached: () => void;
+  readonly #reached: (early: boolean) => void;
+  readonly #tick: SharedTick | undefined;
   #atMs: number | undefined;
   #timerAtMs = Number.POSITIVE_INFINITY;
   #cancel: Cancel | undefined;
 
-  constructor(context: Pick<NodeContext, "clock" | "scheduler">, reached: () => void) {
+  constructor(
+    context: Pick<NodeContext, "clock" | "scheduler">,
+    reached: (early: boolean) => void,
+    tick?: SharedTick,
+  ) {
+    this.#tick = tick;
     this.#context = context;
     this.#reached = reached;
   }
@@ -31,14 +40,16 @@ export class Deadline {
     const { clock, scheduler } = this.#context;
     this.#cancel?.();
     this.#timerAtMs = atMs;
-    this.#cancel = scheduler.after(Math.max(0, atMs - clock.nowMs()), () => {
-      this.#timerAtMs = Number.POSITIVE_INFINITY;
-      if (this.#atMs === undefined) return;
-      if (clock.nowMs() < this.#atMs) this.#startTimer(this.#atMs);
-      else {
-        this.#atMs = undefined;
-        this.#reached();
-      }
-    });
+    this.#cancel =
+      this.#tick?.before(atMs, () => this.#woken(true)) ??
+      scheduler.after(Math.max(0, atMs - clock.nowMs()), () => this.#woken(false));
+  }
+
+  #woken(early: boolean): void {
+    this.#timerAtMs = Number.POSITIVE_INFINITY;
+    if (this.#atMs === undefined) return;
+    if (!early && this.#context.clock.nowMs() < this.#atMs) return this.#startTimer(this.#atMs);
+    this.#atMs = undefined;
+    this.#reached(early);
   }
 }

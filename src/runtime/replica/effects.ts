@@ -43,7 +43,11 @@ export class Effects implements Sender {
     this.#context = context;
     this.#parts = parts;
     this.#applier = applier;
-    this.#deadline = new Deadline(context, () => context.core.post({ type: "timedOut" }));
+    this.#deadline = new Deadline(
+      context,
+      (early) => context.core.post({ type: "timedOut", ...(early && { early }) }),
+      context.named && context.budgets.tick,
+    );
   }
 
   stop(): void {

@@ -1,0 +1,89 @@
+/** Does one step, and prints its figures. usage: logs-load TARGET_JSON STEP_JSON */
+import { repositoryPath } from "../../local-cluster/repository-path.ts";
+import { LoadMeter } from "../load.ts";
+import type { PeerTarget } from "../peers/systems.ts";
+import { whenReady } from "../peers/when-ready.ts";
+import { type OpenLogsClient, openBalsa } from "./logs-client.ts";
+
+export type Step =
+  | { readonly kind: "create"; readonly logs: number }
+  /** Prints the appends per second for each spread. */
+  | { readonly kind: "rates"; readonly spreads: readonly Spread[]; readonly seconds: number }
+  /** Kills the leader of log 0, and prints a {@link Failover}. `pids`: those of n1, n2 and n3. */
+  | { readonly kind: "failover"; readonly logs: number; readonly pids: readonly number[] };
+
+/** Appends go to so many logs, from the log `first` on. */
+export interface Spread {
+  readonly first: number;
+  readonly logs: number;
+}
+
+export interface Failover {
+  readonly killed: string;
+  /** Until every log has acknowledged an append. */
+  readonly ms: number;
+}
+
+const IN_FLIGHT = 1000;
+const RECORD_BYTES = 100;
+/** Before the first rate the compilers have work. */
+const FIRST_WARM_UP_SECONDS = 5;
+
+const [target = "{}", json = "{}"] = process.argv.slice(2);
+const { client: system, addresses } = JSON.parse(target) as PeerTarget;
+const step = JSON.parse(json) as Step;
+
+async function opener(): Promise<OpenLogsClient> {
+  if (system === "balsa") return openBalsa;
+  const file = repositoryPath("scripts/bench/peers/clients/many-logs.mjs");
+  return ((await import(file)) as Record<typeof system, OpenLogsClient>)[system];
+}
+
+const open = await opener();
+const client = await whenReady(() => open(addresses, Buffer.alloc(RECORD_BYTES, "a")));
+
+/** Each has found its leader. */
+async function appenders({ first, logs }: Spread): Promise<readonly (() => Promise<unknown>)[]> {
+  const all = await Promise.all(
+    Array.from({ length: logs }, (_, at) => client.appender(first + at)),
+  );
+  await Promise.all(all.map((append) => append()));
+  return all;
+}
+
+async function rate(spread: Spread, seconds: number, warmUpSeconds: number): Promise<number> {
+  const all = await appenders(spread);
+  const load = { inFlight: IN_FLIGHT, recordsPerAppend: 1, recordBytes: RECORD_BYTES };
+  const meter = new LoadMeter({ ...load, seconds, warmUpSeconds });
+  const keepOneInFlight = async (append: () => Promise<unknown>): Promise<void> => {
+    while (!meter.ended) {
+      const sentMs = performance.now();
+      await append();
+      meter.acknowledged(sentMs);
+    }
+  };
+  const each = Array.from({ length: IN_FLIGHT / all.length });
+  await Promise.all(all.flatMap((append) => each.map(() => keepOneInFlight(append))));
+  return meter.result().recordsPerSecond;
+}
+
+async function failover(logs: number, pids: readonly number[]): Promise<Failover> {
+  const all = await appenders({ first: 0, logs });
+  const killed = await client.leader();
+  const pid = pids[Number(killed?.slice(1)) - 1];
+  if (killed === null || pid === undefined) throw new Error("no leader to kill");
+  const killedMs = performance.now();
+  process.kill(pid, "SIGKILL");
+  await Promise.all(all.map((append) => append()));
+  return { killed, ms: performance.now() - killedMs };
+}
+
+const figures: (number | Failover)[] = [];
+if (step.kind === "create")
+  for (let log = 0; log < step.logs; log++) await whenReady(() => client.create(log));
+else if (step.kind === "failover") figures.push(await failover(step.logs, step.pids));
+else
+  for (const [at, spread] of step.spreads.entries())
+    figures.push(await rate(spread, step.seconds, at === 0 ? FIRST_WARM_UP_SECONDS : 1));
+console.log(JSON.stringify(figures));
+process.exit(0);

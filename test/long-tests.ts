@@ -80,6 +80,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/runtime/replica/appends/lasting-cursors.test.ts",
   "test/runtime/replica/maintenance/storm.test.ts",
   "test/runtime/rescue/rescue.test.ts",
+  "test/runtime/restore/many-logs.test.ts",
   "test/scripts/soak.test.ts",
   "test/service/tail.test.ts",
   "test/sim/campaign/shrink.test.ts",

@@ -1,8 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Client } from "../client/index.ts";
 import { Scope } from "../client/scope.ts";
 import { LogError } from "../common/errors.ts";
+import type { LogId, NamedLog } from "../common/log-id.ts";
 import { systemScheduler } from "../common/system-ports.ts";
-import type { BackupSource } from "../storage/backup/create-backup.ts";
+import type { BackupSource, BackupSources } from "../storage/backup/copy-log.ts";
+import type { LogToCopy } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { RequestOf, ResponseOf } from "../wire/call-port.ts";
 import type { NodeConnections } from "../wire/calls.ts";
@@ -14,33 +17,72 @@ import {
   explainAdvertised,
   leaderOf,
 } from "./cluster-client.ts";
+import { askLogs } from "./cluster-logs.ts";
 import { resolveEndpoints } from "./endpoints.ts";
 import { EXIT, Failure, invalidValue } from "./failure.ts";
+import { counted } from "./numbers.ts";
 
 const POLL_MS = 100;
 
-interface Sources {
-  readonly leader: WireNodeStatus;
-  /** The node to copy, then those that stand in where its copy of a file is corrupt. */
-  readonly sources: readonly [BackupSource, ...BackupSource[]];
+/** What a backup reads the cluster with. */
+export interface BackupAccess {
+  readonly client: Client;
+  readonly connections: NodeConnections;
+  readonly args: ClusterArguments;
+  /** The only node that may be copied; absent: any. */
+  readonly wanted: string | undefined;
+}
+
+/** All logs of the cluster. @throws LogError PERMISSION_DENIED when the caller does not see all */
+export async function logsToCopy(access: BackupAccess): Promise<readonly LogToCopy[]> {
+  const { args, client } = access;
+  // A client waits for an election, and a single call does not.
+  await client.offsets();
+  const { hidden, logs } = await askLogs(args, "linearizable");
+  if (hidden > 0)
+    throw new LogError("PERMISSION_DENIED", `you have no right to ${counted(hidden, "log")}`, {
+      hint: "a backup holds every log: make it with the right `admin`",
+    });
+  const all: LogToCopy[] = [];
+  for (const { id, name } of logs) {
+    const named = id === "" ? undefined : { id, name };
+    const { admin } = named === undefined ? client : client.log(name, { id });
+    const sources = async () => {
+      const { firstIndex } = await admin.roll({ withoutRecords: true });
+      return findSources(access, named, firstIndex);
+    };
+    const read = logs.length === 1 ? [] : await sourcesOfGroups(admin);
+    const reads = logs.filter((log) => read.includes(log.name)).map((log) => log.id);
+    all.push({ named, reads, sources });
+  }
+  return all;
+}
+
+/** The names of the other logs that the groups of a log read; none if it is deleted. */
+async function sourcesOfGroups(admin: Client["admin"]): Promise<readonly string[]> {
+  try {
+    return (await admin.names()).groups.flatMap(({ source }) => source ?? []);
+  } catch (thrown) {
+    if (LogError.from(thrown).code === "LOG_NOT_FOUND") return [];
+    throw thrown;
+  }
 }
 
 /**
  * Waits until a node has sealed every segment before entry `firstIndex`. Followers are preferred,
  * so that the leader has its disk to itself.
- * @param wanted the only node that may be copied; absent: any
  */
-export async function findSources(
-  connections: NodeConnections,
-  { endpoints, timeout }: ClusterArguments,
-  wanted: string | undefined,
+async function findSources(
+  { args, connections, wanted }: BackupAccess,
+  named: NamedLog | undefined,
   firstIndex: number,
-): Promise<Sources> {
+): Promise<BackupSources> {
+  const { endpoints, timeout } = args;
   const deadlineMs = Date.now() + timeout;
   const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
-    new NodeFiles(nodeId, clientAddress, connections, timeout);
+    new NodeFiles(nodeId, clientAddress, named?.id, connections, timeout);
   do {
-    const all = await askFullStatus(resolveEndpoints(endpoints), timeout);
+    const all = await askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
     const names = all.map(({ nodeId }) => nodeId);
     if (wanted !== undefined && !names.includes(wanted))
       throw invalidValue("--from-node", `there is no node ${wanted}`, `nodes: ${names.join(", ")}`);
@@ -52,12 +94,13 @@ export async function findSources(
     );
     if (leader !== undefined && chosen !== undefined) {
       const others = members.filter((member) => member !== chosen);
-      return { leader, sources: [sourceOf(chosen), ...others.map(sourceOf)] };
+      return [sourceOf(chosen), ...others.map(sourceOf)];
     }
     await sleep(POLL_MS);
   } while (Date.now() < deadlineMs);
   const who = wanted ?? "no follower";
-  const message = `${who} has not sealed the log before entry ${firstIndex} in time`;
+  const log = named === undefined ? "the log" : `the log ${named.name}`;
+  const message = `${who} has not sealed ${log} before entry ${firstIndex} in time`;
   throw new Failure(EXIT.timeout, "TIMEOUT", message, "`balsa status` shows how far each node is");
 }
 
@@ -79,12 +122,20 @@ function hasSealed(segments: WireNodeStatus["segments"], firstIndex: number): bo
 class NodeFiles implements BackupSource {
   readonly nodeId: string;
   readonly #address: string;
+  readonly #logId: LogId | undefined;
   readonly #connections: NodeConnections;
   readonly #timeoutMs: number;
 
-  constructor(nodeId: string, address: string, connections: NodeConnections, timeoutMs: number) {
+  constructor(
+    nodeId: string,
+    address: string,
+    logId: LogId | undefined,
+    connections: NodeConnections,
+    timeoutMs: number,
+  ) {
     this.nodeId = nodeId;
     this.#address = address;
+    this.#logId = logId;
     this.#connections = connections;
     this.#timeoutMs = timeoutMs;
   }
@@ -109,7 +160,8 @@ class NodeFiles implements BackupSource {
     const sinceCongested = () => this.#connections.sinceCongested(this.#address);
     using scope = new Scope().limit(systemScheduler, this.#timeoutMs, sinceCongested);
     try {
-      return await this.#connections.channel(this.#address).unary(name, request, scope.signal);
+      const channel = this.#connections.channel(this.#address, undefined, this.#logId);
+      return await channel.unary(name, request, scope.signal);
     } catch (thrown) {
       throw explainAdvertised(this.#address, LogError.from(thrown));
     }

@@ -1,6 +1,7 @@
 import type { Client, Log } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
+import type { CatalogueConsistency } from "../runtime/node-api.ts";
 import type { Access } from "../wire/identity.ts";
 import type { ListLogsResponse, WireConsistency } from "../wire/log-messages.ts";
 import type { Method } from "../wire/method.ts";
@@ -65,10 +66,13 @@ export async function logAccess(args: LogCommandArguments): Promise<Access> {
   };
 }
 
-/** The logs as one node has them, the default log first. `local`: it asks no majority. */
+/**
+ * The logs as one node has them, the default log first. `local`: it asks no majority.
+ * `linearizable`: it fails without one.
+ */
 export async function askLogs(
   args: ClusterArguments,
-  consistency?: "local",
+  consistency?: CatalogueConsistency,
 ): Promise<ListLogsResponse> {
   const { logService } = await import("../wire/protos.ts");
   const { ONE_LOG } = await import("../wire/log-routing.ts");
@@ -88,7 +92,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
   { endpoints: flag, timeout }: ClusterArguments,
   method: Method<Request, Response>,
   request: Omit<Request, "consistency">,
-  wanted?: "local",
+  wanted?: CatalogueConsistency,
 ): Promise<Response> {
   const endpoints = resolveEndpoints(flag);
   await requireReachable(endpoints);
@@ -99,6 +103,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
     return firstOf(endpoints.map((one) => callNode(one, method, asked, timeoutMs, access)));
   };
   if (wanted === "local") return askAll("CONSISTENCY_LOCAL", timeout);
+  if (wanted === "linearizable") return askAll("CONSISTENCY_LINEARIZABLE", timeout);
   try {
     return await askAll("CONSISTENCY_LINEARIZABLE", Math.min(timeout, MAJORITY_PATIENCE_MS));
   } catch (thrown) {

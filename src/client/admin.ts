@@ -129,8 +129,13 @@ export interface Admin {
   triggerSnapshot(
     options?: CallOptions,
   ): Promise<{ readonly index: number; readonly offset: number }>;
-  /** Starts a new segment, unless the active one is empty. Resolves with its first index. */
-  roll(options?: CallOptions): Promise<{ readonly firstIndex: number }>;
+  /**
+   * Starts a new segment, unless the active one has no records. With `withoutRecords`, other
+   * changes in it count, too. Resolves with the first index of the active segment.
+   */
+  roll(
+    options?: CallOptions & { readonly withoutRecords?: boolean | undefined },
+  ): Promise<{ readonly firstIndex: number }>;
   /**
    * Raises the cluster version to the newest one that every member supports. It cannot be lowered.
    * @throws LogError INVALID_ARGUMENT naming a member that is not known to support it
@@ -214,7 +219,8 @@ export function createAdmin(context: ClientContext): Admin {
       return callCluster(context, "change", "Trim", { beforeOffset }, options);
     },
     triggerSnapshot: (options) => callCluster(context, "change", "TriggerSnapshot", {}, options),
-    roll: (options) => callCluster(context, "change", "Roll", {}, options),
+    roll: ({ withoutRecords = false, ...options } = {}) =>
+      callCluster(context, "change", "Roll", { withoutRecords }, options),
     upgrade: (options) => callCluster(cluster, "change", "Upgrade", {}, options),
     async members(options = {}) {
       return (await callMember(context, "Members", {}, options)).members;

@@ -45,8 +45,11 @@ export async function triggerSnapshot({
   return { index, offset: ends?.segment.nextOffset ?? node.status().logStartOffset };
 }
 
-export async function roll({ node }: ServiceContext): Promise<admin.RollResponse> {
-  return { firstIndex: await node.log().maintenance.roll() };
+export async function roll(
+  { node }: ServiceContext,
+  { withoutRecords }: admin.RollRequest,
+): Promise<admin.RollResponse> {
+  return { firstIndex: await node.log().maintenance.roll(withoutRecords) };
 }
 
 export async function upgrade({ node }: ServiceContext): Promise<admin.UpgradeResponse> {

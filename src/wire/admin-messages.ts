@@ -76,7 +76,12 @@ export interface TriggerSnapshotResponse {
   readonly offset: number;
 }
 
-export type RollRequest = object;
+export interface RollRequest {
+  /**
+   * Also end a segment that has no records, but other changes: trims, settings, commits of groups.
+   */
+  readonly withoutRecords: boolean;
+}
 
 export interface RollResponse {
   /** Raft index of the new segment's first entry. */

@@ -1,17 +1,29 @@
+import type { Client } from "../../client/index.ts";
 import { megabytes } from "../../common/event-text.ts";
-import { FatalError } from "../../common/errors.ts";
+import { FatalError, LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import {
   type Backup,
+  type BackupLog,
+  filesOf,
   listBackups,
+  logsOf,
   planPruning,
   pruneBackups,
 } from "../../storage/backup/backup-folder.ts";
 import { readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
 import { createBackup } from "../../storage/backup/create-backup.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import { clusterAccess, clusterFlags, withClient } from "../cluster-client.ts";
-import { localNodeNames } from "../endpoints.ts";
+import {
+  askStatus,
+  clusterAccess,
+  type ClusterArguments,
+  clusterFlags,
+  leaderOf,
+  withClient,
+} from "../cluster-client.ts";
+import { localNodeNames, resolveEndpoints } from "../endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { counted, grouped } from "../numbers.ts";
@@ -25,7 +37,7 @@ const folderFlag = {
 
 export const create = defineCommand({
   details:
-    "Ends the active segment, so that all records up to now are in sealed ones. Appends go on.\n" +
+    "Copies every log: it ends the active segment, and copies the sealed ones. Appends go on.\n" +
     "Files have mode 0600. After an interrupted run the next one copies only what is missing.",
   positionals: { folder: folderFlag },
   flags: {
@@ -37,50 +49,67 @@ export const create = defineCommand({
   },
   examples: [["backup create /mnt/backup/orders", "every night, from cron"]],
   async run(args) {
-    const { folder, fromNode, writeOut } = args;
-    const { firstIndex } = await withClient(args, ({ admin }) => admin.roll());
-    const { NodeConnections } = await import("../../wire/calls.ts");
-    const { findSources } = await import("../backup-sources.ts");
-    const connections = new NodeConnections(await clusterAccess());
-    const notes: string[] = [];
-    try {
-      const { leader, sources } = await findSources(connections, args, fromNode, firstIndex);
-      const backup = await createBackup({
-        fileSystem: nodeFileSystem,
-        folder,
-        clusterId: leader.clusterId,
-        clusterVersion: leader.clusterVersion,
-        sources,
-        wallMs: Date.now(),
-        notes,
-      });
-      for (const note of notes) say(note);
-      if (backup === undefined)
-        throw new Failure(EXIT.error, "INVALID_ARGUMENT", "the log holds no record yet");
-      const size = `${megabytes(sizeOf(backup))}, ${megabytes(backup.newBytes)} of it new`;
-      const text = `${backup.id}: ${rangeText(backup)}, copied from ${backup.nodeId}: ${size}`;
-      await printObject(writeOut, summaryOf(backup), text);
-    } finally {
-      connections.close();
-    }
+    const backup = await withClient(args, (client) => backUp(client, args));
+    if (backup === undefined)
+      throw new Failure(EXIT.error, "INVALID_ARGUMENT", "the log holds no record yet");
+    const summary = summaryOf(backup);
+    const { id, files, bytes, newBytes } = summary;
+    const size = `${megabytes(bytes)}, ${megabytes(newBytes)} of it new`;
+    const logs = logsOf(backup);
+    const head = `${id}: ${counted(files, "file")}`;
+    const lines =
+      backup.logs === undefined
+        ? [`${head}, the log ${rangeText(backup)}: ${size}`]
+        : [
+            `${head}, ${logs.length} logs: ${size}`,
+            ...logs.map((log) => `${log.name ?? DEFAULT_LOG_NAME}: ${rangeText(log)}`),
+          ];
+    await printObject(args.writeOut, summary, lines.join("\n  "));
   },
 });
 
-function sizeOf({ files }: Backup): number {
-  return files.reduce((sum, { bytes }) => sum + bytes, 0);
+async function backUp(
+  client: Client,
+  args: ClusterArguments & { readonly folder: string; readonly fromNode: string | undefined },
+): Promise<Backup | undefined> {
+  const { NodeConnections } = await import("../../wire/calls.ts");
+  const { logsToCopy } = await import("../backup-sources.ts");
+  const connections = new NodeConnections(await clusterAccess());
+  const notes: string[] = [];
+  try {
+    const logs = await logsToCopy({ client, connections, args, wanted: args.fromNode });
+    const leader = leaderOf(await askStatus(resolveEndpoints(args.endpoints), args.timeout));
+    if (leader === undefined)
+      throw new LogError("NO_QUORUM", "no node leads", { hint: "try again" });
+    const { clusterId, clusterVersion } = leader;
+    const place = { fileSystem: nodeFileSystem, folder: args.folder };
+    const wallMs = Date.now();
+    return await createBackup({ ...place, clusterId, clusterVersion, logs, wallMs, notes });
+  } finally {
+    for (const note of notes) say(note);
+    connections.close();
+  }
 }
 
-/** `4 files, the log up to offset 40 000` */
-function rangeText(backup: Backup): string {
-  const end = `up to offset ${grouped(backup.end.offset)}`;
-  return `${counted(backup.files.length, "file")}, the log ${end}`;
+/** `up to offset 40 000, copied from n2` */
+function rangeText({ end, nodeId }: BackupLog): string {
+  return `up to offset ${grouped(end.offset)}, copied from ${nodeId}`;
 }
 
 /** Without the list of files, which may be long. */
-function summaryOf(backup: Backup) {
-  const { files, ...rest } = backup;
-  return { ...rest, files: files.length, bytes: sizeOf(backup) };
+function countsOf({ files, ...rest }: BackupLog & Partial<NamedLog>) {
+  return { ...rest, files: files.length, bytes: files.reduce((sum, one) => sum + one.bytes, 0) };
 }
+
+/** Files and bytes are those of all logs, positions those of the default log. */
+function summaryOf(backup: Backup) {
+  const all = logsOf(backup).map(countsOf);
+  const sum = (of: "bytes" | "files" | "newBytes") => all.reduce((s, log) => s + log[of], 0);
+  const totals = { files: sum("files"), bytes: sum("bytes"), newBytes: sum("newBytes") };
+  return { ...backup, ...totals, logs: backup.logs && all };
+}
+
+type Row = ReturnType<typeof countsOf>;
 
 export const list = defineCommand({
   details:
@@ -90,8 +119,16 @@ export const list = defineCommand({
   examples: [["backup list /mnt/backup/orders", "oldest first"]],
   async run({ folder, writeOut }) {
     const { backups, corrupt } = await listBackups(nodeFileSystem, folder);
-    await printRows(writeOut, backups.map(summaryOf), [
-      { header: "BACKUP", value: ({ id }) => id },
+    const summaries = backups.map(summaryOf);
+    // JSON has one object for each backup, a table one row for each of its logs.
+    const isJson = writeOut === "json" || writeOut === "ndjson";
+    const rows: readonly Row[] = isJson
+      ? summaries
+      : summaries.flatMap((one) => (one.logs ?? [one]).map((log) => ({ ...log, id: one.id })));
+    const hasLogs = backups.some(({ logs }) => logs !== undefined);
+    await printRows(writeOut, rows, [
+      { header: "BACKUP", value: ({ id }) => id ?? "" },
+      ...(hasLogs ? [{ header: "LOG", value: ({ name }: Row) => name ?? DEFAULT_LOG_NAME }] : []),
       { header: "FROM", align: "right", value: ({ start }) => start.offset },
       { header: "TO", align: "right", value: ({ end }) => end.offset },
       { header: "LAST RECORD", value: ({ end }) => new Date(end.timestamp).toISOString() },
@@ -137,8 +174,8 @@ async function whyCorrupt(
   known: Map<string, string | undefined>,
 ): Promise<string | undefined> {
   try {
-    await verifyFiles(nodeFileSystem, folder, backup.files, known);
-    await readStoredLog(nodeFileSystem, folder, backup);
+    await verifyFiles(nodeFileSystem, folder, filesOf(backup), known);
+    for (const log of logsOf(backup)) await readStoredLog(nodeFileSystem, folder, log);
     return undefined;
   } catch (thrown) {
     if (thrown instanceof FatalError && thrown.kind === "corruption") return thrown.message;

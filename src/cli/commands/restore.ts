@@ -1,17 +1,16 @@
-import { megabytes } from "../../common/event-text.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
-import { parseName } from "../../runtime/config/quantity.ts";
-import { ageText, InvalidValue } from "../../runtime/config/quantity.ts";
-import { deriveImage } from "../../runtime/replica/maintenance/checkpoints.ts";
-import { encodeControl } from "../../statemachine/control.ts";
-import type { StateImage } from "../../statemachine/log-state.ts";
-import { encodeMembers } from "../../statemachine/members.ts";
-import { type Backup, listBackups } from "../../storage/backup/backup-folder.ts";
-import { restoreBackup, type RestorePoint } from "../../storage/backup/restore-backup.ts";
+import { InvalidValue, parseName } from "../../runtime/config/quantity.ts";
+import { restoreBackup, type Restored } from "../../runtime/restore/restore-backup.ts";
+import {
+  type Backup,
+  type BackupLog,
+  listBackups,
+  logsOf,
+} from "../../storage/backup/backup-folder.ts";
+import type { RestorePoint } from "../../storage/backup/restore-log.ts";
 import { join } from "../../storage/disk/layout.ts";
-import type { WriteAheadLog } from "../../storage/index.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import type { StampInput } from "../../storage/types.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { grouped } from "../numbers.ts";
@@ -22,6 +21,7 @@ import { parseUntil } from "../read-position.ts";
 
 export const restore = defineCommand({
   details:
+    "Restores every log of the backup.\n" +
     "Records keep their offsets and times. The cluster gets a new id, so that no node of the\n" +
     "old one can join it. The data directories of all nodes are made below --data-dir; none of\n" +
     "them may exist yet. Where the nodes run on other machines, move each directory to its own.",
@@ -40,6 +40,7 @@ export const restore = defineCommand({
       read: (text: string) => parseUntil("--to", text) as RestorePoint,
       describe: "Leave out records from this offset on, or those after @time",
     },
+    log: { describe: "The only log that ends at --to; the others are restored whole" },
     "keep-all": {
       type: "boolean",
       describe: "Turn retention.ms and retention.bytes off, so that the nodes delete nothing",
@@ -48,41 +49,41 @@ export const restore = defineCommand({
   examples: [
     ["restore /mnt/backup/orders --data-dir data", "then `balsa cluster up`"],
     ["restore /mnt/backup/orders --data-dir data --to 48211", "without that record and later ones"],
+    ["restore /mnt/backup/shop --data-dir data --to 48211 --log bills", "the same in one of many"],
     ["restore /mnt/backup/orders --data-dir data --to @2026-01-31T12:00:00Z", "as it was then"],
   ],
-  async run({ folder, dataDir, nodes, backup: id, to, keepAll, writeOut }) {
-    const { backups } = await listBackups(nodeFileSystem, folder);
+  async run({ folder, dataDir, nodes, backup: id, to, log, keepAll, writeOut }) {
+    const { backups, corrupt } = await listBackups(nodeFileSystem, folder);
+    for (const { path, what } of corrupt) say(`${path}: ${what}; this backup is not used`);
     if (backups.length === 0) throw noBackup(folder);
-    const backup = choose(backups, id, to);
-    const retention = new Retention(keepAll);
+    const backup = choose(backups, id, to, log);
+    checkLog(backup, to, log);
     const directories = nodes.map((nodeId) => ({ nodeId, path: join(dataDir, nodeId) }));
-    const { clusterId, end } = await restoreBackup({
+    const restored = await restoreBackup({
       fileSystem: nodeFileSystem,
       folder,
       backup,
       to,
+      log,
       nodes: directories,
       random: systemRandom,
-      async addEntries(log, checkpoints) {
-        const origin = { voters: [], clusterVersion: backup.clusterVersion };
-        const image = await deriveImage(log, checkpoints, origin, log.tail.last.index);
-        return [
-          ...newMembers(image, nodes),
-          ...trimToStart(log, image),
-          ...retention.entriesFor(log, image),
-        ];
-      },
+      keepAll,
+      wallMs: Date.now(),
     });
-    if (retention.warning !== undefined) say(retention.warning);
-    if (to !== undefined && "offset" in to && end.offset < Math.min(to.offset, backup.end.offset))
-      say(`offset ${to.offset} lies within a batch, which is left out as a whole`);
+    const { clusterId, end, notes } = restored;
+    for (const note of notes) say(note);
+    if (to !== undefined && "offset" in to) warnOfBatch(backup, restored, to.offset, log);
     const paths = directories.map(({ path }) => path);
-    const made = { backup: backup.id, clusterId, nextOffset: end.offset, directories: paths };
-    const text =
-      `restored the log up to offset ${grouped(end.offset)} from backup ${backup.id}\n` +
-      `new cluster ${clusterId}: ${paths.join(", ")}\n` +
-      "next: start the nodes";
-    await printObject(writeOut, made, text);
+    const logs = restored.logs.map(({ end: own, ...one }) => ({ ...one, nextOffset: own.offset }));
+    const made = { backup: backup.id, clusterId, nextOffset: end.offset, directories: paths, logs };
+    const which = logs.length === 0 ? "log" : "default log";
+    const lines = [
+      `restored the ${which} up to offset ${grouped(end.offset)} from backup ${backup.id}`,
+      ...logs.map(({ name, nextOffset }) => `  ${name}: up to offset ${grouped(nextOffset)}`),
+      `new cluster ${clusterId}: ${paths.join(", ")}`,
+      "next: start the nodes",
+    ];
+    await printObject(writeOut, made, lines.join("\n"));
   },
 });
 
@@ -98,6 +99,7 @@ function choose(
   backups: readonly Backup[],
   id: string | undefined,
   to: RestorePoint | undefined,
+  log: string | undefined,
 ): Backup {
   const newest = backups.at(-1) as Backup;
   if (id !== undefined) {
@@ -106,57 +108,41 @@ function choose(
     throw invalidValue("--backup", `there is no backup ${id}`, `the newest one is ${newest.id}`);
   }
   if (to === undefined) return newest;
-  const reaches = ({ start }: Backup) =>
+  const reaches = ({ start }: BackupLog) =>
     "offset" in to ? start.offset <= to.offset : start.timestamp <= to.timestamp;
-  return backups.findLast(reaches) ?? newest;
+  const fits = (backup: Backup) => {
+    const cut = logsNamed(backup, log);
+    return cut.length > 0 && cut.every(reaches);
+  };
+  return backups.findLast(fits) ?? newest;
 }
 
-const WITHOUT_RECORDS = { recordCount: 0, producer: undefined } as const;
-
-/** The log may name members of the old cluster; then its last entry names those of the new one. */
-function newMembers(
-  { configuration }: StateImage,
-  voters: readonly string[],
-): readonly StampInput[] {
-  if (configuration === undefined) return [];
-  return [{ ...WITHOUT_RECORDS, type: "config", payload: encodeMembers({ voters }) }];
+/** The log of this name, or all without a name. */
+function logsNamed(backup: Backup, log: string | undefined): readonly BackupLog[] {
+  return logsOf(backup).filter(({ name = DEFAULT_LOG_NAME }) => name === (log ?? name));
 }
 
-/**
- * A log with remote storage names objects of the old cluster. Those before its start may be deleted
- * by now, by an entry that the backup does not have.
- */
-function trimToStart(log: WriteAheadLog, { remote }: StateImage): readonly StampInput[] {
-  if (remote === undefined) return [];
-  const payload = encodeControl({ control: "trim", logStartOffset: log.logStartOffset });
-  return [{ ...WITHOUT_RECORDS, type: "control", payload }];
-}
-
-/** Records that are older than the log's settings allow are deleted soon after the start. */
-class Retention {
-  readonly #keepAll: boolean;
-  warning: string | undefined;
-
-  constructor(keepAll: boolean) {
-    this.#keepAll = keepAll;
+/** @throws Failure unless it is clear which log ends at `to` */
+function checkLog(backup: Backup, to: RestorePoint | undefined, log: string | undefined): void {
+  const names = logsOf(backup).map(({ name = DEFAULT_LOG_NAME }) => name);
+  const has = `the backup ${backup.id} has ${names.join(", ")}`;
+  if (log === undefined) {
+    if (to === undefined || "timestamp" in to || names.length === 1) return;
+    throw invalidValue("--to", "an offset belongs to one log: name it with --log", has);
   }
+  if (to === undefined)
+    throw invalidValue("--log", "names the log that ends at --to", "all logs are restored");
+  if (!names.includes(log)) throw invalidValue("--log", `there is no log ${log}`, has);
+}
 
-  entriesFor(log: WriteAheadLog, { settings }: StateImage): readonly StampInput[] {
-    if (settings === undefined) return [];
-    if (this.#keepAll) {
-      const unlimited = { ...settings, retentionMs: undefined, retentionBytes: undefined };
-      const payload = encodeControl({ control: "settings", settings: unlimited });
-      return [{ ...WITHOUT_RECORDS, type: "control", payload }];
-    }
-    const { retentionMs = Number.POSITIVE_INFINITY } = settings;
-    const expired = log
-      .segments()
-      .filter(({ lastTimestamp }) => lastTimestamp + retentionMs < Date.now());
-    const bytes = expired.reduce((sum, segment) => sum + segment.bytes, 0);
-    if (bytes > 0)
-      this.warning =
-        `${megabytes(bytes)} of the log are older than retention.ms (${ageText(retentionMs)}): ` +
-        "the nodes delete them soon after the start; restore with --keep-all to keep them";
-    return [];
-  }
+function warnOfBatch(
+  backup: Backup,
+  restored: Restored,
+  offset: number,
+  log = DEFAULT_LOG_NAME,
+): void {
+  const [held] = logsNamed(backup, log);
+  const cut = log === DEFAULT_LOG_NAME ? restored : restored.logs.find(({ name }) => name === log);
+  if (held !== undefined && cut !== undefined && cut.end.offset < Math.min(offset, held.end.offset))
+    say(`offset ${offset} lies within a batch, which is left out as a whole`);
 }

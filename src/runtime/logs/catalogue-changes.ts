@@ -1,5 +1,4 @@
 import { crc32 } from "node:zlib";
-import type { NodeId } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_LOGS } from "../../common/limits.ts";
@@ -12,12 +11,13 @@ import {
   newLogId,
 } from "../../common/log-id.ts";
 import { Sequencer } from "../../common/promises.ts";
-import type { Catalogue, LogDescriptor } from "../../statemachine/catalogue.ts";
+import type { Catalogue } from "../../statemachine/catalogue.ts";
 import { type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi, CatalogueConsistency } from "../node-api.ts";
 import type { Replica } from "../replica/replica.ts";
 import { deletedLog, unknownLog } from "../../common/log-errors.ts";
+import { leaderInTurn } from "./log-founding.ts";
 
 /** Reads and changes the catalogue, through the default log. */
 export class CatalogueChanges implements CatalogueApi {
@@ -45,7 +45,7 @@ export class CatalogueChanges implements CatalogueApi {
       const voters = replica.members.votersWithDisks();
       const id = newLogId(catalogue.created + 1, this.#defaultLog.context.random, token);
       if (!isLogId(id)) throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits");
-      const preferred = nextLeader(catalogue, voters);
+      const preferred = leaderInTurn(catalogue.created, voters);
       // Entries of one log fit into no other.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
       const log = { id, name, voters, preferred, settings, clusterVersion, firstChain };
@@ -109,12 +109,6 @@ function checkRoom({ logs }: Catalogue, clusterVersion: number): void {
       `a cluster has at most ${MAX_LOGS} logs, the default log included`,
       { hint: "delete one, or keep many small streams as keys of one log" },
     );
-}
-
-/** The voters take turns. A single one needs no preference. */
-function nextLeader({ created }: Catalogue, voters: LogDescriptor["voters"]): readonly NodeId[] {
-  const names = voters.map(({ nodeId }) => nodeId).sort();
-  return names.length === 1 ? [] : names.filter((_, at) => at === created % names.length);
 }
 
 function namedOf({ id, name }: NamedLog): NamedLog {

@@ -7,12 +7,13 @@ import {
   hasDeleted,
   type LogDescriptor,
 } from "../../statemachine/catalogue.ts";
-import { settingsFields, settingsOf } from "../../statemachine/settings.ts";
+import { settingsOf } from "../../statemachine/settings.ts";
 import type { LogFounding, NamedDirectories } from "../../storage/named-directories.ts";
 import type { LogChannel } from "../../transport/peer-transport.ts";
 import { LocalLog, type LogHost } from "../local-log.ts";
 import { NodeMetrics } from "../metrics/metrics.ts";
 import { deletedLog } from "../../common/log-errors.ts";
+import { foundingOf } from "./log-founding.ts";
 
 /** Each log that opens costs some syncs, behind which the votes of the others would wait. */
 const OPENED_AT_ONCE = 4;
@@ -165,11 +166,7 @@ export class NamedLogs {
   #foundingOf(log: LogDescriptor): LogFounding {
     const { clusterId } = this.#defaultLog.validation.ours();
     assert(clusterId !== undefined, "logs are created in a cluster");
-    const { id, name, preferred, settings, voters, clusterVersion, firstChain } = log;
-    return {
-      log: { id, name, preferred, settings: settingsFields(settings) },
-      cluster: { clusterId, voters, formed: true, initialVersion: clusterVersion, firstChain },
-    };
+    return foundingOf(log, clusterId);
   }
 
   async #openLog(id: LogId, founding?: LogFounding): Promise<void> {

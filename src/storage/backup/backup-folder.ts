@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { LogIndex, Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
+import { isLogId, isLogName, type NamedLog } from "../../common/log-id.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { readWhole, removeIfPresent, replaceFile } from "../disk/files.ts";
@@ -23,7 +24,9 @@ import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 const FILES = "files";
 const BACKUP_NAME = /^(\d{8}T\d{6}Z)\.backup$/;
 const UNFINISHED = ".part";
-const FORMAT_VERSION = 1;
+const FIRST_VERSION = 1;
+/** A program that knows only the default log must not take it for the whole backup. */
+const VERSION_WITH_LOGS = 2;
 
 /** One file of a backup. */
 export interface BackupFile {
@@ -42,14 +45,8 @@ export interface BackupPosition {
   readonly timestamp: number;
 }
 
-/** One backup: a log from `start` on, and the snapshot before it if the log begins later. */
-export interface Backup {
-  /** The time at which it was made, as in the name of its file. */
-  readonly id: string;
-  /** The same time in milliseconds since 1970. */
-  readonly madeAt: number;
-  readonly clusterId: string;
-  readonly clusterVersion: number;
+/** One log in a backup: from `start` on, and the snapshot before it if it begins later. */
+export interface BackupLog {
   /** The node whose files were copied. */
   readonly nodeId: string;
   /** A restore can end anywhere between `start` and `end`. */
@@ -59,6 +56,28 @@ export interface Backup {
   readonly newBytes: number;
   /** First the snapshot, if there is one, then the segments, oldest first. */
   readonly files: readonly BackupFile[];
+}
+
+/** One backup: the default log, and the others that the cluster had when the backup began. */
+export interface Backup extends BackupLog {
+  /** The time at which it was made, as in the name of its file. */
+  readonly id: string;
+  /** The same time in milliseconds since 1970. */
+  readonly madeAt: number;
+  readonly clusterId: string;
+  readonly clusterVersion: number;
+  /** In the order of their creation; absent: there are none. */
+  readonly logs?: readonly (BackupLog & NamedLog)[];
+}
+
+/** All logs of a backup, the default log first. */
+export function logsOf(backup: Backup): readonly (BackupLog & Partial<NamedLog>)[] {
+  const { nodeId, start, end, newBytes, files, logs = [] } = backup;
+  return [{ nodeId, start, end, newBytes, files }, ...logs];
+}
+
+export function filesOf(backup: Backup): readonly BackupFile[] {
+  return logsOf(backup).flatMap(({ files }) => files);
 }
 
 /** The `.backup` files of a folder. */
@@ -139,7 +158,8 @@ export async function writeBackup(
   backup: Backup,
 ): Promise<void> {
   await fileSystem.syncDirectory(join(folder, FILES));
-  const body = { version: FORMAT_VERSION, ...backup };
+  const version = backup.logs === undefined ? FIRST_VERSION : VERSION_WITH_LOGS;
+  const body = { version, ...backup };
   const text = `${JSON.stringify({ sha256: shaOf(body), backup: body }, undefined, 1)}\n`;
   const path = backupPath(folder, backup.id);
   await removeIfPresent(fileSystem, `${path}${UNFINISHED}`);
@@ -181,15 +201,40 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
   }
   const { sha256, backup } = isPlainObject(content) ? content : {};
   if (!isPlainObject(backup) || sha256 !== shaOf(backup)) return "its SHA-256 does not match";
-  if (backup["version"] !== FORMAT_VERSION) return "a version that is not known here";
-  const { id, madeAt, clusterId, clusterVersion, nodeId, newBytes, files } = backup;
-  const [start, end] = [positionIn(backup["start"]), positionIn(backup["end"])];
-  if (!isText(id) || !isText(clusterId) || !isText(nodeId)) return "a name is missing";
-  if (!isCount(madeAt) || !isCount(clusterVersion) || !isCount(newBytes))
-    return "a number is missing";
+  const { version, id, madeAt, clusterId, clusterVersion, logs } = backup;
+  if (version !== FIRST_VERSION && version !== VERSION_WITH_LOGS)
+    return "a version that is not known here";
+  if (!isText(id) || !isText(clusterId)) return "a name is missing";
+  if (!isCount(madeAt) || !isCount(clusterVersion)) return "a number is missing";
+  const log = logIn(backup);
+  if (typeof log === "string") return log;
+  const found = { id, madeAt, clusterId, clusterVersion, ...log };
+  if (version === FIRST_VERSION) return found;
+  const named = namedLogsIn(logs);
+  return typeof named === "string" ? named : { ...found, logs: named };
+}
+
+function namedLogsIn(value: unknown): readonly (BackupLog & NamedLog)[] | string {
+  if (!Array.isArray(value) || !value.every(isPlainObject)) return "its logs are missing";
+  const logs: (BackupLog & NamedLog)[] = [];
+  for (const fields of value) {
+    const { id, name } = fields;
+    if (!isLogId(id) || !isLogName(name)) return "a log has no id or no name";
+    const log = logIn(fields);
+    if (typeof log === "string") return log;
+    logs.push({ id, name, ...log });
+  }
+  return logs;
+}
+
+function logIn(fields: JsonFields): BackupLog | string {
+  const { nodeId, newBytes, files } = fields;
+  const [start, end] = [positionIn(fields["start"]), positionIn(fields["end"])];
+  if (!isText(nodeId)) return "a name is missing";
+  if (!isCount(newBytes)) return "a number is missing";
   if (start === undefined || end === undefined) return "a position is missing";
   if (!Array.isArray(files) || !files.every(isBackupFile)) return "a file is not one of a log";
-  return { id, madeAt, clusterId, clusterVersion, nodeId, start, end, newBytes, files };
+  return { nodeId, start, end, newBytes, files };
 }
 
 function positionIn(value: unknown): BackupPosition | undefined {
@@ -266,7 +311,7 @@ export async function planPruning(
       `${unread.path}: ${unread.what}; next: delete this file if its backup is not needed`,
     );
   const kept = keptOf(backups);
-  const needed = new Set(kept.flatMap(({ files }) => files.map((one) => storedPath(folder, one))));
+  const needed = new Set(kept.flatMap(filesOf).map((one) => storedPath(folder, one)));
   const directory = join(folder, FILES);
   const names = ((await fileSystem.list(directory)) ?? []).filter(isStoredName);
   const paths = names.map((name) => join(directory, name)).filter((path) => !needed.has(path));

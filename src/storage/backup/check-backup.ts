@@ -9,7 +9,7 @@ import { continues } from "../recovery/segment-rules.ts";
 import { startAfter } from "../recovery/segment-scan.ts";
 import { decodeCheckpoint } from "../snapshots/checkpoint-file.ts";
 import type { Checkpoint } from "../types.ts";
-import { type Backup, type BackupFile, type FileFault, storedPath } from "./backup-folder.ts";
+import { type BackupFile, type BackupLog, type FileFault, storedPath } from "./backup-folder.ts";
 
 /** Reads the whole `file`; absent: every byte is as `expected`. */
 export async function faultInFile(
@@ -74,7 +74,7 @@ export interface StoredLog {
 export async function readStoredLog(
   fileSystem: FileSystem,
   folder: string,
-  { files }: Backup,
+  { files }: BackupLog,
 ): Promise<StoredLog> {
   const segments: StoredSegment[] = [];
   let checkpoint: Checkpoint | undefined;

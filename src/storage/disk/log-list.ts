@@ -43,3 +43,8 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
     return { created, logs: listed };
   },
 };
+
+/** The list of a disk on which the directories of these logs are complete. */
+export function readyList(created: number, logs: readonly { readonly id: LogId }[]): LogList {
+  return { created, logs: new Map(logs.map(({ id }) => [id, "ready"])) };
+}

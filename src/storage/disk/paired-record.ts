@@ -320,3 +320,16 @@ export function isCount(value: unknown): value is number {
 export function isText(value: unknown): value is string {
   return typeof value === "string" && value !== "";
 }
+
+/** Gives a record this value, whatever its files hold. For a directory that no node has open. */
+export async function writeRecord<T>(
+  fileSystem: FileSystem,
+  directory: string,
+  format: RecordFormat<T>,
+  value: T,
+): Promise<void> {
+  const pair = await readRecordPair(fileSystem, directory, format);
+  const record = await PairedRecord.open(fileSystem, pair, value);
+  if (winnerOf(pair) !== undefined) await record.save(value);
+  await record.close();
+}

@@ -8,7 +8,8 @@ import {
   pruneBackups,
 } from "../../../src/storage/backup/backup-folder.ts";
 import { verifyFiles } from "../../../src/storage/backup/check-backup.ts";
-import { type BackupSource, createBackup } from "../../../src/storage/backup/create-backup.ts";
+import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
+import { createBackup } from "../../../src/storage/backup/create-backup.ts";
 import { withFile } from "../../../src/storage/disk/file-system.ts";
 import { listSegments } from "../../../src/storage/recovery/list.ts";
 import { openLog } from "../log/support/log-bench.ts";
@@ -131,7 +132,11 @@ describe("a backup", () => {
     const source = nodeOn(await writtenDisk());
     const options = { folder: FOLDER, clusterId: "c2", clusterVersion: 2, wallMs: 1, notes: [] };
     await expect(
-      createBackup({ ...options, fileSystem: disk.mount(), sources: [source] }),
+      createBackup({
+        ...options,
+        fileSystem: disk.mount(),
+        logs: [{ sources: async () => [source] }],
+      }),
     ).rejects.toThrow("backup has backups of cluster c1, and this one is c2");
   });
 

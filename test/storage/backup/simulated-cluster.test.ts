@@ -12,8 +12,9 @@ import { IMAGES, type ImageKind } from "../../../src/sim/matrix/image-recipes.ts
 import { servedBy } from "../../../src/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import type { Simulation } from "../../../src/sim/simulation.ts";
-import { type BackupSource, createBackup } from "../../../src/storage/backup/create-backup.ts";
-import { restoreBackup } from "../../../src/storage/backup/restore-backup.ts";
+import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
+import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
 import { lines, verify } from "../support/written-disk.ts";
 
 const LIMIT_MS = 60_000;
@@ -54,7 +55,7 @@ async function backUp(simulation: Simulation, disk: SimDisk) {
       folder: FOLDER,
       clusterId: follower.status().clusterId ?? "",
       clusterVersion: follower.status().clusterVersion,
-      sources: [sourceOf(follower)],
+      logs: [{ sources: async () => [sourceOf(follower)] }],
       wallMs: 1_000_000,
       notes: [],
     }),

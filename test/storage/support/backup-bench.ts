@@ -2,8 +2,10 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import { type Backup } from "../../../src/storage/backup/backup-folder.ts";
 import { readStoredLog, verifyFiles } from "../../../src/storage/backup/check-backup.ts";
-import { type BackupSource, createBackup } from "../../../src/storage/backup/create-backup.ts";
-import { restoreBackup, type RestorePoint } from "../../../src/storage/backup/restore-backup.ts";
+import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
+import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
+import type { RestorePoint } from "../../../src/storage/backup/restore-log.ts";
 import { openDataDirectory } from "../../../src/storage/data-directory.ts";
 import { type FileSystem, withFile } from "../../../src/storage/disk/file-system.ts";
 import { readAt } from "../../../src/storage/disk/files.ts";
@@ -43,7 +45,7 @@ export function backUp(
     folder: FOLDER,
     clusterId: "c1",
     clusterVersion: 2,
-    sources,
+    logs: [{ sources: async () => sources }],
     wallMs: 1_000_000,
     notes,
   });

@@ -1,6 +1,7 @@
 import { LogIndex, Offset } from "../../../common/brand.ts";
 import { CLUSTER_VERSION, SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
+import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
@@ -170,10 +171,11 @@ export class LogMaintenance implements MaintenanceApi {
     return state.logStartOffset;
   }
 
-  async roll(): Promise<LogIndex> {
+  async roll(withoutRecords = false): Promise<LogIndex> {
     this.#needLeader();
     const active = this.#context.log.segments().at(-1);
-    if (active === undefined || !hasRecords(active)) return active?.firstIndex ?? LogIndex(1);
+    const isWorthIt = withoutRecords ? hasChanges : hasRecords;
+    if (active === undefined || !isWorthIt(active)) return active?.firstIndex ?? LogIndex(1);
     return (await this.#proposals.appendMaintenance([{ control: "roll" }, "noop"])).index;
   }
 
@@ -334,6 +336,11 @@ export class LogMaintenance implements MaintenanceApi {
       live: lastContactMs !== undefined && lastContactMs >= sinceMs,
     }));
   }
+}
+
+/** Whether it has more than no-ops, which are the only entries without a payload. */
+function hasChanges({ bytes, firstIndex, lastIndex }: SegmentStatus): boolean {
+  return bytes > (lastIndex - firstIndex + 1) * FRAME_HEADER_BYTES;
 }
 
 function entriesFor(input: RetentionStatusInput): readonly MaintenanceEntry[] {

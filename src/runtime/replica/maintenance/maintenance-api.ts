@@ -16,8 +16,11 @@ export interface MaintenanceApi {
   trim(beforeOffset: Offset): Promise<Offset>;
   /** Rolls where needed and marks the newest seal; answers its index. */
   triggerSnapshot(): Promise<LogIndex>;
-  /** Starts a new segment unless the active one is empty; answers its first index. */
-  roll(): Promise<LogIndex>;
+  /**
+   * Starts a new segment unless the active one has no records; answers its first index.
+   * @param withoutRecords other changes in it are reason enough
+   */
+  roll(withoutRecords?: boolean): Promise<LogIndex>;
   /**
    * Raises the cluster version to the newest that this program knows; answers the one in force.
    * Refused while a member has not shown that it knows it. There is no way back.

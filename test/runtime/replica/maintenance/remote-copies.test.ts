@@ -5,7 +5,7 @@ import { Rescue } from "../../../../src/runtime/rescue/rescue.ts";
 import { SimDisk } from "../../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../../src/sim/host.ts";
 import { createBackup } from "../../../../src/storage/backup/create-backup.ts";
-import { restoreBackup } from "../../../../src/storage/backup/restore-backup.ts";
+import { restoreBackup } from "../../../../src/runtime/restore/restore-backup.ts";
 import { RemoteCluster } from "./remote-cluster.ts";
 
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at);
@@ -35,15 +35,19 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
       folder: "backup",
       clusterId,
       clusterVersion,
-      sources: [
+      logs: [
         {
-          nodeId: leader.nodeId,
-          segments: async () =>
-            leader
-              .log()
-              .maintenance.retentionStatus()
-              .map(({ segment }) => segment),
-          read: (file, position) => leader.log().fileServer.read(file, position),
+          sources: async () => [
+            {
+              nodeId: leader.nodeId,
+              segments: async () =>
+                leader
+                  .log()
+                  .maintenance.retentionStatus()
+                  .map(({ segment }) => segment),
+              read: (file, position) => leader.log().fileServer.read(file, position),
+            },
+          ],
         },
       ],
       wallMs: 1_000_000,

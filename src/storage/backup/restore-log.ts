@@ -1,15 +1,13 @@
-import { LogIndex, type NodeId, type Offset, Term } from "../../common/brand.ts";
+import { LogIndex, type Offset, Term } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
-import { timeText } from "../../common/event-text.ts";
-import type { FrameHeader } from "../../common/frame.ts";
-import { type Random, randomHex } from "../../common/ports.ts";
+import type { Frame, FrameHeader } from "../../common/frame.ts";
 import { type FileSystem, withFile } from "../disk/file-system.ts";
 import { copyBytes } from "../disk/files.ts";
 import { HARD_STATE_FORMAT, HardStateStore, SKIPPED_TERMS } from "../disk/hard-state.ts";
-import { IDENTITY_FORMAT, initialChain } from "../disk/identity.ts";
+import { initialChain } from "../disk/identity.ts";
 import { KNOWN_DISKS_FORMAT } from "../disk/known-disks.ts";
 import { join, JOURNAL_FILE, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
-import { PairedRecord, readRecordPair, type RecordFormat } from "../disk/paired-record.ts";
+import { readRecordPair, writeRecord } from "../disk/paired-record.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
 import { stampBlock } from "../log/log-tail.ts";
 import type { Footer } from "../log/sealed-segment.ts";
@@ -18,103 +16,83 @@ import type { WriteAheadLog } from "../log/write-ahead-log.ts";
 import { openSegmentedLog } from "../recovery/recover-log.ts";
 import { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type { Checkpoint, ClusterIdentity, LogListener, StampInput } from "../types.ts";
-import { type Backup, type BackupPosition, storedPath } from "./backup-folder.ts";
+import {
+  type BackupFile,
+  type BackupLog,
+  type BackupPosition,
+  storedPath,
+} from "./backup-folder.ts";
 import { readStoredLog, type StoredSegment, verifyFiles } from "./check-backup.ts";
 
 /** Where a restored log ends: before this offset, or after the last entry of this time. */
 export type RestorePoint = { readonly offset: Offset } | { readonly timestamp: number };
 
-interface RestoreOptions {
+/** Where the files of backups are. */
+export interface BackupPlace {
   readonly fileSystem: FileSystem;
   readonly folder: string;
-  readonly backup: Backup;
-  /** Absent: the end of the backup. */
-  readonly to?: RestorePoint | undefined;
-  /** The members of the new cluster, and their data directories, which must be empty. */
-  readonly nodes: readonly { readonly nodeId: NodeId; readonly path: string }[];
-  readonly random: Random;
-  /** Entries that follow those of the backup, such as other settings. */
-  readonly addEntries?: (
-    log: WriteAheadLog,
-    checkpoints: CheckpointStore,
-  ) => Promise<readonly StampInput[]>;
 }
 
-/** What the data directories of the new cluster have in common. */
-interface Contents {
-  readonly cluster: ClusterIdentity;
+/** What is restored of one log. */
+export interface LogContents extends Pick<Cut, "activeBytes" | "segments"> {
+  /** The files that stand for the entries before the segments. */
+  readonly snapshot: readonly BackupFile[];
   readonly checkpoint: Checkpoint | undefined;
-  readonly segments: readonly StoredSegment[];
-  readonly activeBytes: number;
+  /** The segments that have entries after the end. */
+  readonly cutOff: readonly StoredSegment[];
   readonly end: Pick<BackupPosition, "index" | "offset">;
+  /** The chain value before entry 1, if the backup has that entry. */
+  readonly firstChain: number | undefined;
 }
 
 /**
- * Makes the data directories of a new cluster that begins with the log of a backup. All entries
- * keep index, offset, term and time. The cluster has a new id and new disk ids, so that no node of
- * the old one can join it; the first chain value of the log stays (docs/internals/formats.md).
- *
- * A directory gets its identity last: a node refuses to start in one that is not complete.
- * @throws FatalError("corruption") naming a corrupt file of the backup, FatalError("config") when a
- *   directory is not empty, or when the backup does not reach back to `to`
+ * Verifies every file that will be needed, and finds the place where the log will end.
+ * @returns absent: the backup does not reach back to `to`
+ * @throws FatalError("corruption") naming a corrupt file
  */
-export async function restoreBackup(
-  options: RestoreOptions,
-): Promise<{ readonly clusterId: string; readonly end: Contents["end"] }> {
-  const { fileSystem, nodes, random } = options;
-  for (const { path } of nodes) {
-    const [name] = ((await fileSystem.list(path)) ?? []).filter((one) => one !== "lost+found");
-    if (name !== undefined)
-      throw new FatalError("config", `${path} is not empty (${name}): nothing was changed`);
-  }
-  const voters = nodes.map(({ nodeId }) => ({ nodeId, diskId: randomHex(random, 16) }));
-  const contents = await readBackup(options, { clusterId: randomHex(random, 16), voters });
-  for (const [at, { path }] of nodes.entries()) {
-    await fileSystem.makeDirectory(path);
-    const lock = await fileSystem.lock(path);
-    try {
-      await restoreLog(options, path, contents);
-      await writeRecord(fileSystem, path, KNOWN_DISKS_FORMAT, {
-        clusterVersion: options.backup.clusterVersion,
-        marks: new Map(),
-        before: new Map(),
-      });
-      const { nodeId, diskId } = voters[at] as (typeof voters)[number];
-      const { cluster } = contents;
-      await writeRecord(fileSystem, path, IDENTITY_FORMAT, { nodeId, diskId, cluster });
-    } finally {
-      await lock.release();
-    }
-  }
-  return { clusterId: contents.cluster.clusterId, end: contents.end };
-}
-
-/** Verifies every file that will be needed, and finds the place where the log will end. */
-async function readBackup(
-  { fileSystem, folder, backup, to }: RestoreOptions,
-  founders: Pick<ClusterIdentity, "clusterId" | "voters">,
-): Promise<Contents> {
-  const { checkpoint, segments: all } = await readStoredLog(fileSystem, folder, backup);
+export async function readContents(
+  { fileSystem, folder }: BackupPlace,
+  log: BackupLog,
+  to: RestorePoint | undefined,
+): Promise<LogContents | undefined> {
+  const { checkpoint, segments: all } = await readStoredLog(fileSystem, folder, log);
   const { segments, activeBytes, end } = await cutAt(fileSystem, folder, all, to);
-  const { start } = backup;
-  if (end === undefined && (start.index === 0 || isAfter(start, to)))
-    throw new FatalError(
-      "config",
-      `the backup ${backup.id} begins at offset ${start.offset}, ` +
-        `${timeText(start.timestamp)}: choose a later point, or an older backup`,
-    );
-  const snapshot = backup.files.filter(({ kind }) => kind !== "segment");
+  if (end === undefined && isAfter(log.start, to)) return undefined;
+  const snapshot = log.files.filter(({ kind }) => kind !== "segment");
   await verifyFiles(fileSystem, folder, [...snapshot, ...segments.map(({ file }) => file)]);
   const first = all[0]?.footer;
-  const cluster = { ...founders, formed: true, initialVersion: backup.clusterVersion };
-  const firstChain = first?.firstIndex === 1 ? first.prevChain : initialChain(cluster);
+  const { index, offset } = end ?? log.start;
   return {
-    cluster: { ...cluster, firstChain },
+    snapshot,
     checkpoint,
     segments,
     activeBytes,
-    end: end ?? start,
+    cutOff: all.filter(({ footer }) => footer.lastIndex > index),
+    end: { index, offset },
+    firstChain: first?.firstIndex === 1 ? first.prevChain : undefined,
   };
+}
+
+/**
+ * The control entries that the backup has after the end of the restored log.
+ * @throws FatalError("corruption") naming a corrupt file
+ */
+export async function* controlsCutOff(
+  { fileSystem, folder }: BackupPlace,
+  { cutOff, end }: LogContents,
+): AsyncIterable<Frame> {
+  for (const { file, footer } of cutOff) {
+    await verifyFiles(fileSystem, folder, [file]);
+    const stored = await fileSystem.open(storedPath(folder, file), "read");
+    try {
+      const walk = new FrameWalk(stored, footer.frameBytes, footer);
+      for (let found = await walk.read(); found?.kind === "frames"; found = await walk.read())
+        for (const frame of found.frames.frames())
+          if (frame.header.type === "control" && frame.header.index > end.index) yield frame;
+    } finally {
+      await stored.close();
+    }
+  }
 }
 
 /** The part of the backup that is restored. */
@@ -124,7 +102,7 @@ interface Cut {
   /** Bytes of the frames that stay in the last one. */
   readonly activeBytes: number;
   /** Absent where no segment is left. */
-  readonly end: Contents["end"] | undefined;
+  readonly end: LogContents["end"] | undefined;
 }
 
 /** Ends with the last frame before `to`. */
@@ -184,12 +162,25 @@ function isAfter({ offset, timestamp }: BackupPosition, to: RestorePoint | undef
   return "offset" in to ? offset > to.offset : timestamp > to.timestamp;
 }
 
-/** Writes log and snapshots, and lets the ordinary recovery complete and check them. */
-async function restoreLog(
-  { fileSystem, folder, backup, addEntries }: RestoreOptions,
-  path: string,
-  { cluster, checkpoint, segments, activeBytes, end }: Contents,
+/** One directory that gets a restored log. */
+export interface RestoredPlace {
+  readonly path: string;
+  readonly cluster: ClusterIdentity;
+  readonly clusterVersion: number;
+  /** Entries that follow those of the backup, such as other settings. */
+  readonly addEntries: (
+    log: WriteAheadLog,
+    checkpoints: CheckpointStore,
+  ) => Promise<readonly StampInput[]>;
+}
+
+/** Writes all but the identity, and lets the ordinary recovery complete and check the log. */
+export async function restoreLog(
+  { fileSystem, folder }: BackupPlace,
+  contents: LogContents,
+  { path, cluster, clusterVersion, addEntries }: RestoredPlace,
 ): Promise<void> {
+  const { checkpoint, segments, snapshot, activeBytes, end } = contents;
   const [log, snapshots] = [join(path, LOG_DIRECTORY), join(path, SNAPSHOT_DIRECTORY)];
   await fileSystem.makeDirectory(log);
   for (const [at, { file, footer }] of segments.entries()) {
@@ -199,11 +190,11 @@ async function restoreLog(
   }
   const checkpoints = await CheckpointStore.open(fileSystem, snapshots, []);
   if (checkpoint !== undefined) await checkpoints.save(checkpoint);
-  for (const file of backup.files)
+  for (const file of snapshot)
     if (file.kind === "compacted" || file.kind === "manifest")
       await copy(fileSystem, storedPath(folder, file), join(snapshots, file.name), file.bytes);
   if (checkpoint !== undefined) await fileSystem.syncDirectory(snapshots);
-  const hardState = await writeHardState(fileSystem, path, backup, checkpoint, segments);
+  const hardState = await writeHardState(fileSystem, path, contents);
   let failure: FatalError | undefined;
   const listener = { ...SILENT, failed: (error: FatalError) => void (failure ??= error) };
   const restored = await openSegmentedLog({
@@ -219,7 +210,7 @@ async function restoreLog(
   const { last, nextOffset } = restored.tail;
   if (restored.faulty.length > 0 || last.index !== end.index || nextOffset !== end.offset)
     throw new FatalError("corruption", `${log}: the log differs from the backup; check the disk`);
-  const inputs = (await addEntries?.(restored, checkpoints)) ?? [];
+  const inputs = await addEntries(restored, checkpoints);
   const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
   // The time of the last entry: all nodes must write the same bytes.
   if (inputs.length > 0) restored.append(stampBlock(restored.tail, rolling, last.term, 0, inputs));
@@ -227,6 +218,8 @@ async function restoreLog(
   if (failure !== undefined) throw failure;
   await checkpoints.close();
   await hardState.close();
+  const disks = { clusterVersion, marks: new Map(), before: new Map() };
+  await writeRecord(fileSystem, path, KNOWN_DISKS_FORMAT, disks);
 }
 
 async function copy(
@@ -246,12 +239,10 @@ async function copy(
 async function writeHardState(
   fileSystem: FileSystem,
   path: string,
-  backup: Backup,
-  checkpoint: Checkpoint | undefined,
-  segments: readonly StoredSegment[],
+  { checkpoint, segments, snapshot }: LogContents,
 ): Promise<HardStateStore> {
   const [first, last] = [segments[0]?.footer, segments.at(-1)?.footer];
-  const manifest = backup.files.some(({ kind }) => kind === "manifest");
+  const manifest = snapshot.some(({ kind }) => kind === "manifest");
   const refOf = ({ baseOffset, firstIndex }: Footer) => ({ baseOffset, firstIndex });
   const start = checkpoint?.start;
   const lastTerm = last?.lastTerm ?? start?.last.term ?? 0;
@@ -271,16 +262,6 @@ async function writeHardState(
   await writeRecord(fileSystem, path, HARD_STATE_FORMAT, { record, trusted: true });
   const pair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
   return HardStateStore.open(fileSystem, pair, false, []);
-}
-
-async function writeRecord<T>(
-  fileSystem: FileSystem,
-  path: string,
-  format: RecordFormat<T>,
-  value: T,
-): Promise<void> {
-  const pair = await readRecordPair(fileSystem, path, format);
-  await (await PairedRecord.open(fileSystem, pair, value)).close();
 }
 
 /** There is no node yet that acts on these events. */

@@ -1,0 +1,312 @@
+import { createHash } from "node:crypto";
+import type { LogIndex } from "../../common/brand.ts";
+import { FatalError, LogError } from "../../common/errors.ts";
+import { decodeManifest, manifestName } from "../compaction/manifest.ts";
+import type { File, FileSystem } from "../disk/file-system.ts";
+import { exists } from "../disk/files.ts";
+import { startBehind } from "../log/log-tail.ts";
+import type { SegmentStart } from "../log/index-entry.ts";
+import { type Footer, readFooter } from "../log/sealed-segment.ts";
+import { startAfter } from "../recovery/segment-scan.ts";
+import { continues } from "../recovery/segment-rules.ts";
+import { checkpointName, decodeCheckpoint } from "../snapshots/checkpoint-file.ts";
+import type { LogStart, SegmentStatus } from "../types.ts";
+import {
+  type BackupFile,
+  type BackupLog,
+  type BackupPosition,
+  type FileFault,
+  storedPath,
+  storeFile,
+} from "./backup-folder.ts";
+import { faultInFile, isFooterOf } from "./check-backup.ts";
+
+/** A file of a node: a segment by its first entry, a checkpoint by the last one that it covers. */
+export type SourceFile =
+  | { readonly kind: "segment" | "checkpoint"; readonly index: LogIndex }
+  | { readonly kind: "manifest" }
+  | { readonly kind: "compacted"; readonly sha256: string };
+
+/** A running node, as a backup reads it. */
+export interface BackupSource {
+  readonly nodeId: string;
+  /** The segments of its log, oldest first, those in the remote store included. */
+  segments(): Promise<readonly Pick<SegmentStatus, "state" | "firstIndex" | "bytes">[]>;
+  /** Bytes of a file from `position` on; absent: the node has no such file that is intact. */
+  read(
+    file: SourceFile,
+    position: number,
+  ): Promise<{ readonly totalBytes: number; readonly bytes: Uint8Array } | undefined>;
+}
+
+/** The node that is copied, then those that are asked where its copy of a file is corrupt. */
+export type BackupSources = readonly [BackupSource, ...BackupSource[]];
+
+interface CopyOptions {
+  readonly fileSystem: FileSystem;
+  readonly folder: string;
+  readonly sources: BackupSources;
+  /** Receives one sentence for each corrupt file of a node. */
+  readonly notes: string[];
+}
+
+/** How often the copy begins again because the node has deleted a file meanwhile. */
+const MAX_PLANS = 10;
+
+/**
+ * Copies the sealed part of a log into `folder`, except for files that are there already.
+ * @returns absent: the log has no sealed segment and no snapshot yet
+ * @throws FatalError("corruption") when no node has an intact copy of a file
+ */
+export async function copyLog(options: CopyOptions): Promise<BackupLog | undefined> {
+  for (let plans = 1; ; plans++)
+    try {
+      return await new Copy(options).run();
+    } catch (thrown) {
+      if (!(thrown instanceof FileGone) || plans === MAX_PLANS) throw thrown;
+    }
+}
+
+/** The node has deleted the file since it was listed: retention or compaction went on. */
+class FileGone extends LogError {
+  constructor(nodeId: string, file: SourceFile) {
+    super("UNAVAILABLE", `${nodeId} has no ${file.kind} file any more that it listed before`);
+  }
+}
+
+/** What the segments continue. */
+interface Base {
+  readonly start: SegmentStart;
+  readonly position: BackupPosition;
+}
+
+const LOG_BEGIN: BackupPosition = { index: 0 as LogIndex, offset: 0 as never, timestamp: 0 };
+
+class Copy {
+  readonly #options: CopyOptions;
+  readonly #files: BackupFile[] = [];
+  #newBytes = 0;
+
+  constructor(options: CopyOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<BackupLog | undefined> {
+    const { sources } = this.#options;
+    const segments = await sources[0].segments();
+    const base = await this.#copySnapshot(((segments[0]?.firstIndex ?? 1) - 1) as LogIndex);
+    const from = (base?.position.index ?? 0) + 1;
+    let end = base?.position;
+    let expected = base?.start;
+    for (const segment of segments) {
+      const isComplete = segment.state === "sealed" || segment.state === "remote";
+      if (!isComplete || segment.firstIndex < from) continue;
+      const footer = await this.#copySegment(segment, expected);
+      expected = startAfter(footer);
+      end = {
+        index: footer.lastIndex,
+        offset: footer.nextOffset,
+        timestamp: footer.lastTimestamp,
+      };
+    }
+    if (end === undefined) return undefined;
+    return {
+      nodeId: sources[0].nodeId,
+      start: base?.position ?? LOG_BEGIN,
+      end,
+      newBytes: this.#newBytes,
+      files: this.#files,
+    };
+  }
+
+  /**
+   * Copies what stands for the entries before the log: the compacted log if it reaches as far as
+   * the log's start, and a checkpoint. This is what InstallSnapshot sends
+   * (docs/internals/log-maintenance.md).
+   */
+  async #copySnapshot(logStart: LogIndex): Promise<Base | undefined> {
+    const { sources } = this.#options;
+    const bytes = await readWhole(sources[0], { kind: "manifest" });
+    const manifest = bytes && decodeManifest(bytes);
+    const isCompacted = typeof manifest === "object" && manifest.index >= Math.max(1, logStart);
+    const index = isCompacted ? manifest.index : logStart;
+    if (index === 0) return undefined;
+    const start = await this.#copyCheckpoint(index);
+    if (isCompacted) {
+      await this.#storeBytes("manifest", manifestName(index), bytes as Uint8Array);
+      for (const { name, bytes: length, sha256 } of manifest.files) {
+        const file: BackupFile = { kind: "compacted", name, bytes: length, sha256 };
+        await this.#store(file, { kind: "compacted", sha256 });
+      }
+    }
+    const { nextOffset: offset, timestamp } = start;
+    return { start: startBehind(start), position: { index, offset, timestamp } };
+  }
+
+  /** All nodes have the same checkpoints, unless one is corrupt or deleted. */
+  async #copyCheckpoint(index: LogIndex): Promise<LogStart> {
+    const wanted = { kind: "checkpoint", index } as const;
+    for (const source of this.#options.sources) {
+      const bytes = await readWhole(source, wanted);
+      const decoded = bytes && decodeCheckpoint(bytes);
+      if (decoded?.kind !== "valid" || decoded.checkpoint.start.last.index !== index) continue;
+      await this.#storeBytes("checkpoint", checkpointName(index), bytes as Uint8Array);
+      return decoded.checkpoint.start;
+    }
+    throw new FileGone(this.#options.sources[0].nodeId, wanted);
+  }
+
+  /** Takes the footer first: it says whether the folder has the segment already. */
+  async #copySegment(
+    { firstIndex, bytes }: Pick<SegmentStatus, "firstIndex" | "bytes">,
+    expected: SegmentStart | undefined,
+  ): Promise<Footer> {
+    const wanted = { kind: "segment", index: firstIndex } as const;
+    const footer = await this.#footerOf(wanted, bytes);
+    if (expected !== undefined && !continues(footer, expected))
+      throw new FatalError(
+        "corruption",
+        `the segment that begins with entry ${firstIndex} does not continue the one before it; ` +
+          "next: check the nodes with `balsa verify`",
+      );
+    const name = `${String(footer.baseOffset).padStart(20, "0")}-${firstIndex}.log`;
+    const sha256 = Buffer.from(footer.sha256).toString("hex");
+    await this.#store({ kind: "segment", name, bytes, sha256 }, wanted);
+    return footer;
+  }
+
+  async #footerOf(wanted: SourceFile, bytes: number): Promise<Footer> {
+    for (const source of this.#options.sources) {
+      const footer = await readFooter(remoteFile(source, wanted), bytes).catch(unlessUnavailable);
+      if (typeof footer === "object") return footer;
+    }
+    throw new FileGone(this.#options.sources[0].nodeId, wanted);
+  }
+
+  async #storeBytes(kind: BackupFile["kind"], name: string, content: Uint8Array): Promise<void> {
+    const sha256 = createHash("sha256").update(content).digest("hex");
+    const file: BackupFile = { kind, name, bytes: content.length, sha256 };
+    await this.#storeWith(file, (into) => into.write([content], 0));
+  }
+
+  /** Copies a file from the first node whose copy is intact, unless the folder has it. */
+  async #store(file: BackupFile, wanted: SourceFile): Promise<void> {
+    const { sources, notes } = this.#options;
+    const faults: string[] = [];
+    for (const source of sources) {
+      try {
+        const fault = await this.#storeWith(file, (into) => copyFrom(source, wanted, into));
+        if (fault === undefined) return;
+        const place = fault.byte === undefined ? "" : ` at byte ${fault.byte}`;
+        faults.push(`${file.name} of ${source.nodeId} is corrupt${place}: ${fault.what}`);
+        notes.push(faults.at(-1) as string);
+      } catch (thrown) {
+        unlessUnavailable(thrown);
+      }
+    }
+    if (faults.length === 0) throw new FileGone(sources[0].nodeId, wanted);
+    throw new FatalError("corruption", `no node has an intact copy: ${faults.join("; ")}`);
+  }
+
+  async #storeWith(
+    file: BackupFile,
+    write: (into: File) => Promise<void>,
+  ): Promise<FileFault | undefined> {
+    const { fileSystem, folder } = this.#options;
+    if (!(await isStored(fileSystem, folder, file))) {
+      const fault = await storeFile(fileSystem, folder, file, write, (written) =>
+        faultInFile(written, file),
+      );
+      if (fault !== undefined) return fault;
+      this.#newBytes += file.bytes;
+    }
+    this.#files.push(file);
+    return undefined;
+  }
+}
+
+/** Reads a small file; absent: the node does not have it. */
+async function readWhole(
+  source: BackupSource,
+  wanted: SourceFile,
+): Promise<Uint8Array | undefined> {
+  const pieces: Uint8Array[] = [];
+  const into = { write: async (chunks: readonly Uint8Array[]) => void pieces.push(...chunks) };
+  try {
+    await copyFrom(source, wanted, into);
+    return Buffer.concat(pieces);
+  } catch (thrown) {
+    return unlessUnavailable(thrown);
+  }
+}
+
+/** Files get their name when they are complete; of a segment the footer is compared as well. */
+async function isStored(
+  fileSystem: FileSystem,
+  folder: string,
+  file: BackupFile,
+): Promise<boolean> {
+  const path = storedPath(folder, file);
+  if (!(await exists(fileSystem, path))) return false;
+  const stored = await fileSystem.open(path, "read");
+  try {
+    if ((await stored.size()) !== file.bytes) return false;
+    return file.kind !== "segment" || isFooterOf(await readFooter(stored, file.bytes), file);
+  } finally {
+    await stored.close();
+  }
+}
+
+/** Pieces that are requested at the same time, because the node may be far away. */
+const PIECES_AT_ONCE = 8;
+
+/** Copies a whole file. All pieces but the last have the length of the first. @throws FileGone */
+async function copyFrom(
+  source: BackupSource,
+  wanted: SourceFile,
+  into: Pick<File, "write">,
+): Promise<void> {
+  // A node serves compacted files only for a while after it was asked for their list.
+  if (wanted.kind === "compacted") await source.read({ kind: "manifest" }, 0);
+  const requested = [source.read(wanted, 0)];
+  const first = await requested[0];
+  if (first === undefined || first.bytes.length === 0) throw new FileGone(source.nodeId, wanted);
+  const { totalBytes } = first;
+  const pieceBytes = first.bytes.length;
+  let next = pieceBytes;
+  for (let at = 0; at < totalBytes; at += pieceBytes) {
+    for (; next < totalBytes && requested.length < PIECES_AT_ONCE; next += pieceBytes) {
+      const piece = source.read(wanted, next);
+      // It is awaited later, or not at all after an error.
+      piece.catch(() => undefined);
+      requested.push(piece);
+    }
+    const piece = await requested.shift();
+    if (piece?.bytes.length !== Math.min(pieceBytes, totalBytes - at))
+      throw new FileGone(source.nodeId, wanted);
+    await into.write([piece.bytes], at);
+  }
+}
+
+function remoteFile(source: BackupSource, wanted: SourceFile): Pick<File, "read"> {
+  return {
+    async read(into, position) {
+      let filled = 0;
+      while (filled < into.length) {
+        const piece = await source.read(wanted, position + filled);
+        if (piece === undefined) throw new FileGone(source.nodeId, wanted);
+        const bytes = piece.bytes.subarray(0, into.length - filled);
+        if (bytes.length === 0) break;
+        into.set(bytes, filled);
+        filled += bytes.length;
+      }
+      return filled;
+    },
+  };
+}
+
+/** Another node may have the file. Errors of this machine's disk are thrown. */
+function unlessUnavailable(thrown: unknown): undefined {
+  if (!(thrown instanceof LogError)) throw thrown;
+  return undefined;
+}

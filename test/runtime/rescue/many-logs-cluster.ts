@@ -1,0 +1,121 @@
+import { Offset } from "../../../src/common/brand.ts";
+import { LogError } from "../../../src/common/errors.ts";
+import type { NamedLog } from "../../../src/common/log-id.ts";
+import type { Membership } from "../../../src/common/membership.ts";
+import type { NodeLogApi } from "../../../src/runtime/node-api.ts";
+import type { LogNode } from "../../../src/runtime/node.ts";
+import { SimDisk } from "../../../src/sim/disk/index.ts";
+import type { SimHost } from "../../../src/sim/host.ts";
+import type { LogSettings } from "../../../src/statemachine/settings.ts";
+import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
+
+/** A small cluster with named logs. `undefined` is the default log. */
+export class ManyLogsCluster extends SmallCluster {
+  async start(): Promise<this> {
+    for (const host of this.simulation.hosts) if (!host.joins) this.simulation.start(host);
+    await this.leader();
+    return this;
+  }
+
+  override async leader(): Promise<LogNode> {
+    return (await this.leaderOf(undefined)) as LogNode;
+  }
+
+  stop(): void {
+    for (const host of this.simulation.running) this.simulation.kill(host);
+  }
+
+  async create(name: string, settings: Partial<LogSettings> = {}): Promise<NamedLog> {
+    return this.result((await this.leader()).catalogue.create(name, settings));
+  }
+
+  async delete({ id }: NamedLog): Promise<void> {
+    await this.result((await this.leader()).catalogue.delete(id));
+  }
+
+  async logs(): Promise<readonly NamedLog[]> {
+    return this.result((await this.leader()).catalogue.list("linearizable"));
+  }
+
+  /** The replicas of a log on the running nodes. */
+  replicas(log: NamedLog | undefined): readonly NodeLogApi[] {
+    const all = this.nodes.flatMap((node) => node.logs());
+    return all.filter(({ named, recoveredLog }) => named?.id === log?.id && recoveredLog);
+  }
+
+  async leaderOf(log: NamedLog | undefined): Promise<NodeLogApi> {
+    const leading = () =>
+      this.replicas(log).find((one) => one.status().raft?.role === "leader" && one.healthy);
+    await this.until(`${log?.name} has a leader`, () => leading() !== undefined);
+    return leading() as NodeLogApi;
+  }
+
+  /** The same cluster, whose other methods mean this log. */
+  on(log: NamedLog | undefined): SmallCluster {
+    return Object.create(this, {
+      leader: { value: () => this.leaderOf(log) },
+      nodes: { get: () => this.replicas(log) },
+    }) as SmallCluster;
+  }
+
+  /** How many records each running node has of a log, once all have what is committed. */
+  async counts(log: NamedLog | undefined): Promise<readonly number[]> {
+    await this.until("all have the log", () => this.replicas(log).length === this.nodes.length);
+    await this.on(log).agreed();
+    const counts: number[] = [];
+    for (const one of this.replicas(log)) counts.push((await this.records(one as LogNode)).length);
+    return counts;
+  }
+
+  /** Gives `output` a group that has read `source` up to `next`. */
+  async seek(output: NamedLog, source: NamedLog, next: number): Promise<void> {
+    const { cursors } = (await this.leaderOf(output)).log();
+    await this.result(cursors.seek("billing", Offset(next), source.id));
+  }
+
+  async groupsOf(log: NamedLog) {
+    return (await this.leaderOf(log)).log().cursors.all();
+  }
+
+  /** Adds a node with an empty disk, and waits until it votes in every log. */
+  async join(nodeId: string): Promise<void> {
+    const host = this.host(nodeId);
+    host.disk.wipe();
+    this.simulation.start(host);
+    const { nodes = [], voters = [] } =
+      (await this.leader()).status().raft?.configuration.membership ?? {};
+    const added = { nodeId, peerAddress: nodeId, clientAddress: nodeId };
+    await this.#change({ voters, learners: [nodeId], nodes: [...nodes, added] });
+    await this.#change({ voters: [...voters, nodeId] });
+    const leader = await this.leader();
+    await this.until(`${nodeId} votes`, () => leader.logsAwaiting(nodeId).length === 0);
+    await this.simulation.runFor(1000);
+  }
+
+  async #change(wanted: Membership): Promise<void> {
+    for (;;) {
+      const changing = (await this.leader()).log().members.change(wanted);
+      const error = await this.result(changing).catch((thrown: unknown) => LogError.from(thrown));
+      if (error === undefined) return;
+      if (error.code !== "UNAVAILABLE") throw error;
+      await this.simulation.runFor(100);
+    }
+  }
+}
+
+/** The data directories of stopped nodes, copied to one machine. */
+export function gathered(hosts: readonly SimHost[]): SimDisk {
+  const disk = new SimDisk();
+  for (const host of hosts)
+    for (const path of host.disk.files())
+      disk.put(path.replace("data/", `${host.nodeId}/`), host.disk.readDurable(path));
+  return disk;
+}
+
+/** Copies a directory back to the machine of its node. */
+export function putBack(disk: SimDisk, host: SimHost): void {
+  host.disk.wipe();
+  for (const path of disk.files())
+    if (path.startsWith(`${host.nodeId}/`))
+      host.disk.put(path.replace(`${host.nodeId}/`, "data/"), disk.readFile(path));
+}

@@ -246,29 +246,7 @@ export function createAdmin(context: ClientContext): Admin {
     async names(options = {}) {
       return namesOf(await callMember(context, "Names", {}, options));
     },
-    async seekGroup(group, from, options = {}) {
-      checkFrom(from);
-      const seekIn = async (source: ClientContext): Promise<number> => {
-        const sourceId = source === context ? undefined : await logIdOf(source, options);
-        const nextOffset = await startOffset(source, from, options);
-        await callCluster(context, "change", "SeekGroup", { group, nextOffset, sourceId }, options);
-        return nextOffset;
-      };
-      try {
-        return await seekIn(sourceContext(context, options.source));
-      } catch (thrown) {
-        // The leader refuses a seek that does not name the source that the group has.
-        const isRefused = LogError.from(thrown).code === "INVALID_ARGUMENT";
-        if (!isRefused || options.source !== undefined) throw thrown;
-        const source = storedSource(
-          context,
-          group,
-          await callMember(context, "Names", {}, options),
-        );
-        if (source === context) throw thrown;
-        return seekIn(source);
-      }
-    },
+    seekGroup: (group, from, options = {}) => seekGroup(context, group, from, options),
     async forgetName(kind, name, options) {
       await callCluster(context, "change", "ForgetName", { kind, name }, options);
     },
@@ -278,6 +256,31 @@ export function createAdmin(context: ClientContext): Admin {
       ),
     snapshots: (options = {}) => callMember(context, "Snapshots", {}, options),
   };
+}
+
+async function seekGroup(
+  context: ClientContext,
+  group: string,
+  from: From,
+  options: SeekGroupOptions,
+): Promise<number> {
+  checkFrom(from);
+  const seekIn = async (source: ClientContext): Promise<number> => {
+    const sourceId = source === context ? undefined : await logIdOf(source, options);
+    const nextOffset = await startOffset(source, from, options);
+    await callCluster(context, "change", "SeekGroup", { group, nextOffset, sourceId }, options);
+    return nextOffset;
+  };
+  try {
+    return await seekIn(sourceContext(context, options.source));
+  } catch (thrown) {
+    // The leader refuses a seek that does not name the source that the group has.
+    const isRefused = LogError.from(thrown).code === "INVALID_ARGUMENT";
+    if (!isRefused || options.source !== undefined) throw thrown;
+    const source = storedSource(context, group, await callMember(context, "Names", {}, options));
+    if (source === context) throw thrown;
+    return seekIn(source);
+  }
 }
 
 function namesOf({ highWatermark, names }: NamesResponse): Names {

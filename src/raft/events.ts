@@ -33,6 +33,8 @@ export type RaftEvent =
    * heartbeats (`early`); nothing else happens before its time.
    */
   | { readonly type: "timedOut"; readonly early?: boolean }
+  /** This node should be the first leader: before term 1 it need not wait for its timeout. */
+  | { readonly type: "firstElectionDue" }
   | { readonly type: "received"; readonly from: NodeId; readonly message: ReceivedMessage }
   /** Answers `confirmTerm`: the peer at its configured address has `term` on its disk. */
   | { readonly type: "termConfirmed"; readonly term: Term }

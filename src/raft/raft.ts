@@ -98,6 +98,9 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "timedOut":
       state.armedMs = undefined;
       return timedOut(state, event.early === true);
+    case "firstElectionDue":
+      if (state.hardState.currentTerm === 0 && mayLead(state)) campaign(state);
+      return;
     case "received":
       return receive(state, event.from, event.message);
     case "termConfirmed":

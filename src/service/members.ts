@@ -21,8 +21,11 @@ import type {
 } from "../wire/admin-messages.ts";
 import type { ServiceContext } from "./context.ts";
 
-/** The members by the newest configuration of this node's log, committed or not. */
-export function members({ node }: ServiceContext): Promise<MembersResponse> {
+/**
+ * The members by the newest configuration of this node's log, committed or not. Those of the default
+ * log are those of the cluster: a change has ended when it has ended in every log.
+ */
+export function members({ host, node }: ServiceContext): Promise<MembersResponse> {
   const { clientAddresses, peerAddresses, raft } = node.status();
   if (raft === undefined)
     throw new LogError("UNAVAILABLE", `${node.nodeId} has not recovered its log yet`);
@@ -31,23 +34,26 @@ export function members({ node }: ServiceContext): Promise<MembersResponse> {
   const catchUps = new Map<string, WireCatchUp>();
   for (const { nodeId, isClose: close, ...progress } of node.log().members.learners())
     catchUps.set(nodeId, { ...progress, close });
-  const roleOf = (nodeId: string): string => {
-    if (voters.includes(nodeId))
-      return outgoing.length === 0 || outgoing.includes(nodeId) ? "voter" : "becomes a voter";
-    return learners.includes(nodeId) ? "learner" : "is being removed";
+  const roleOf = (nodeId: string, isAwaited: boolean): string => {
+    const votesAlready = !isAwaited && (outgoing.length === 0 || outgoing.includes(nodeId));
+    if (voters.includes(nodeId)) return votesAlready ? "voter" : "becomes a voter";
+    const stays = learners.includes(nodeId) && membership.leaving?.includes(nodeId) !== true;
+    return stays ? "learner" : "is being removed";
   };
   return Promise.resolve({
     members: [...membersOf(membership)].sort().map((nodeId) => {
       const promotion = promotions.find((one) => one.nodeId === nodeId);
+      const awaitedBy = node.named === undefined ? host.logsAwaiting(nodeId) : [];
       return {
         nodeId,
-        role: roleOf(nodeId),
+        role: roleOf(nodeId, awaitedBy.length > 0),
         peerAddress: peerAddresses.get(nodeId) ?? "",
         clientAddress: clientAddresses.get(nodeId) ?? "",
         catchUp: catchUps.get(nodeId) ?? null,
         becomesVoter: promotion !== undefined,
         replaces: promotion?.replaces ?? "",
         preference: preferred.indexOf(nodeId) + 1,
+        awaitedBy,
       };
     }),
   });
@@ -72,6 +78,8 @@ export async function changeMember(
   // A leader that is removed hands over first: the next one makes the change, and no client waits.
   if (!wanted.voters.includes(node.nodeId)) await log.transfer.request();
   await log.members.change(wanted);
+  // Until then another log may need its vote.
+  if (request.change === "remove") await log.members.left(request.nodeId);
   return response;
 }
 
@@ -133,6 +141,10 @@ export function withChange(
           `if it has moved: \`balsa members update ${nodeId} ${request.peerAddress}\``,
         );
       if (voters.includes(nodeId)) return undefined;
+      if (present.leaving?.includes(nodeId) === true)
+        throw new LogError("UNAVAILABLE", `${nodeId} is being removed`, {
+          hint: `wait until it is gone, or keep it: \`balsa members promote ${nodeId}\``,
+        });
       const isNew = !learners.includes(nodeId);
       const added = isNew ? withLearner(present, request) : present;
       return (

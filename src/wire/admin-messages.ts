@@ -115,6 +115,8 @@ export interface WireMember {
   readonly replaces: string;
   /** 1: it should lead if it can; 2: if the first cannot, and so on; 0: as good as others. */
   readonly preference: number;
+  /** The named logs in which it does not vote yet, or which it has not left yet. */
+  readonly awaitedBy: readonly string[];
 }
 
 /** How far a learner is. */

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { CHECKS } from "../../src/cli/health/checks.ts";
 import { mayStop } from "../../src/cli/health/may-stop.ts";
+import { inEveryLog } from "../../src/cli/health/named-logs.ts";
 import type { Observed } from "../../src/cli/health/observed.ts";
 import { LogError } from "../../src/common/errors.ts";
 import type { WireMember } from "../../src/wire/admin-messages.ts";
@@ -239,5 +240,34 @@ describe("balsa check", () => {
     ]);
     expect(nobody).toMatchObject({ code: 2, stderr: "" });
     expect(nobody.stdout.toString()).toMatch(/^BALSA CRITICAL - cannot connect to localhost:1/);
+  });
+});
+
+describe("the checks with named logs", () => {
+  const withLogs = (ofDefault: Observed, logs: Readonly<Record<string, Observed>>): Observed => ({
+    ...ofDefault,
+    named: Object.entries(logs).map(([name, log]) => ({ name, ...log })),
+  });
+
+  it("let no node stop that any log needs", () => {
+    const behind = cluster({ lacks: { n3: 2000 } });
+    const seen = withLogs(cluster(), { a: cluster(), orders: behind });
+    expect(inEveryLog((log) => mayStop(log, "n2"))(seen)).toMatchObject([
+      { level: "critical", what: "log orders: the log would stop without n2: n3 is far behind" },
+    ]);
+    expect(inEveryLog((log) => mayStop(log, "n3"))(seen)).toMatch(/the 2 other logs are well too$/);
+  });
+
+  it("say each finding once, and name the log in the command that helps", () => {
+    const down = cluster({ down: ["n3"] });
+    const astray = cluster({ down: ["n3"], status: { n2: { leaderId: "" } } });
+    const seen = withLogs(down, { a: astray, b: astray, c: astray, d: astray, e: down });
+    expect(inEveryLog(CHECKS["members"]!)(seen)).toMatchObject([
+      { what: "n3 does not answer: connection refused" },
+      {
+        what: "logs a, b, c and 1 more: n2 does not follow n1",
+        fix: expect.stringContaining("--log a"),
+      },
+    ]);
   });
 });

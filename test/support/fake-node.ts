@@ -47,6 +47,7 @@ export class FakeNode implements NodeApi {
   /** It has only the default log. */
   readonly catalogue = { list: async () => [] } as unknown as NodeApi["catalogue"];
   readonly logs = () => [this];
+  readonly logsAwaiting = () => [];
   readonly maintenance = new FakeMaintenance();
   readonly cursors = new FakeCursors();
   /** What {@link metrics} answers. */
@@ -77,6 +78,7 @@ export class FakeNode implements NodeApi {
   readonly members: MembersApi = {
     present: () => this.membership,
     change: async (wanted) => void (this.membership = wanted),
+    left: async () => undefined,
     unavailable: () => this.down,
     isAt: async (_nodeId, address) => !this.deserted.includes(address),
     learners: () => this.progress,

@@ -1,10 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Admin, ClusterMember, MemberChange } from "../../client/admin.ts";
+import type { Client } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import { type ClusterArguments, clusterFlags, withClient } from "../cluster-client.ts";
 import { defineCommand, type OutputArguments } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
+import { logsText } from "../health/named-logs.ts";
 import { elapsedText, grouped } from "../numbers.ts";
 import { asTable, printObject, printRows } from "../output.ts";
 import { printable } from "../../common/printable.ts";
@@ -46,9 +48,10 @@ async function printMembers(
 
 /** How far a learner is, and what it becomes; whether a voter should lead. */
 export function noteOn(member: ClusterMember): string {
-  const { becomesVoter, catchUp, preference, replaces } = member;
+  const { awaitedBy, becomesVoter, catchUp, preference, replaces } = member;
   const instead = replaces === "" ? "" : ` instead of ${replaces}`;
   const next = becomesVoter ? [`will vote${instead}`] : [];
+  if (awaitedBy.length > 0) next.push(`waits for ${logsText(awaitedBy)}`);
   if (preference > 0) next.push(`preferred leader ${preference}`);
   return [...(catchUp === null ? [] : [catchUpText(catchUp)]), ...next].join("; ");
 }
@@ -74,13 +77,14 @@ async function change(
   make: (admin: Admin, options: { readonly dryRun: boolean }) => Promise<MemberChange>,
   promotes = false,
 ): Promise<void> {
-  await withClient(args, async ({ admin }) => {
+  await withClient(args, async (client) => {
+    const { admin } = client;
     const done = await make(admin, { dryRun: args.dryRun });
     for (const warning of done.warnings) say(`warning: ${warning}`);
     const isPromised = promotes && !done.before.voters.includes(nodeId);
     if (!done.changes && !isPromised) say(`nothing to change: ${standingOf(done, nodeId)}`);
     if (args.dryRun) return printObject(args.writeOut, done, effectText(done));
-    if (promotes) await untilVoter(admin, nodeId, args.timeout);
+    if (promotes) await untilVoter(client, nodeId, args.timeout);
     await printMembers(args, await admin.members());
   });
 }
@@ -113,16 +117,23 @@ const SAY_EVERY_MS = 5_000;
  * Waits until a learner votes, and shows how far it is.
  * @throws Failure when it makes no progress for `timeoutMs`. The leader still promotes it later.
  */
-async function untilVoter(admin: Admin, nodeId: string, timeoutMs: number): Promise<void> {
+async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Promise<void> {
   const isTerminal = process.stderr.isTTY;
   let progressMs = Date.now();
   let saidMs = Date.now();
   let last = "no leader answers";
+  let logsLeft = Number.POSITIVE_INFINITY;
   while (Date.now() - progressMs < timeoutMs) {
-    const found = await memberNow(admin, nodeId);
+    const found = await memberNow(client.admin, nodeId);
     if (found?.role === "voter") break;
-    const catchUp = found?.catchUp;
-    if (found !== undefined) last = catchUp ? catchUpText(catchUp) : found.role;
+    // It votes in the default log first, and then copies the others.
+    const [log, ...more] = found?.awaitedBy ?? [];
+    const copying = log === undefined ? found : await memberNow(client.log(log).admin, nodeId);
+    const catchUp = copying?.catchUp;
+    const where = log === undefined ? "" : `${logsText([log, ...more])}: `;
+    if (found !== undefined) last = `${where}${catchUp ? catchUpText(catchUp) : found.role}`;
+    if (log !== undefined && more.length < logsLeft) progressMs = Date.now();
+    if (log !== undefined) logsLeft = more.length;
     if (catchUp?.connected && catchUp.bytesPerSecond > 0) progressMs = Date.now();
     if (isTerminal) process.stderr.write(`\r\u001B[K${printable(`${nodeId}: ${last}`)}`);
     else if (Date.now() - saidMs >= SAY_EVERY_MS) {
@@ -137,7 +148,7 @@ async function untilVoter(admin: Admin, nodeId: string, timeoutMs: number): Prom
     EXIT.timeout,
     "TIMEOUT",
     `${nodeId} does not vote yet: ${last}`,
-    last === NO_ANSWER
+    last.endsWith(NO_ANSWER)
       ? `start it at its peer address; if it runs, its log says why it refuses the leader`
       : "the leader makes it a voter when it has the log; " +
           `\`balsa members remove ${nodeId}\` prevents that`,
@@ -228,7 +239,7 @@ export const promote = defineCommand({
 
 export const remove = defineCommand({
   details:
-    "Removes a voter or a learner. A leader hands over first. The process of the\n" +
+    "Removes a voter or a learner from all logs. A leader hands over first. The process of the\n" +
     "removed node hears it within ten seconds, says so, and ends with exit code 0.",
   positionals: nodePositional,
   flags: changeFlags,

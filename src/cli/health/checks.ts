@@ -7,9 +7,10 @@ import { grouped } from "../numbers.ts";
 import { critical, type Finding, type NamedFinding, unknown, warning } from "./finding.ts";
 import { isDown, lagsOf, MAX_LAG_ENTRIES, observe, type Observed, valuesIn } from "./observed.ts";
 import { mayStop } from "./may-stop.ts";
+import { inEveryLog } from "./named-logs.ts";
 
 /** What is well in a sentence, or what is not. Without findings, the check does not apply. */
-type Check = (cluster: Observed) => string | readonly Finding[];
+export type Check = (cluster: Observed) => string | readonly Finding[];
 
 const MIN_FREE_SHARE = 0.1;
 const DAY_SECONDS = 86_400;
@@ -134,6 +135,9 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 };
 
+/** The other checks concern each log. */
+const OF_NODES: ReadonlySet<string> = new Set(["disk", "state", "certificates"]);
+
 const RESCUE =
   "most voters run on new disks: stop them and start the old disks, or, if these are lost for " +
   "good, see `balsa rescue --help`";
@@ -171,9 +175,11 @@ export async function findings(
   const checks: readonly (readonly [string, Check])[] =
     stop === undefined ? Object.entries(CHECKS) : [["stop", (seen) => mayStop(seen, stop)]];
   const found = checks.flatMap(([name, look]): readonly NamedFinding[] => {
-    const result = look(cluster);
+    const result = (OF_NODES.has(name) ? look : inEveryLog(look))(cluster);
     if (typeof result === "string") return [{ name, level: "ok", what: result, fix: "" }];
     return result.map((finding) => ({ name, ...finding }));
   });
+  if (cluster.unseen !== undefined)
+    found.push({ name: "logs", ...unknown(`not all logs were checked: ${cluster.unseen}`) });
   return { cluster, found };
 }

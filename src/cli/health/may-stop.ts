@@ -10,6 +10,8 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   const { members, metrics, nodes } = cluster;
   const names = members.map((one) => one.nodeId);
   const member = members.find((one) => one.nodeId === nodeId);
+  // A named log that does not have the node yet, or has let it go, does not need it.
+  if (member === undefined && "name" in cluster) return `${nodeId} is no member`;
   if (member === undefined)
     throw invalidValue("--stop", `there is no node "${nodeId}"`, `nodes: ${names.join(", ")}`);
   const leader = leaderOf(nodes)?.nodeId;

@@ -1,7 +1,9 @@
 import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
 import type { WireMember } from "../../wire/admin-messages.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
 import { askStatus, clusterAccess, type ClusterArguments, leaderOf } from "../cluster-client.ts";
+import { askLogsOnNodes, type LogOnNodes } from "../node-logs.ts";
 import { requireReachable } from "../reachability.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 
@@ -13,7 +15,18 @@ export interface Observed {
   readonly members: readonly WireMember[];
   /** The page of each node, or why there is none. */
   readonly metrics: ReadonlyMap<string, string | LogError>;
+  /** The same of each named log; the rest is of the default log. */
+  readonly named?: readonly ObservedLog[];
+  /** Why there may be more logs than these. */
+  readonly unseen?: string | undefined;
 }
+
+interface ObservedLog extends Observed {
+  readonly name: string;
+}
+
+/** So many logs are asked at the same time, each over a connection of its own. */
+const LOGS_AT_ONCE = 10;
 
 /** More missing entries than a follower lacks for a moment under load. */
 export const MAX_LAG_ENTRIES = 1000;
@@ -45,32 +58,74 @@ export async function observe(args: ClusterArguments): Promise<Observed> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const nodes = await askStatus(endpoints, args.timeout);
+  const [metrics, ofDefault, { logs, unseen }] = await Promise.all([
+    askMetrics(nodes, args.timeout),
+    askLeader(nodes, undefined, args.timeout),
+    askLogsOnNodes(nodes, args.timeout),
+  ]);
+  const named: ObservedLog[] = [];
+  const observeLog = async ({ id, name, nodes: ofLog }: LogOnNodes): Promise<ObservedLog[]> => {
+    const log = { name, nodes: ofLog, metrics: metricsOf(name, metrics) };
+    try {
+      return [{ ...log, ...(await askLeader(ofLog, id, args.timeout)) }];
+    } catch (thrown) {
+      const unconfirmed = LogError.from(thrown);
+      if (unconfirmed.code === "LOG_NOT_FOUND") return [];
+      return [{ ...log, members: ofDefault.members, unconfirmed }];
+    }
+  };
+  for (let at = 0; at < logs.length; at += LOGS_AT_ONCE)
+    named.push(...(await Promise.all(logs.slice(at, at + LOGS_AT_ONCE).map(observeLog))).flat());
+  return { nodes, ...ofDefault, metrics, named, unseen };
+}
+
+async function askMetrics(
+  nodes: Observed["nodes"],
+  timeoutMs: number,
+): Promise<Observed["metrics"]> {
   const { callNode } = await import("../../wire/calls.ts");
-  const { adminService, logService } = await import("../../wire/protos.ts");
+  const { adminService } = await import("../../wire/protos.ts");
   const access = await clusterAccess();
   const up = nodes.filter((node) => !isDown(node));
-  const leader = leaderOf(nodes);
-  const asked = (leader ?? up[0])?.clientAddress ?? "";
   const pages = up.map(async ({ clientAddress, nodeId }) => {
     const method = adminService().Diagnostics;
-    const page = await callNode(clientAddress, method, {}, args.timeout, access).then(
+    const page = await callNode(clientAddress, method, {}, timeoutMs, access).then(
       ({ metrics }) => metrics,
       (thrown: unknown) => LogError.from(thrown),
     );
     return [nodeId, page] as const;
   });
+  return new Map(await Promise.all(pages));
+}
+
+/** Of the pages only what the checks read of one named log. */
+function metricsOf(name: string, metrics: Observed["metrics"]): Observed["metrics"] {
+  const series = `balsa_raft_damaged{log="${name}"}`;
+  const ofLog = (page: string | LogError): string | LogError => {
+    if (typeof page !== "string") return page;
+    const at = page.indexOf(series);
+    return at < 0 ? "" : page.slice(at, page.indexOf("\n", at));
+  };
+  return new Map([...metrics].map(([nodeId, page]) => [nodeId, ofLog(page)]));
+}
+
+async function askLeader(
+  nodes: Observed["nodes"],
+  logId: LogId | undefined,
+  timeoutMs: number,
+): Promise<Pick<Observed, "members" | "unconfirmed">> {
+  const { callNode } = await import("../../wire/calls.ts");
+  const { adminService, logService } = await import("../../wire/protos.ts");
+  const access = { ...(await clusterAccess()), logId };
+  const leader = leaderOf(nodes);
+  const asked = (leader ?? nodes.find((node) => !isDown(node)))?.clientAddress ?? "";
   // Only a leader that a majority follows answers a linearizable read.
   const read = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
-  const confirmed = leader && callNode(asked, logService().Offsets, read, args.timeout, access);
+  const confirmed = leader && callNode(asked, logService().Offsets, read, timeoutMs, access);
   const unconfirmed = confirmed?.then(
     () => undefined,
     (thrown: unknown) => LogError.from(thrown),
   );
-  const { members } = await callNode(asked, adminService().Members, {}, args.timeout, access);
-  return {
-    nodes,
-    unconfirmed: await unconfirmed,
-    members,
-    metrics: new Map(await Promise.all(pages)),
-  };
+  const { members } = await callNode(asked, adminService().Members, {}, timeoutMs, access);
+  return { members, unconfirmed: await unconfirmed };
 }

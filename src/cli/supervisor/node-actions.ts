@@ -2,6 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { askStatus, leaderOf } from "../cluster-client.ts";
 import { connectError } from "../reachability.ts";
 import { EXIT, Failure } from "../failure.ts";
+import { logsText } from "../health/named-logs.ts";
+import { askLogsOnNodes, type LogOnNodes } from "../node-logs.ts";
 import type { ProcessReport } from "./cluster-file.ts";
 import type { ManagedNode } from "./managed-node.ts";
 import type { Narrator } from "./messages.ts";
@@ -115,19 +117,30 @@ export class NodeActions {
   async #untilCaughtUp(awaited: ManagedNode): Promise<void> {
     const { name, spec } = awaited;
     const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
-    let wanted: number | undefined;
-    while (isRunning(awaited) && Date.now() < deadline && !this.#supervisor.isStopping()) {
-      const nodes = await askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []);
+    /** For each log, what was committed when its leader first answered. */
+    const wanted = new Map<string, number>();
+    const hasCaughtUp = ({ id, nodes }: Pick<LogOnNodes, "id" | "nodes">): boolean => {
       const leader = leaderOf(nodes);
-      wanted ??= leader?.commitIndex;
-      if (leader?.nodeId === spec.nodeId) return;
+      if (leader === undefined) return false;
+      const index = wanted.get(id) ?? leader.commitIndex;
+      wanted.set(id, index);
+      if (leader.nodeId === spec.nodeId) return true;
       const node = nodes.find(({ nodeId }) => nodeId === spec.nodeId);
       const follows = node?.role === "follower" || node?.role === "learner";
-      if (follows && node.leaderId === leader?.nodeId && node.durableIndex >= (wanted ?? Infinity))
-        return;
+      return follows && node.leaderId === leader.nodeId && node.durableIndex >= index;
+    };
+    let where = "";
+    while (isRunning(awaited) && Date.now() < deadline && !this.#supervisor.isStopping()) {
+      const nodes = await askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []);
+      if (hasCaughtUp({ id: "", nodes })) {
+        const { logs, unseen } = await askLogsOnNodes(nodes, POLL_TIMEOUT_MS);
+        const behind = logs.filter((log) => !hasCaughtUp(log)).map((log) => log.name);
+        if (behind.length === 0 && unseen === undefined) return;
+        where = behind.length > 0 ? ` in ${logsText(behind)}` : ` in all logs (${unseen})`;
+      }
       await sleep(POLL_MS);
     }
-    throw refusal(`${name} has not caught up; the other nodes were not restarted`);
+    throw refusal(`${name} has not caught up${where}; the other nodes were not restarted`);
   }
 
   /** So the next command finds it, and a restart of all nodes never stops two at once. */

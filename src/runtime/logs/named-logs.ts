@@ -18,6 +18,8 @@ import { foundingOf } from "./log-founding.ts";
 /** Each log that opens costs some syncs, behind which the votes of the others would wait. */
 const OPENED_AT_ONCE = 4;
 
+const FIRST_ELECTION_MS_MIN = 10;
+
 interface OpenLog {
   readonly log: LocalLog;
   readonly channel: LogChannel;
@@ -199,10 +201,19 @@ export class NamedLogs {
     log.wait(`recovering the log ${name}`);
     const replica = await log.start();
     if (this.#isDiskLow) replica?.diskSpaceChanged(true);
+    if (preferred[0] === log.nodeId) leadFirst(log, FIRST_ELECTION_MS_MIN);
     log.changed();
   }
 
   #keyId(): string | undefined {
     return this.#defaultLog.replica?.state.encryptionKeys.at(-1)?.keyId;
   }
+}
+
+/** Asks for votes until the other founders have opened the new log, or one of them campaigns. */
+function leadFirst(log: LocalLog, againMs: number): void {
+  const { options, scheduler } = log.context;
+  if (log.replica?.leader.term !== 0 || againMs > options.electionTimeoutMsMin) return;
+  log.replica.core.post({ type: "firstElectionDue" });
+  scheduler.after(againMs, () => leadFirst(log, 2 * againMs));
 }

@@ -1,0 +1,67 @@
+import { LogError } from "../common/errors.ts";
+import type { NamedLog } from "../common/log-id.ts";
+import type { WireNodeStatus } from "../wire/log-messages.ts";
+import { clusterAccess } from "./cluster-client.ts";
+
+/** A named log, and what each node says of it. */
+export interface LogOnNodes extends NamedLog {
+  readonly nodes: readonly WireNodeStatus[];
+}
+
+export interface LogsOnNodes {
+  /** Those that any node knows. */
+  readonly logs: readonly LogOnNodes[];
+  /** Why there may be more. */
+  readonly unseen: string | undefined;
+}
+
+/**
+ * Asks each node that is up for all its named logs, in one call.
+ * @param nodes the status of the default log on all nodes
+ */
+export async function askLogsOnNodes(
+  nodes: readonly WireNodeStatus[],
+  timeoutMs: number,
+): Promise<LogsOnNodes> {
+  const { callNode } = await import("../wire/calls.ts");
+  const { logService } = await import("../wire/protos.ts");
+  const { ONE_LOG } = await import("../wire/log-routing.ts");
+  const access = await clusterAccess();
+  const request = { consistency: "CONSISTENCY_LOCAL" } as const;
+  let unseen: string | undefined;
+  const answers = await Promise.all(
+    nodes.map(async ({ clientAddress, nodeId, role }) => {
+      if (role === "down" || role === "waiting") return [];
+      try {
+        const answer = await callNode(
+          clientAddress,
+          logService().ListLogs,
+          request,
+          timeoutMs,
+          access,
+        );
+        if (answer.hidden > 0) unseen = `this client has no right to ${answer.hidden} of them`;
+        return answer.logs.filter(({ id }) => id !== "");
+      } catch (thrown) {
+        const { message } = LogError.from(thrown);
+        if (!message.includes(ONE_LOG)) unseen = `${nodeId} does not list them: ${message}`;
+        return [];
+      }
+    }),
+  );
+  const names = new Map(answers.flat().map(({ id, name }) => [id, name]));
+  const logs = [...names].map(([id, name]) => ({
+    id,
+    name,
+    nodes: nodes.map(
+      (node, at) => answers[at]?.find((log) => log.id === id)?.status ?? withoutLog(node),
+    ),
+  }));
+  return { logs, unseen };
+}
+
+function withoutLog(node: WireNodeStatus): WireNodeStatus {
+  if (node.role === "down" || node.role === "waiting") return node;
+  const waiting = "it has not opened this log";
+  return { ...node, role: "waiting", waiting, leaderId: "", peers: [], corruption: null };
+}

@@ -1,0 +1,99 @@
+import { describe, expect, it } from "vitest";
+import { type Membership, withoutMember } from "../../../src/common/membership.ts";
+import { type LeaderView, nextMembers } from "../../../src/runtime/logs/next-members.ts";
+import { LogsCluster, membersIn } from "./logs-cluster.ts";
+
+const replacing = (replaces: string, nodeId: string) => (present: Membership) => ({
+  ...present,
+  learners: [nodeId],
+  nodes: [...(present.nodes ?? []), { nodeId, peerAddress: nodeId }],
+  promotions: [{ nodeId, replaces }],
+});
+
+describe("the members of the cluster", () => {
+  it("become those of every log, and a replaced node ends last", async () => {
+    const cluster = await LogsCluster.withLogs(1, { nodes: 4, founders: 3 });
+    const ids = [await cluster.create("a"), await cluster.create("b"), await cluster.create("c")];
+    for (const id of ids) await cluster.appendTo(id, id);
+    const old = cluster.host((await cluster.leaderOf(ids[0] ?? "")).nodeId);
+    await cluster.changeMembers(replacing(old.nodeId, "n4"));
+    await cluster.until("it ends", () => old.halted !== undefined);
+    expect(old.halted?.kind).toBe("removed");
+    for (const log of cluster.nodes.flatMap((node) => node.logs()))
+      expect(membersIn(log).voters).not.toContain(old.nodeId);
+    await cluster.untilAllVote(4, ...cluster.nodes.map(({ nodeId }) => nodeId));
+    for (const id of ids) expect(await cluster.valuesOn("n4", id, 1)).toEqual([id]);
+  });
+
+  it("keep a removed node while a log needs its vote", async () => {
+    const cluster = await LogsCluster.withLogs(2, { nodes: 2, founders: 1 });
+    const id = await cluster.create("orders");
+    await cluster.appendTo(id, "only on n1");
+    const next = cluster.host("n2");
+    next.disk.fault({ operation: "create", path: /logs\//, effect: "hang", times: 1000 });
+    await cluster.changeMembers(replacing("n1", "n2"));
+    await cluster.simulation.runFor(30_000);
+    expect(membersIn(next.node)).toMatchObject({ voters: ["n2"], leaving: ["n1"] });
+    expect(next.node?.logsAwaiting("n1")).toEqual(["orders"]);
+    expect(await cluster.appendTo(id, "n1 still leads it")).toBe(1);
+
+    cluster.simulation.kill(next);
+    next.disk.clearFaults();
+    await cluster.restarted(next);
+    await cluster.until("n1 ends", () => cluster.host("n1").halted?.kind === "removed");
+    expect(await cluster.appendTo(id, "on n2")).toBe(2);
+  });
+
+  it("lose a node that is dead, and found later logs without it", async () => {
+    const cluster = await LogsCluster.withLogs(3);
+    await cluster.appendTo(await cluster.create("early"), "x");
+    const dead = await cluster.follower();
+    cluster.simulation.kill(dead);
+    await cluster.changeMembers((present) => withoutMember(present, dead.nodeId));
+    const late = await cluster.create("late");
+    await cluster.result((await cluster.leader()).log().members.left(dead.nodeId));
+    await cluster.untilAllVote(3, ...cluster.nodes.map(({ nodeId }) => nodeId));
+    expect(await cluster.appendTo(late, "y")).toBe(0);
+  });
+});
+
+describe("the next step of a log", () => {
+  const named = (...disks: readonly string[]) =>
+    disks.map((diskId) => ({ nodeId: diskId.slice(0, 2), diskId, peerAddress: "x" }));
+  const view = (changes: Partial<LeaderView> = {}): LeaderView => ({
+    leader: "n1",
+    diskOf: (nodeId) => nodeId,
+    close: new Set(),
+    unavailable: new Set(),
+    ...changes,
+  });
+  const three = { voters: ["n1", "n2", "n3"] };
+  const withN4 = {
+    voters: ["n1", "n2", "n4"],
+    learners: ["n3"],
+    leaving: ["n3"],
+    nodes: named("n1", "n2", "n3", "n4"),
+  };
+
+  it("takes a new voter as a learner first, and keeps the old one until it has the log", () => {
+    const learning = nextMembers(three, withN4, view()) as Membership;
+    expect(learning).toMatchObject({ voters: three.voters, learners: ["n4"] });
+    expect(nextMembers(learning, withN4, view())).toBeUndefined();
+    expect(nextMembers(learning, withN4, view({ close: new Set(["n4"]) }))).toMatchObject({
+      voters: withN4.voters,
+      learners: [],
+    });
+  });
+
+  it("gives no vote to a learner on another disk than the cluster names", () => {
+    const cluster = { ...three, nodes: named("n1", "n2", "n3 new") };
+    const learning = nextMembers(three, cluster, view()) as Membership;
+    expect(learning).toMatchObject({ voters: ["n1", "n2"], learners: ["n3"] });
+    expect(nextMembers(learning, cluster, view({ close: new Set(["n3"]) }))).toBeUndefined();
+  });
+
+  it("does not begin a change that the voters who answer cannot end", () => {
+    const cluster = { ...withN4, voters: ["n1", "n2"] };
+    expect(nextMembers(three, cluster, view({ unavailable: new Set(["n2"]) }))).toBeUndefined();
+  });
+});

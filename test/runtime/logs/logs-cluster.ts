@@ -1,0 +1,100 @@
+import { LogError } from "../../../src/common/errors.ts";
+import { type Membership, membersOf } from "../../../src/common/membership.ts";
+import type { NodeLogApi } from "../../../src/runtime/node-api.ts";
+import type { LogNode } from "../../../src/runtime/node.ts";
+import type { SimHost } from "../../../src/sim/host.ts";
+import type { SimulationOptions } from "../../../src/sim/options.ts";
+import type { LogSettings } from "../../../src/statemachine/settings.ts";
+import { encodeRecordBatch } from "../../../src/wire/record-batch.ts";
+import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
+
+export const logOn = (node: LogNode | undefined, id: string): NodeLogApi | undefined =>
+  node?.logs().find(({ named }) => named?.id === id);
+
+export const membersIn = (log: NodeLogApi | undefined): Membership =>
+  log?.status().raft?.configuration.membership ?? { voters: [] };
+
+export const filesOf = (host: SimHost, id: string) =>
+  host.disk.files().filter((path) => path.includes(`/logs/${id}/`));
+
+/** Simulated nodes with named logs. */
+export class LogsCluster extends SmallCluster {
+  static async withLogs(seed: number, options: Partial<SimulationOptions> = {}) {
+    const cluster = new LogsCluster(seed, {}, options);
+    for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
+    await cluster.leader();
+    return cluster;
+  }
+
+  override async leader() {
+    const leading = () =>
+      this.nodes.find((one) => one.status().raft?.role === "leader" && one.healthy);
+    await this.until("a node leads", () => leading() !== undefined);
+    return leading() as LogNode;
+  }
+
+  async create(name: string, settings: Partial<LogSettings> = {}) {
+    const { id } = await this.result((await this.leader()).catalogue.create(name, settings));
+    return id;
+  }
+
+  async delete(id: string) {
+    await this.result((await this.leader()).catalogue.delete(id));
+  }
+
+  async leaderOf(id: string) {
+    const leading = () =>
+      this.nodes
+        .map((node) => logOn(node, id))
+        .find((log) => log?.status().raft?.role === "leader" && log.healthy);
+    await this.until(`a node leads ${id}`, () => leading() !== undefined);
+    return leading() as NodeLogApi;
+  }
+
+  /** @returns the offset of the record */
+  async appendTo(id: string, value: string): Promise<number> {
+    const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from(value), headers: [] }]);
+    for (;;) {
+      const { proposals } = (await this.leaderOf(id)).log();
+      const answer = await this.result(
+        new Promise<{ offset: number } | LogError>((settle) =>
+          proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
+        ),
+      );
+      if (!(answer instanceof LogError)) return answer.offset;
+      if (answer.outcome === "unknown") throw answer;
+      await this.simulation.runFor(50);
+    }
+  }
+
+  /** The values that a node has of a log, once it has `count`. */
+  async valuesOn(nodeId: string, id: string, count: number) {
+    const log = () => logOn(this.host(nodeId).node, id);
+    await this.until(`${nodeId} has ${count}`, () => log()?.status().highWatermark === count);
+    return (await this.records(log() as LogNode)).map(({ value }) => value);
+  }
+
+  async changeMembers(next: (present: Membership) => Membership) {
+    const { members } = (await this.leader()).log();
+    await this.result(members.change(next(members.present())));
+  }
+
+  /** Until every log of these nodes has exactly them as its voters, and nobody else. */
+  async untilAllVote(logs: number, ...voters: readonly string[]) {
+    const isDone = (log: NodeLogApi) => {
+      const members = membersIn(log);
+      const all = [...membersOf(members)];
+      const allVote = members.outgoing === undefined && members.voters.length === all.length;
+      return log.status().voter && allVote && same(all, voters);
+    };
+    await this.until(`${voters.join()} vote in all logs`, () =>
+      voters.every((nodeId) => {
+        const open = this.host(nodeId).node?.logs() ?? [];
+        return open.length === logs && open.every(isDone);
+      }),
+    );
+  }
+}
+
+const same = (some: readonly string[], others: readonly string[]) =>
+  some.toSorted().join() === others.toSorted().join();

@@ -1,0 +1,185 @@
+import { describe, expect, it } from "vitest";
+import { MAX_LOGS } from "../../../src/common/limits.ts";
+import { seededRandom } from "../../../src/common/ports.ts";
+import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
+import type { SimHost } from "../../../src/sim/host.ts";
+import { filesOf, logOn, LogsCluster } from "./logs-cluster.ts";
+
+const told = ({ simulation }: LogsCluster, event: string) =>
+  simulation.trace.filter((one) => one.event === event);
+
+describe("a named log", () => {
+  it("has its own offsets, settings, leader and metrics, also after a restart", async () => {
+    const cluster = await LogsCluster.withLogs(1);
+    await cluster.fill(3);
+    const orders = await cluster.create("orders");
+    const map = await cluster.create("map", { cleanupPolicy: "compact" });
+    expect(await cluster.appendTo(orders, "o1")).toBe(0);
+    expect(await cluster.appendTo(map, "m1")).toBe(0);
+    const firstLeaders = told(cluster, "election.won").filter(({ log }) => log !== undefined);
+    expect(firstLeaders.map(({ log, node }) => `${log} ${node}`).sort()).toEqual([
+      "map n2",
+      "orders n1",
+    ]);
+    for (const host of cluster.simulation.hosts) cluster.simulation.crash(host, ALL_LOST);
+    for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
+    expect(await cluster.appendTo(orders, "o2")).toBe(1);
+    expect(await cluster.valuesOn("n3", orders, 2)).toEqual(["o1", "o2"]);
+    expect(await cluster.valuesOn("n3", map, 1)).toEqual(["m1"]);
+    const node = cluster.host("n3").node;
+    const policies = node?.logs().map((log) => log.log().maintenance.settings()?.cleanupPolicy);
+    expect(policies).toEqual(["delete", "delete", "compact"]);
+    await cluster.agreed();
+    expect(node?.metrics().find(({ name }) => name === "balsa_raft_commit_offset")).toMatchObject({
+      samples: [
+        { labels: {}, value: 3 },
+        { labels: { log: "orders" }, value: 2 },
+        { labels: { log: "map" }, value: 1 },
+      ],
+    });
+    await cluster.simulation.runFor(12_000);
+    expect((await cluster.leaderOf(orders)).nodeId).toBe("n1");
+    expect((await cluster.leaderOf(map)).nodeId).toBe("n2");
+  });
+
+  it("shares nothing with an earlier one of its name, also on a node that was down", async () => {
+    const cluster = await LogsCluster.withLogs(2);
+    const first = await cluster.create("orders");
+    await cluster.appendTo(first, "old");
+    const away = await cluster.follower();
+    await cluster.valuesOn(away.nodeId, first, 1);
+    cluster.simulation.kill(away);
+    const handle = await cluster.leaderOf(first);
+    await cluster.delete(first);
+    const second = await cluster.create("orders");
+    expect(await cluster.appendTo(second, "new")).toBe(0);
+    expect(() => handle.log()).toThrow("the log orders was deleted");
+    await cluster.restarted(away);
+    expect(await cluster.valuesOn(away.nodeId, second, 1)).toEqual(["new"]);
+    for (const host of cluster.simulation.hosts) {
+      expect(filesOf(host, first)).toEqual([]);
+      expect(() => host.node?.of(first)).toThrow(
+        expect.objectContaining({ code: "LOG_NOT_FOUND" }),
+      );
+    }
+  });
+
+  it("is refused with a name that is taken or invalid, and beyond the limit", async () => {
+    const cluster = await LogsCluster.withLogs(3, { nodes: 1 });
+    const { catalogue } = await cluster.leader();
+    const token = "0123456789abcdef";
+    const made = await cluster.result(catalogue.create("orders", {}, token));
+    expect(await cluster.result(catalogue.create("orders", {}, token))).toEqual(made);
+    for (const name of ["orders", "default"])
+      await expect(cluster.create(name)).rejects.toMatchObject({ code: "LOG_EXISTS" });
+    for (const name of ["", "../x", "a b", "-a", "ä", "x".repeat(65)])
+      await expect(cluster.create(name)).rejects.toThrow("is no name for a log");
+    await expect(cluster.result(catalogue.resolve("order", "linearizable"))).rejects.toThrow(
+      "there is no log order",
+    );
+    const names = Array.from({ length: MAX_LOGS - 2 }, (_, at) => `log${at}`);
+    await cluster.result(Promise.all(names.map((name) => catalogue.create(name, {}))));
+    await expect(cluster.create("more")).rejects.toThrow("at most 100 logs");
+    await cluster.delete(made.id);
+    expect(await cluster.appendTo(await cluster.create("more"), "x")).toBe(0);
+  });
+});
+
+describe("a power loss at each step on disk", () => {
+  const policies = [ALL_LOST, ALL_KEPT, randomFates(seededRandom(1))];
+
+  /** Crashes the only node at its `step`th operation after `begin`. @returns false after the last */
+  async function crashAt(cluster: LogsCluster, step: number, begin: () => Promise<unknown>) {
+    const host = cluster.host("n1");
+    void host.disk.stopAtBoundary(host.disk.operationCount + step, "after");
+    begin().catch(() => undefined);
+    if (!(await cluster.simulation.runUntil(() => host.disk.frozen, 300))) return false;
+    cluster.simulation.crash(host, policies[step % policies.length] ?? ALL_LOST);
+    await cluster.restarted(host);
+    await cluster.leader();
+    await cluster.simulation.runFor(500);
+    expect(host.halted).toBeUndefined();
+    expect([...told(cluster, "disk.forgot"), ...told(cluster, "log.unknown")]).toEqual([]);
+    return true;
+  }
+
+  it("of a creation leaves a working log, or none", async () => {
+    let step = 1;
+    for (; ; step++) {
+      const cluster = await LogsCluster.withLogs(4, { nodes: 1 });
+      const node = await cluster.leader();
+      if (!(await crashAt(cluster, step, () => node.catalogue.create("orders", {})))) break;
+      const [log] = await cluster.result((await cluster.leader()).catalogue.list("linearizable"));
+      expect(await cluster.appendTo(log?.id ?? (await cluster.create("orders")), "x")).toBe(0);
+    }
+    expect(step).toBeGreaterThan(20);
+  });
+
+  it("of a deletion leaves the whole log, or no file", async () => {
+    let step = 1;
+    for (; ; step++) {
+      const cluster = await LogsCluster.withLogs(5, { nodes: 1 });
+      const id = await cluster.create("orders");
+      await cluster.appendTo(id, "x");
+      const node = await cluster.leader();
+      if (!(await crashAt(cluster, step, () => node.catalogue.delete(id)))) break;
+      const logs = await cluster.result((await cluster.leader()).catalogue.list("linearizable"));
+      if (logs.length === 0) expect(filesOf(cluster.host("n1"), id)).toEqual([]);
+      else expect(await cluster.valuesOn("n1", id, 1)).toEqual(["x"]);
+    }
+    expect(step).toBeGreaterThan(5);
+  });
+});
+
+describe("a disk that has lost", () => {
+  const removeFiles = (host: SimHost, part: string) => {
+    for (const path of host.disk.files()) if (path.includes(part)) host.disk.remove(path);
+  };
+  const losses: Record<string, (host: SimHost, id: string) => unknown> = {
+    "the directory of a log": (host, id) => host.disk.mount().removeDirectory(`data/logs/${id}`),
+    "the hard state of a log": (host, id) => removeFiles(host, `/${id}/hard-state`),
+    "the list of its logs": (host) => removeFiles(host, "/log-list."),
+  };
+
+  it.each(Object.keys(losses))("%s votes in no log until it is replaced", async (loss) => {
+    const cluster = await LogsCluster.withLogs(6);
+    const [orders, bills] = [await cluster.create("orders"), await cluster.create("bills")];
+    await cluster.appendTo(orders, "o1");
+    await cluster.appendTo(bills, "b1");
+    const host = await cluster.follower();
+    const { nodeId } = host;
+    await cluster.valuesOn(nodeId, orders, 1);
+    cluster.simulation.kill(host);
+    await cluster.result(Promise.resolve(losses[loss]?.(host, orders)));
+    const node = await cluster.restarted(host);
+    await cluster.until("it has all logs", () => logOn(node, orders)?.recoveredLog !== undefined);
+    await cluster.simulation.runFor(2000);
+    expect(node.logs().map((log) => log.status().voter)).toEqual([false, false, false]);
+
+    await cluster.changeMembers((present) => ({
+      ...present,
+      voters: present.voters.filter((voter) => voter !== nodeId),
+      learners: [nodeId],
+      promotions: [{ nodeId }],
+    }));
+    await cluster.untilAllVote(3, "n1", "n2", "n3");
+    cluster.simulation.kill(await cluster.follower(nodeId));
+    await cluster.appendTo(orders, "o2");
+    expect(await cluster.valuesOn(nodeId, orders, 2)).toEqual(["o1", "o2"]);
+  });
+});
+
+describe("a directory that no list names", () => {
+  it("is reported and kept", async () => {
+    const cluster = await LogsCluster.withLogs(7, { nodes: 1 });
+    await cluster.appendTo(await cluster.create("orders"), "x");
+    const host = cluster.host("n1");
+    cluster.simulation.kill(host);
+    const path = "data/logs/1-0000000000000000";
+    host.disk.put(`${path}/notes`, new Uint8Array(1));
+    await cluster.restarted(host);
+    await cluster.simulation.runFor(1000);
+    expect(told(cluster, "log.unknown")).toMatchObject([{ facts: { path } }]);
+    expect(host.disk.files()).toContain(`${path}/notes`);
+  });
+});

@@ -1,5 +1,5 @@
 import { type Random, seededRandom } from "../common/ports.ts";
-import { FEATURES, type Feature, parseMix } from "./faults/mixes.ts";
+import { type Feature, parseMix } from "./faults/mixes.ts";
 import {
   drawMaintenance,
   drawRemoteStorage,
@@ -19,8 +19,8 @@ export function createSimulation(
   { seed, nodes, faults }: RunOptions,
   planted: Planted = {},
 ): Simulation {
-  const { kinds, features = [] } = parseMix(faults);
-  const chosen = features === "drawn" ? drawFeatures(seededRandom(seed ^ 0x0fea_7e5)) : features;
+  const { kinds, features = [], drawn: some = [] } = parseMix(faults);
+  const chosen = [...features, ...drawFeatures(seededRandom(seed ^ 0x0fea_7e5), some)];
   const has = (feature: Feature): boolean => chosen.includes(feature);
   const sizes = drawSimulationOptions(seededRandom(seed ^ 0x0512_e5), nodes);
   const random = seededRandom(seed ^ 0x11fe_5eed);
@@ -36,13 +36,14 @@ export function createSimulation(
     compression: has("compression"),
     encryption: has("encryption"),
     names: has("names"),
+    logs: has("logs"),
     ...planted,
   });
 }
 
-function drawFeatures(random: Random): readonly Feature[] {
+function drawFeatures(random: Random, from: readonly Feature[]): readonly Feature[] {
   const all = random.next() < ALL_FEATURES_SHARE;
   // A log that is compacted by key stays on the nodes.
   const excluded: Feature = random.next() < 0.5 ? "compaction" : "remote storage";
-  return FEATURES.filter((feature) => feature !== excluded && (all || random.next() < 0.6));
+  return from.filter((feature) => feature !== excluded && (all || random.next() < 0.6));
 }

@@ -1,5 +1,7 @@
 import type { NodeId } from "../common/brand.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
+import type { NamedLogsRecord } from "./named-logs-record.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
 
 /**
@@ -182,6 +184,8 @@ export interface Fault {
   readonly mayHalt?: readonly NodeId[] | undefined;
   /** Nodes whose disk lost its data: they are not voters any more. */
   readonly wiped?: readonly NodeId[] | undefined;
+  /** One named log was lost on this disk. Once the node notices it, it votes in no log. */
+  readonly wipedLog?: { readonly nodeId: NodeId; readonly logId: LogId } | undefined;
   /** Nodes that got an older copy of their disk: once that is noticed, they do not vote. */
   readonly wentBack?: readonly NodeId[] | undefined;
   /** Nodes whose disk did not answer during a lasting fault. */
@@ -304,6 +308,8 @@ export interface RunRecord {
   readonly names?: readonly KnownNames[] | undefined;
   /** Absent: not recorded. */
   readonly repeatedNonces?: readonly RepeatedNonce[] | undefined;
+  /** All other fields are about the default log. Absent: not recorded. */
+  readonly namedLogs?: NamedLogsRecord | undefined;
   /** No append needs to be acknowledged; absent: one at least. */
   readonly mayBeEmpty?: boolean | undefined;
   readonly timing?:

@@ -1,5 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { LogNode } from "../runtime/node.ts";
 import type { NodeService } from "../service/handlers.ts";
@@ -15,8 +16,8 @@ export interface SimHost {
   /** Serves the calls of clients; absent as `node` is. */
   service: NodeService | undefined;
   process: SimProcess;
-  /** The node won an election and has not stepped down since. */
-  leads: boolean;
+  /** The logs in which the node won an election and has not stepped down since. */
+  readonly leads: Set<LogId | undefined>;
   /** The error that made the process end itself. */
   halted: FatalError | undefined;
   /** The disk has lost its data: the node is not a voter any more. */
@@ -29,9 +30,9 @@ export interface SimHost {
   wallSkewMs: number;
 }
 
-/** Whether the node leads according to its trace, which costs less than asking for its status. */
+/** Whether the node leads the default log by its trace, which costs less than its status. */
 export function isLeader(host: SimHost): boolean {
-  return host.leads;
+  return host.leads.has(undefined);
 }
 
 /**

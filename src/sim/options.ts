@@ -2,6 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings.ts";
+import { DATA_DIRECTORY } from "./sim-log.ts";
 
 /** The size of a simulation. Limits are so small that short runs reach them. */
 export interface SimulationOptions {
@@ -32,6 +33,8 @@ export interface SimulationOptions {
   readonly remoteStorage?: boolean | undefined;
   /** Programs with names and the members of a group are among the clients. */
   readonly names?: boolean | undefined;
+  /** Named logs are created, used and deleted. */
+  readonly logs?: boolean | undefined;
   /** A test may replace what a node gets from the simulation. */
   readonly ports?: (nodeId: NodeId, ports: NodePorts) => NodePorts;
 }
@@ -136,7 +139,7 @@ export function nodeOptions(
   const { segmentBytes, maxInflightMessages, maxAppendEntriesBytes, maxUncommittedBytes } = options;
   return {
     nodeId,
-    dataDirectory: "data",
+    dataDirectory: DATA_DIRECTORY,
     voters: join === undefined ? founders : [],
     // The simulated network delivers by name.
     voterAddresses: founders.includes(nodeId)

@@ -1,7 +1,7 @@
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { payloadOf } from "../common/frame.ts";
-import type { NodeApi } from "../runtime/node-api.ts";
+import type { NodeLogApi } from "../runtime/node-api.ts";
 import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import type { ReadResponse } from "../wire/log-messages.ts";
@@ -31,7 +31,7 @@ interface LogSource {
 }
 
 /** Reads the committed log of a simulated node. */
-export function readLog(node: NodeApi): Promise<ReadLog> {
+export function readLog(node: NodeLogApi): Promise<ReadLog> {
   return readWholeLog({
     nodeId: node.nodeId,
     logStartOffset: async () => node.status().logStartOffset,
@@ -83,7 +83,7 @@ function fromOffset(entry: ReadEntry, from: number): ReadEntry {
   return { ...entry, baseOffset: from, values: values.slice(from - baseOffset) };
 }
 
-async function readFrom(node: NodeApi, from: number): Promise<LogPage | undefined> {
+async function readFrom(node: NodeLogApi, from: number): Promise<LogPage | undefined> {
   try {
     return pageOf(await node.log().reader.read(Offset(from), 1 << 20, "local"));
   } catch (thrown) {

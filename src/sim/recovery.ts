@@ -5,6 +5,7 @@ import type { Delays, Recovery } from "./history.ts";
 import { isLeader, type SimHost } from "./host.ts";
 import { HEARTBEAT_INTERVAL_MS } from "./options.ts";
 import type { Backlog } from "./programs-record.ts";
+import type { SimLog } from "./sim-log.ts";
 import type { Simulation } from "./simulation.ts";
 
 /** Each step of the recovery may take this long. */
@@ -40,8 +41,25 @@ export async function recover(simulation: Simulation, workload: Workload): Promi
     leaderMs,
     acknowledgedMs,
     equalMs: equal ? equalMs : undefined,
-    states: statesOf(simulation),
+    states: statesOf(simulation, simulation.defaultLog),
   };
+}
+
+/**
+ * The same for a named log, once the clients have stopped. Its time begins now, when the default
+ * log has recovered, on which changes of its members depend.
+ */
+export async function recoverNamedLog(simulation: Simulation, workload: Workload): Promise<Recovery> {
+  const { log } = workload.operations;
+  const healedMs = simulation.time.nowMs;
+  const whenTrue = async (condition: () => boolean) =>
+    (await simulation.runUntil(condition, LIMIT_MS)) ? simulation.time.nowMs : undefined;
+  const leads = (host: SimHost) => log.isLedBy(host) && log.on(host)?.healthy === true;
+  const leaderMs = await whenTrue(() => simulation.running.some(leads));
+  const acknowledgedMs = await appendUntilAcknowledged(simulation, workload);
+  const equalMs = await whenTrue(() => haveEqualCommits(simulation, log));
+  const states = statesOf(simulation, log);
+  return { healedMs, limitMs: LIMIT_MS, leaderMs, acknowledgedMs, equalMs, states };
 }
 
 /** @returns when an append was acknowledged; absent: none was in time */
@@ -128,16 +146,19 @@ export async function measureBacklog(
  * repaired when the second ends.
  */
 export async function scrubAll(simulation: Simulation, limitMs = SCRUB_MS): Promise<void> {
-  const rounds = new Map<SimHost, number>();
-  simulation.watchers.push({
-    traced: ({ event }, host) => {
-      if (event === "scrub.passed") rounds.set(host, (rounds.get(host) ?? 0) + 1);
-    },
+  const conditions = simulation.logs.map((log) => {
+    const rounds = new Map<SimHost, number>();
+    log.watchers.push({
+      traced: ({ event }, host) => {
+        if (event === "scrub.passed") rounds.set(host, (rounds.get(host) ?? 0) + 1);
+      },
+    });
+    const isDone = (host: SimHost) =>
+      (rounds.get(host) ?? 0) >= SCRUB_ROUNDS ||
+      (log.named !== undefined && log.on(host) === undefined);
+    return () => simulation.running.every(isDone);
   });
-  await simulation.runUntil(
-    () => simulation.running.every((host) => (rounds.get(host) ?? 0) >= SCRUB_ROUNDS),
-    limitMs,
-  );
+  await simulation.runUntil(() => conditions.every((isMet) => isMet()), limitMs);
 }
 
 /** Checkpoints and compacted files that another node has must be repaired in this time. */
@@ -150,25 +171,28 @@ export async function repairAll(simulation: Simulation): Promise<readonly string
 }
 
 function corruptFiles(simulation: Simulation): readonly string[] {
-  return simulation.running.flatMap(({ nodeId, node }) =>
-    (node?.recoveredLog?.maintenance.snapshots().corrupt ?? []).map(
-      ({ file }) => `${nodeId}: ${file}`,
+  const logs = simulation.running.flatMap(({ node }) => node?.logs() ?? []);
+  return logs.flatMap(({ named, nodeId, recoveredLog }) =>
+    (recoveredLog?.maintenance.snapshots().corrupt ?? []).map(
+      ({ file }) => `${nodeId}: ${file}${named === undefined ? "" : ` of the log ${named.id}`}`,
     ),
   );
 }
 
 /** Whether all members that have not halted have the same commit index. */
-function haveEqualCommits(simulation: Simulation): boolean {
+function haveEqualCommits(simulation: Simulation, log = simulation.defaultLog): boolean {
   if (simulation.options.founders !== undefined && !simulation.areMembersSettled) return false;
   const commits = simulation.members
     .filter(({ halted }) => halted === undefined)
-    .map(({ node }) => node?.status().raft?.commitIndex);
+    .map((host) => log.on(host)?.status().raft?.commitIndex);
   const [first] = commits;
   return first !== undefined && commits.every((commit) => commit === first);
 }
 
-function statesOf(simulation: Simulation): string {
-  const states = simulation.hosts.map(({ nodeId, node, halted }) => {
+function statesOf(simulation: Simulation, log: SimLog): string {
+  const states = simulation.hosts.map((host) => {
+    const { nodeId, halted } = host;
+    const node = log.on(host);
     const raft = node?.status().raft;
     const state = raft && `${raft.role} of term ${raft.currentTerm}, commit ${raft.commitIndex}`;
     return `${nodeId}: ${halted?.message ?? state ?? node?.status().waiting ?? "not started"}`;

@@ -1,7 +1,7 @@
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { membersOf } from "../common/membership.ts";
-import type { NodeApi } from "../runtime/node-api.ts";
+import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import { FaultInjection, type Nemesis } from "./faults/nemesis.ts";
 import { hasBackup, restoreBackup } from "./faults/operator-backup.ts";
 import type { Refusal } from "./history.ts";
@@ -9,6 +9,7 @@ import type { SimHost } from "./host.ts";
 import { payloadOf } from "./matrix/cluster-image.ts";
 import { readLog } from "./read-log.ts";
 import { scrubAll } from "./recovery.ts";
+import type { SimLog } from "./sim-log.ts";
 import type { Simulation } from "./simulation.ts";
 
 /** In this time the nodes start, find what is corrupt, and ask each other for it. */
@@ -24,12 +25,14 @@ export function mayHaveOnlyCopy({ options }: Simulation): boolean {
 }
 
 /** Two voters elect no leader if the longer log ends in an entry that may name other members. */
-export function isStoppedPair({ membership, running }: Simulation): boolean {
-  const isUncommittedLoss = ({ node }: SimHost): boolean => {
-    const { firstFaulty = 0, commitIndex = 0 } = node?.status().raft ?? {};
-    return isStopped(node) && firstFaulty > commitIndex;
+export function isStoppedPair({ logs, running }: Simulation): boolean {
+  const isUncommittedLoss = (log: NodeLogApi): boolean => {
+    const { firstFaulty = 0, commitIndex = 0 } = log.status().raft ?? {};
+    return isStopped(log) && firstFaulty > commitIndex;
   };
-  return membership.voters.length === 2 && running.some(isUncommittedLoss);
+  const isPair = ({ configuration }: SimLog) => configuration.membership.voters.length === 2;
+  const replicas = logs.filter(isPair).flatMap((log) => running.flatMap((host) => log.on(host) ?? []));
+  return replicas.some(isUncommittedLoss);
 }
 
 /**
@@ -71,7 +74,7 @@ export async function surviveLosses(
   return refusals;
 }
 
-function isStopped(node: NodeApi | undefined): boolean {
+function isStopped(node: NodeLogApi | undefined): boolean {
   const { isLost = false, stopsLog = false } = node?.status().corruption ?? {};
   return isLost && stopsLog;
 }

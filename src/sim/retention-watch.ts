@@ -3,7 +3,7 @@ import type { TraceEvent } from "../common/trace.ts";
 import { bytesOf, hasRecords } from "../runtime/replica/maintenance/retention.ts";
 import { compacts } from "../statemachine/settings.ts";
 import type { EarlyDeletion, LogSize, RunRecord, TrimOrder, TrimSeen } from "./history.ts";
-import type { SimHost } from "./host.ts";
+import { isLeader, type SimHost } from "./host.ts";
 import { TOMBSTONES_STAY_MS } from "./options.ts";
 import type { Watcher, Simulation } from "./simulation.ts";
 
@@ -131,7 +131,8 @@ export class RetentionWatch implements Watcher {
     return this.#settings.slice(Math.max(0, first));
   }
 
-  #sizeOf({ nodeId, node, leads }: SimHost): readonly LogSize[] {
+  #sizeOf(host: SimHost): readonly LogSize[] {
+    const { nodeId, node } = host;
     const settings = node?.recoveredLog?.maintenance.settings();
     if (node === undefined || settings === undefined) return [];
     const statuses = node.log().maintenance.retentionStatus();
@@ -139,7 +140,7 @@ export class RetentionWatch implements Watcher {
     const end = statuses.findIndex(({ segment }) => hasRecords(segment)) + 1;
     const oldest = statuses.slice(0, end);
     // Nodes compact into different files, and the policy applies to those of the leader.
-    const judged = leads || !compacts(settings);
+    const judged = isLeader(host) || !compacts(settings);
     const mayGo = judged && oldest.at(-1)?.reason !== "active";
     const { retentionBytes, minCleanableDirtyRatio } = settings;
     const clean = minCleanableDirtyRatio > 0;

@@ -6,6 +6,7 @@ import type { BoundsSample, KnownNames, ReadLog, RunRecord, SealedFile } from ".
 import { isLeader } from "./host.ts";
 import { MESSAGES_PER_SECOND_MAX } from "./network.ts";
 import { readLog } from "./read-log.ts";
+import type { SimLog } from "./sim-log.ts";
 import type { Simulation } from "./simulation.ts";
 
 /** Reading all logs may take this long. */
@@ -53,7 +54,7 @@ export function boundsOf(
  * Reads every running node's log through its own interface. `unread`: where that fails, and why.
  * Absent without a remote store: then only corruption explains it, which is judged elsewhere.
  */
-export async function readLogs(simulation: Simulation): Promise<{
+export async function readLogs(simulation: Simulation, log: SimLog): Promise<{
   readonly logs: readonly ReadLog[];
   readonly unread: readonly string[] | undefined;
 }> {
@@ -61,13 +62,13 @@ export async function readLogs(simulation: Simulation): Promise<{
   const unread: string[] = [];
   let waiting = 0;
   for (const host of simulation.running) {
-    const { node } = host;
+    const node = log.on(host);
     if (node === undefined) continue;
     waiting++;
     readLog(node).then(
-      (log) => {
+      (read) => {
         waiting--;
-        logs.push(log);
+        logs.push(read);
       },
       (thrown: unknown) => {
         // A node that waits to be added, or has not heard of its removal, need not serve reads.
@@ -92,10 +93,12 @@ export function namesOf({ running }: Simulation): readonly KnownNames[] {
 }
 
 /** Hashes of the sealed segments and checkpoints, which must be equal on all nodes. */
-export function sealedFiles({ running }: Simulation): readonly SealedFile[] {
-  return running.flatMap(({ nodeId, disk, node }) => {
-    const paths = disk.files();
-    const segments = (node?.status().segments ?? []).filter(({ state }) => state === "sealed");
+export function sealedFiles({ running }: Simulation, log: SimLog): readonly SealedFile[] {
+  return running.flatMap((host) => {
+    const { nodeId, disk } = host;
+    const paths = log.filesOn(host);
+    const { segments: all = [] } = log.on(host)?.status() ?? {};
+    const segments = all.filter(({ state }) => state === "sealed");
     const checkpoints = paths.filter(
       (path) =>
         path.endsWith(".checkpoint") && decodeCheckpoint(disk.readFile(path)).kind === "valid",

@@ -8,6 +8,7 @@ import { type FaultKind, Nemesis } from "./faults/nemesis.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
 import type { Recovery, Refusal, RunRecord } from "./history.ts";
 import type { SimHost } from "./host.ts";
+import { NamedLogs } from "./named-logs.ts";
 import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
 import {
@@ -98,6 +99,8 @@ export async function runSimulation(
   nemesis.stop();
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
   const isEqual = recovered.equalMs !== undefined;
+  const namedLogs = simulation.options.logs === true ? new NamedLogs(workload, nemesis.faults) : undefined;
+  if (mustRecover) await namedLogs?.recover();
   const happened = ({ name }: FaultKind) => (nemesis.counts[name] ?? 0) > 0;
   const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
   const hasCorruption = corruptSnapshots || CORRUPTION_FAULTS.some(happened);
@@ -111,14 +114,14 @@ export async function runSimulation(
   await simulation.runUntil(() => calls.unanswered.length === 0, ANSWERED_MS);
   // Appends since the first time may have sealed a corrupt segment (seed 9120 of the mix `all`).
   if (hasCorruption) await scrubAll(simulation);
-  const { logs, unread } = await readLogs(simulation);
+  const { logs, unread } = await readLogs(simulation, simulation.defaultLog);
   const record: RunRecord = {
     nodes: hosts.slice(0, nodes).map(({ nodeId }) => nodeId),
     ...operations.history,
     backlog,
     misdirected: simulation.misdirected,
     logs,
-    sealed: sealedFiles(simulation),
+    sealed: sealedFiles(simulation, simulation.defaultLog),
     trace: simulation.trace,
     faults: nemesis.faults.filter(({ clientsOnly }) => clientsOnly !== true),
     refusals,
@@ -130,6 +133,7 @@ export async function runSimulation(
     delays,
     retention: maintenance ? retention.record(operations.trims, sizes) : undefined,
     clocks: { stamps: stamps.stamps, apartMs },
+    namedLogs: await namedLogs?.record(),
     mayBeEmpty: !mustRecover,
     bounds: boundsOf(simulation, samples),
     timing: { electionTimeoutMs: ELECTION_TIMEOUT_MS_MAX, electionsPerFault: ELECTIONS_PER_FAULT },

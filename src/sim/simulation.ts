@@ -1,10 +1,11 @@
-import { LogIndex, type NodeId } from "../common/brand.ts";
+import { assert } from "../common/assert.ts";
+import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
+import type { LogId } from "../common/log-id.ts";
 import { type Membership, membersOf } from "../common/membership.ts";
 import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
 import type { TraceEvent, TraceFacts } from "../common/trace.ts";
-import { type Effect, InvariantChecker, type RaftStatus } from "../raft/index.ts";
-import type { Configuration } from "../raft/types.ts";
+import { InvariantChecker } from "../raft/index.ts";
 import type { NodePorts } from "../runtime/context.ts";
 import { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import { LogNode } from "../runtime/node.ts";
@@ -18,21 +19,22 @@ import { SimulatedEncryption } from "./encryption.ts";
 import { type SimHost, SimProcess } from "./host.ts";
 import { SimNetwork } from "./network.ts";
 import { nodeOptions, type SimulationOptions } from "./options.ts";
+import { type CatalogueChange, rolesText } from "./named-logs-record.ts";
 import type { MisdirectedCall } from "./programs-record.ts";
 import { SimRemoteStore } from "./remote-store.ts";
+import { type LogWatcher, SimLog } from "./sim-log.ts";
 import { SimTransport } from "./transport.ts";
 import { stepByStep, VirtualTime } from "./virtual-time.ts";
 
-/** An observer of a simulation. It must not change anything. */
-export interface Watcher {
-  traced?(event: TraceEvent, host: SimHost): void;
+/** An observer of a simulation and its default log. It must not change anything. */
+export interface Watcher extends LogWatcher {
+  /** The first node has begun a named log. */
+  logCreated?(log: SimLog): void;
   started?(host: SimHost): void;
   /** The process is about to end; the host is still unchanged. */
   ending?(host: SimHost, how: Ending): void;
   /** A process is about to end just before or after the disk operation `label`. */
   crashing?(host: SimHost, side: BoundarySide, label: string): void;
-  /** The core of a node has made a step. */
-  stepped?(host: SimHost, effects: readonly Effect[], after: RaftStatus): void;
   /** Wall clocks were set. */
   clocksShifted?(): void;
   /** The host, whose process is down, got an empty disk. */
@@ -69,9 +71,14 @@ export class Simulation {
   readonly remoteStore: SimRemoteStore | undefined;
   /** Everything that happened, in order: events of the nodes and of the simulation. */
   readonly events: SimulationEvent[] = [];
-  /** The events of the nodes alone. */
+  /** The events of the nodes and their default log, without those of named logs. */
   readonly trace: TraceEvent[] = [];
   readonly watchers: Watcher[] = [];
+  readonly defaultLog = new SimLog(undefined, this.watchers);
+  /** All that a node has ever begun, also those that are deleted. */
+  readonly namedLogs = new Map<LogId, SimLog>();
+  /** Every request to create or delete a log. */
+  readonly catalogueChanges: CatalogueChange[] = [];
   readonly options: SimulationOptions;
   readonly seed: number;
   /** Absent: records are plain. */
@@ -80,8 +87,6 @@ export class Simulation {
   wrapPolicy: (policy: CrashPolicy) => CrashPolicy = (policy) => policy;
   readonly #hosts: SimHost[];
   readonly #randoms = new Map<NodeId, Random>();
-  /** The newest members that any node knows to be committed. */
-  #configuration: Configuration;
   #clusterId: string | undefined;
 
   /** @param time that of another simulation, for a second cluster beside it */
@@ -98,7 +103,7 @@ export class Simulation {
       this.remoteStore = new SimRemoteStore(this.time, this.fork());
     const names = options.nodeIds ?? Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
     const founders = names.slice(0, options.founders);
-    this.#configuration = { index: LogIndex(0), membership: { voters: founders } };
+    this.defaultLog.foundedBy(founders);
     this.#hosts = names.map((nodeId) => this.#createHost(nodeId));
     for (const host of this.hosts) host.joins = host.retired = !founders.includes(host.nodeId);
   }
@@ -127,7 +132,17 @@ export class Simulation {
 
   /** The newest members that any node knows to be committed. */
   get membership(): Membership {
-    return this.#configuration.membership;
+    return this.defaultLog.configuration.membership;
+  }
+
+  /** The named logs that no node has deleted. */
+  get liveLogs(): readonly SimLog[] {
+    return [...this.namedLogs.values()].filter(({ deletedMs }) => deletedMs === undefined);
+  }
+
+  /** These and, first, the default log. */
+  get logs(): readonly SimLog[] {
+    return [this.defaultLog, ...this.liveLogs];
   }
 
   /** The hosts of these members. */
@@ -141,10 +156,11 @@ export class Simulation {
    * A removed node cannot hear of it when all members that its log names are gone as well.
    */
   get areMembersSettled(): boolean {
-    const { index, membership } = this.#configuration;
+    const { index, membership } = this.defaultLog.configuration;
     const members = membersOf(membership);
     return (
       membership.outgoing === undefined &&
+      this.liveLogs.every((log) => this.#hasSettledMembers(log)) &&
       this.hosts.every(({ halted, node, nodeId, retired }) => {
         const { raft, waiting = "" } = node?.status() ?? {};
         const { configuration, lastIndex = 0 } = raft ?? {};
@@ -192,7 +208,7 @@ export class Simulation {
     const founders = names.slice(0, this.options.founders);
     const others = [...membersOf(this.membership)].filter((nodeId) => nodeId !== host.nodeId);
     // Once the members have changed, those that founded the cluster may all be gone.
-    const join = host.joins || this.#configuration.index > 0 ? others : undefined;
+    const join = host.joins || this.defaultLog.configuration.index > 0 ? others : undefined;
     const options = nodeOptions(host.nodeId, founders, join, this.options);
     LogNode.start(options, this.#portsOf(host, halt)).then(
       (node) => {
@@ -280,7 +296,7 @@ export class Simulation {
       }),
       node: undefined,
       service: undefined,
-      leads: false,
+      leads: new Set(),
       process: new SimProcess(this.time, false),
       halted: undefined,
       wiped: false,
@@ -291,10 +307,39 @@ export class Simulation {
     return host;
   }
 
-  #follow({ commitIndex, configuration }: RaftStatus): void {
-    const { index } = configuration;
-    if (index <= commitIndex && index > this.#configuration.index)
-      this.#configuration = configuration;
+  /** Whether a named log has the members of the default log, and they all know it. */
+  #hasSettledMembers(log: SimLog): boolean {
+    const { index, membership } = log.configuration;
+    const knows = (host: SimHost) => log.on(host)?.status().raft?.configuration.index === index;
+    return (
+      rolesText(membership) === rolesText(this.membership) &&
+      this.members.every((host) => host.halted !== undefined || knows(host))
+    );
+  }
+
+  #logOf({ log: name, logId: id }: TraceEvent): SimLog {
+    if (id === undefined || name === undefined) return this.defaultLog;
+    const known = this.namedLogs.get(id);
+    if (known !== undefined) return known;
+    const log = new SimLog({ id, name });
+    this.namedLogs.set(id, log);
+    for (const watcher of this.watchers) watcher.logCreated?.(log);
+    return log;
+  }
+
+  #observerOf(host: SimHost): NonNullable<NodePorts["observe"]> {
+    return (unstarted, logId) => {
+      const log = logId === undefined ? this.defaultLog : this.namedLogs.get(logId);
+      assert(log !== undefined, "a log is traced before its core starts");
+      log.foundedBy(unstarted.configuration.membership.voters);
+      const invariants = new InvariantChecker(unstarted);
+      const watchers = log.watchers.filter((watcher) => "stepped" in watcher);
+      return (event, effects, after) => {
+        invariants.stepped(event, effects, after);
+        log.follow(after);
+        for (const watcher of watchers) watcher.stepped?.(host, effects, after);
+      };
+    };
   }
 
   #end(host: SimHost, how: Ending): void {
@@ -305,7 +350,7 @@ export class Simulation {
     process.lostPower = how === "power loss";
     host.node = undefined;
     host.service = undefined;
-    host.leads = false;
+    host.leads.clear();
     this.network.detach(host.nodeId);
     process.end();
   }
@@ -340,21 +385,11 @@ export class Simulation {
       trace: (event) => {
         if (!process.alive) return;
         this.events.push(event);
-        this.trace.push(event);
-        if (event.event === "election.won") host.leads = true;
-        else if (event.event === "leader.steppedDown") host.leads = false;
-        for (const watcher of this.watchers) watcher.traced?.(event, host);
+        if (event.logId === undefined) this.trace.push(event);
+        this.#logOf(event).traced(event, host);
       },
       traceDetails: true,
-      observe: (unstarted) => {
-        const invariants = new InvariantChecker(unstarted);
-        const watchers = this.watchers.filter((watcher) => "stepped" in watcher);
-        return (event, effects, after) => {
-          invariants.stepped(event, effects, after);
-          this.#follow(after);
-          for (const watcher of watchers) watcher.stepped?.(host, effects, after);
-        };
-      },
+      observe: this.#observerOf(host),
       halt,
     };
     return this.options.ports?.(nodeId, ports) ?? ports;

@@ -32,13 +32,13 @@ const OLD_BUGS: readonly {
 }[] = [
   {
     seed: 9_750_152,
-    faults: "everything",
+    faults: "one-log",
     nodes: 5,
     bug: "a removed node did not end if only a snapshot had told it that it was a member",
   },
   {
     seed: 9_610_050,
-    faults: "everything",
+    faults: "one-log",
     nodes: 1,
     bug:
       "a restarted learner without a log asked only another such learner for the members, so it " +

@@ -1,4 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
+import type { LogId } from "../../common/log-id.ts";
 import type { AppendOperation, ReadOperation, RunRecord } from "../history.ts";
 
 /** A promise that must hold in every run. */
@@ -35,6 +36,8 @@ export function defineCheck({ id, name, sentence, skips, check }: CheckDefinitio
 
 /** Where to look for the cause of a violation. */
 export interface ViolationFacts {
+  /** Absent: the default log, or the cluster. */
+  readonly logId?: LogId;
   /** The operations that contradict each other, or the log. */
   readonly operations?: readonly (AppendOperation | ReadOperation)[];
   readonly offset?: number;

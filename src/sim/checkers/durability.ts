@@ -114,6 +114,8 @@ function checkForgotten({ trace, faults = [] }: RunRecord, found: Findings): voi
       event === "disk.forgot"
         ? `${peer} is accused, and nothing happened to its disk: ${reason}`
         : `${peer} lacks what it acknowledged, up to entry ${matchIndex}`;
+    const hasLostLog = ({ atMs, wipedLog }: Fault) => atMs <= time && wipedLog?.nodeId === peer;
+    if (event === "disk.forgot" && faults.some(hasLostLog)) continue;
     if (!mayLoseData(peer, time, faults)) found.add(message, { timeMs: time, nodes: [peer] });
   }
 }

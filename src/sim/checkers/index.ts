@@ -16,6 +16,7 @@ import { withoutFinalLog } from "./final-log.ts";
 import { oneLeader } from "./leaders.ts";
 import { newestOfKey, realTime } from "./real-time.ts";
 import { members } from "./members.ts";
+import { catalogue, logMembers, ownLog, titleOf } from "./named-logs.ts";
 import { conditions, names } from "./cursors.ts";
 import { delivery, finishedWork, imports, rightCluster, surprises } from "./programs.ts";
 import { monotone, sessionOrder, staleBound } from "./sessions.ts";
@@ -118,6 +119,9 @@ export const ALL_CHECKS: readonly Check[] = [
   finishedWork,
   rightCluster,
   surprises,
+  ownLog,
+  catalogue,
+  logMembers,
 ];
 
 /** Something that could not be checked. */
@@ -131,10 +135,15 @@ export interface Verdict {
   readonly skipped: readonly Skipped[];
 }
 
-/** Runs every check over one record. */
+/** Runs every check over one record and those of its named logs. Skips are the default log's. */
 export function judge(record: RunRecord, checks: readonly Check[] = ALL_CHECKS): Verdict {
+  const ofNamedLogs = (record.namedLogs?.logs ?? []).flatMap((log) =>
+    judge(log.record, checks).violations.map((violation) => {
+      return { ...violation, logId: log.id, message: `${titleOf(log)}: ${violation.message}` };
+    }),
+  );
   return {
-    violations: checks.flatMap((check) => check.violations(record)),
+    violations: [...checks.flatMap((check) => check.violations(record)), ...ofNamedLogs],
     skipped: checks.flatMap((check) =>
       check.skips(record).map((reason) => ({ check: check.id, name: check.name, reason })),
     ),

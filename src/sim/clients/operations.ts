@@ -3,12 +3,14 @@ import type { LogError } from "../../common/errors.ts";
 import type { AppendOperation, KeyRead, ReadOperation, RunRecord, TrimOrder } from "../history.ts";
 import type { ProgramsRecord } from "../programs-record.ts";
 import type { ClientEvent } from "../rare-states/list.ts";
+import type { SimLog } from "../sim-log.ts";
 import type { Simulation } from "../simulation.ts";
 import type { DrawnBatch } from "./batch.ts";
 
-/** What the clients of one simulation have asked for, and what they were answered. */
+/** What the clients of one log have asked for, and what they were answered. */
 export class Operations {
   readonly simulation: Simulation;
+  readonly log: SimLog;
   readonly appends: AppendOperation[] = [];
   readonly reads: ReadOperation[] = [];
   readonly keyReads: KeyRead[] = [];
@@ -21,8 +23,9 @@ export class Operations {
   acknowledgedEnd = 0;
   readonly #stop = new AbortController();
 
-  constructor(simulation: Simulation) {
+  constructor(simulation: Simulation, log: SimLog) {
     this.simulation = simulation;
+    this.log = log;
     // A program that crashes leaves its listener behind.
     setMaxListeners(0, this.#stop.signal);
   }

@@ -1,4 +1,4 @@
-import type { Client } from "../../client/log-client.ts";
+import type { Client, Log } from "../../client/log-client.ts";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";
@@ -19,6 +19,8 @@ const SURPRISES: ReadonlySet<ErrorCode> = new Set([
 /** One run of a program, from its start to its end or crash. */
 export interface Run {
   readonly client: Client;
+  /** The log that the program works on. */
+  readonly log: Log;
   readonly host: ClientProcess;
 }
 
@@ -80,13 +82,31 @@ export abstract class Program {
     const error = LogError.from(thrown);
     const { operations } = this;
     if (error.code === "CLUSTER_MISMATCH") operations.report("otherCluster");
-    if (!(thrown instanceof LogError) || SURPRISES.has(error.code))
+    if (!(thrown instanceof LogError) || SURPRISES.has(error.code) || this.#isWronglyMissed(error))
       operations.programs.surprises.push({
         client: this.name,
         timeMs: operations.nowMs,
         error: `${thrown instanceof LogError ? error.code : "an exception"}: ${error.message}`,
       });
     return error;
+  }
+
+  /** Whether the error denies a log that nobody has asked to delete. */
+  #isWronglyMissed({ code }: LogError): boolean {
+    const { log, simulation } = this.operations;
+    const id = log.named?.id;
+    if (code !== "LOG_NOT_FOUND" || id === undefined) return false;
+    return !simulation.catalogueChanges.some((one) => one.kind === "delete" && one.id === id);
+  }
+
+  /** Absent: the name means a later log by now. */
+  async #open(client: Client): Promise<Log | undefined> {
+    const { named } = this.operations.log;
+    if (named === undefined) return client;
+    if (this.random.next() < 0.5) return client.log(named.name, { id: named.id });
+    const log = client.log(named.name);
+    await log.offsets();
+    return log.id === named.id ? log : undefined;
   }
 
   async #runOnce(host: ClientProcess): Promise<void> {
@@ -100,7 +120,9 @@ export abstract class Program {
       const client = await host.connect({ endpoints, retry });
       // A program that starts while another cluster answers is right to use that one.
       if (client.clusterId !== (simulation.clusterId ?? client.clusterId)) return;
-      await this.main({ client, host }).catch((thrown: unknown) => this.note(thrown));
+      const log = await this.#open(client);
+      if (log !== undefined)
+        await this.main({ client, log, host }).catch((thrown: unknown) => this.note(thrown));
       await client.close();
     } catch (thrown) {
       this.note(thrown);

@@ -2,7 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import type { ReadResponse } from "../../wire/log-messages.ts";
 import type { ReadOperation } from "../history.ts";
-import { isLeader, type SimHost } from "../host.ts";
+import type { SimHost } from "../host.ts";
 import { answerOf, pageOfResponse } from "../read-log.ts";
 import { Session } from "./appender.ts";
 import type { Operations } from "./operations.ts";
@@ -76,7 +76,7 @@ export class Reader {
       answer: undefined,
     };
     operations.reads.push(operation);
-    const led = isLeader(host);
+    const led = operations.log.isLedBy(host);
     const known = operations.acknowledgedEnd;
     const answer = await this.#calls.call(host, "Read", {
       fromOffset: from,

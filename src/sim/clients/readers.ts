@@ -21,9 +21,9 @@ const ANY_NODE = "any node";
 export class Follower extends Program {
   #next = 0;
 
-  protected async main({ client, host }: Run): Promise<void> {
+  protected async main({ log, host }: Run): Promise<void> {
     const { operations } = this;
-    const tail = client.tail({
+    const tail = log.tail({
       from: { offset: this.#next },
       consistency: this.oneOf("linearizable", "local"),
       onTrimmed: "skip-to-start",

@@ -1,4 +1,5 @@
 import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import type { CallNetwork, RequestOf, ResponseOf } from "../../wire/call-port.ts";
 import { ClientProcess } from "../calls/client-process.ts";
@@ -15,11 +16,13 @@ type Name = "Append" | "Read" | "Get";
  */
 export class SingleCalls {
   readonly #simulation: Simulation;
+  readonly #logId: LogId | undefined;
   readonly #network: CallNetwork;
   readonly #waiting = new Set<{ readonly what: string; readonly process: SimProcess }>();
 
-  constructor(simulation: Simulation) {
+  constructor(simulation: Simulation, logId: LogId | undefined) {
     this.#simulation = simulation;
+    this.#logId = logId;
     this.#network = new ClientProcess(simulation, simulation.fork()).openNetwork();
   }
 
@@ -57,7 +60,7 @@ export class SingleCalls {
         this.#waiting.delete(waiting);
         resolve(result);
       };
-      const channel = this.#network.channel(nodeId, clusterId);
+      const channel = this.#network.channel(nodeId, clusterId, this.#logId);
       channel.unary(name, request, new AbortController().signal, !isRead).then(answer, answer);
       time.plan(TIMEOUT_MS, () => {
         if (!isAnswered) resolve(new LogError("TIMEOUT", "no answer", { outcome: "unknown" }));

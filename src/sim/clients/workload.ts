@@ -1,9 +1,12 @@
+import { sequenceOf } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { isLeader, type SimHost } from "../host.ts";
+import type { SimHost } from "../host.ts";
+import type { SimLog } from "../sim-log.ts";
 import type { Simulation } from "../simulation.ts";
 import { Appender, Session } from "./appender.ts";
 import { Importer, Printer } from "./commands.ts";
 import { GROUP_SOURCE, GroupResults, Processor } from "./groups.ts";
+import { LogKeeper } from "./log-keeper.ts";
 import { Operations } from "./operations.ts";
 import { Operator } from "./operator.ts";
 import { Reader } from "./reader.ts";
@@ -14,39 +17,79 @@ import { NamedWriter, PlainWriter } from "./writers.ts";
 /** Share of the clients' messages that are delayed for seconds. */
 const STUCK_SHARE = 0.001;
 
+/** The clients of a deleted log go on for so long: they must not reach its successor. */
+const AFTER_DELETION_MS = 1500;
+
 interface Worker {
   run(): Promise<void>;
 }
 
-/** The clients of one simulation. They work until `stop`. */
+/** The clients of one log. Those of the default log start the others. All work until `stop`. */
 export class Workload {
   readonly operations: Operations;
   readonly calls: SingleCalls;
   /** Appends after the faults, to show that the cluster works. */
   readonly last: Appender;
+  /** Of each named log, also the deleted ones. */
+  readonly named = new Map<SimLog, Workload>();
+  /** Begins the names of the clients, so that records are unique among all logs. */
+  readonly #prefix: string;
   #working = 0;
 
-  constructor(simulation: Simulation) {
-    const operations = (this.operations = new Operations(simulation));
-    const calls = (this.calls = new SingleCalls(simulation));
-    simulation.calls.stuckShare = STUCK_SHARE;
+  constructor(simulation: Simulation, log = simulation.defaultLog) {
+    const { named } = log;
+    const operations = (this.operations = new Operations(simulation, log));
+    const calls = (this.calls = new SingleCalls(simulation, named?.id));
+    this.#prefix = named === undefined ? "" : `${named.name}${sequenceOf(named.id)}.`;
     const pace = new Pace(simulation.fork(), simulation.time);
-    for (const client of [...this.#createPrograms(pace), ...this.#createCareless(pace)]) {
+    const clients =
+      named === undefined
+        ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
+        : this.#createFew(pace);
+    for (const client of clients) {
       this.#working++;
       void client.run().then(() => this.#working--);
     }
-    this.last = new Appender("last", operations, calls, () => pace.maxPauseMs);
-    readAtElections(operations, calls);
+    this.last = new Appender(`${this.#prefix}last`, operations, calls, () => pace.maxPauseMs);
+    readAtElections(`${this.#prefix}w`, operations, calls);
+    if (named !== undefined) return;
+    simulation.calls.stuckShare = STUCK_SHARE;
+    simulation.watchers.push({ logCreated: (created) => this.#begin(created) });
   }
 
   /** Every client has the outcome of its last operation, or has given up. */
   get done(): boolean {
-    return this.#working === 0;
+    return this.#working === 0 && [...this.named.values()].every(({ done }) => done);
   }
 
   stop(): void {
     this.operations.simulation.calls.stuckShare = 0;
-    this.operations.stop();
+    for (const { operations } of [this, ...this.named.values()]) operations.stop();
+  }
+
+  #begin(log: SimLog): void {
+    const { simulation, stopped } = this.operations;
+    const workload = new Workload(simulation, log);
+    const stop = () => workload.operations.stop();
+    this.named.set(log, workload);
+    if (stopped) stop();
+    log.watchers.push({
+      traced: ({ event }) => {
+        if (event === "log.deleted") simulation.time.plan(AFTER_DELETION_MS, stop);
+      },
+    });
+  }
+
+  /** A named log runs the code of the default log, so a few slow clients suffice. */
+  #createFew(pace: Pace): readonly Worker[] {
+    const { calls, operations } = this;
+    const slow = () => 4 * pace.maxPauseMs;
+    return [
+      new PlainWriter(`${this.#prefix}p1`, operations, () => pace.maxPauseMs),
+      new Follower(`${this.#prefix}t1`, operations, slow),
+      new Appender(`${this.#prefix}c1`, operations, calls, slow),
+      new Reader(`${this.#prefix}r1`, "linearizable", operations, calls, slow),
+    ];
   }
 
   /** Programs on the production client. */
@@ -54,7 +97,7 @@ export class Workload {
     const { operations } = this;
     const fast = () => pace.maxPauseMs;
     const slower = () => 2 * pace.maxPauseMs;
-    const { keys, maintenance, names, settings } = operations.simulation.options;
+    const { keys, logs, maintenance, names, settings } = operations.simulation.options;
     const programs: Worker[] = [
       new PlainWriter("p1", operations, fast),
       new Importer("i1", operations, () => 4 * pace.maxPauseMs, false),
@@ -64,6 +107,7 @@ export class Workload {
     if (maintenance === true) programs.push(new Operator("operator", operations, slower));
     const hasViews = keys !== undefined && settings?.cleanupPolicy?.includes("compact") === true;
     if (hasViews) programs.push(new KeyClient("k1", operations, slower));
+    if (logs === true) programs.push(new LogKeeper("keeper", operations, slower));
     if (names !== true) return programs;
     const results = new GroupResults(operations);
     return [
@@ -94,21 +138,21 @@ export class Workload {
  * election, before the node can know what is committed. And when another node still takes itself
  * for the leader, the client appends through the new one and then reads from the old one.
  */
-function readAtElections(operations: Operations, calls: SingleCalls): void {
-  const { hosts, watchers } = operations.simulation;
+function readAtElections(name: string, operations: Operations, calls: SingleCalls): void {
+  const { log, simulation } = operations;
   const pause = () => 0;
-  const appender = new Appender("w", operations, calls, pause);
-  const reader = new Reader("w", "linearizable", operations, calls, pause);
+  const appender = new Appender(name, operations, calls, pause);
+  const reader = new Reader(name, "linearizable", operations, calls, pause);
   const compare = async (newer: SimHost, older: SimHost): Promise<void> => {
     const { outcome } = await appender.appendOne(newer);
     // At the same moment, both answers would be right.
     await operations.sleep(1);
-    if (outcome === "acknowledged" && isLeader(older)) await reader.readOne(older);
+    if (outcome === "acknowledged" && log.isLedBy(older)) await reader.readOne(older);
   };
-  watchers.push({
+  log.watchers.push({
     traced: ({ event }, host) => {
       if (event === "election.won" && !operations.stopped) void reader.readOne(host);
-      const older = hosts.find((other) => other !== host && isLeader(other));
+      const older = simulation.hosts.find((other) => other !== host && log.isLedBy(other));
       if (event === "leader.ready" && older !== undefined && !operations.stopped)
         void compare(host, older);
     },

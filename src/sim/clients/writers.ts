@@ -41,7 +41,7 @@ export class PlainWriter extends Writer {
   #runs = 0;
 
   protected async main(run: Run): Promise<void> {
-    const producer = run.client.producer(this.drawLimits());
+    const producer = run.log.producer(this.drawLimits());
     // The order of the calls holds for one producer.
     const session = `${this.name}#${++this.#runs}`;
     const waiting = new Set<Promise<void>>();

@@ -10,7 +10,7 @@ import {
   Operations,
   type Timing,
 } from "./operations.ts";
-import { isFile, nameOf, parentAt, partsOf, SimDirectory } from "./sim-directory.ts";
+import { directoryAt, isFile, nameOf, parentAt, partsOf, SimDirectory } from "./sim-directory.ts";
 import { SimInode } from "./sim-inode.ts";
 import { SimMount } from "./sim-mount.ts";
 
@@ -199,6 +199,17 @@ export class SimDisk {
     this.corrupt = true;
     this.#inode(path);
     parentAt(this.#root, path)?.edit(nameOf(path), undefined);
+  }
+
+  /** Removes a directory with all that is in it. */
+  removeDirectory(path: string): void {
+    this.corrupt = true;
+    parentAt(this.#root, path)?.edit(nameOf(path), undefined);
+  }
+
+  /** The names in a directory; none if it does not exist. */
+  namesIn(path: string): readonly string[] {
+    return directoryAt(this.#root, path)?.names() ?? [];
   }
 
   /** Creates a file and its directories, all of them synced. */

@@ -5,6 +5,7 @@ import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
 import { pairOf } from "../../storage/disk/layout.ts";
 import { decodeRecord, type RecordFormat } from "../../storage/disk/paired-record.ts";
 import { isLeader, type SimHost } from "../host.ts";
+import { LOGS_PATH, type SimLog } from "../sim-log.ts";
 import { canLoseDisk } from "./maintenance-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
@@ -26,8 +27,15 @@ export const OLD_BACKUP: FaultKind = {
  * simulation may lose its data.
  */
 export const FORGETTING_FAULTS: readonly FaultKind[] = [
-  { name: "older-start", weight: 1, inject: restoreOlderStart },
+  { name: "older-start", weight: 1, inject: (injection) => restoreOlderStart(injection) },
   { name: "lost-hard-state", weight: 1, inject: loseHardState },
+];
+
+/** The same for a part of a disk with named logs. */
+export const FORGOTTEN_LOG_FAULTS: readonly FaultKind[] = [
+  { name: "older-log", weight: 4, logs: true, inject: restoreOlderLog },
+  { name: "lost-log", weight: 2, logs: true, inject: loseLog },
+  { name: "lost-log-list", weight: 1, logs: true, inject: loseLogList },
 ];
 
 /** Copies a follower's disk and restores the copy some seconds later. */
@@ -39,8 +47,11 @@ function restoreBackup(injection: FaultInjection): void {
   );
   if (host === undefined) return injection.skip();
   const backup = filesOf(host);
+  const { liveLogs } = simulation;
   injection.after(randomInteger(random, 2000, 12_000), () => {
-    if (isLeader(host)) return;
+    // Nobody would notice what a leader forgot, or the first vote in a log.
+    const hasLed = simulation.liveLogs.some((log) => log.leaders.has(host.nodeId));
+    if (isLeader(host) || hasLed || simulation.liveLogs.some((log) => !liveLogs.includes(log))) return;
     injection.endProcess(host, "kill");
     restore(host, backup);
     simulation.record("old backup put in place", host);
@@ -49,22 +60,33 @@ function restoreBackup(injection: FaultInjection): void {
   });
 }
 
-/** Restores the copy of a disk after all other voters have met a newer process of the node. */
-function restoreOlderStart(injection: FaultInjection): void {
+/**
+ * Restores the copy of a disk after all other voters have met a newer process of the node.
+ * @param only the log whose directory is restored; absent: the whole disk is
+ */
+function restoreOlderStart(injection: FaultInjection, only?: SimLog): void {
   const { simulation, random } = injection;
   const host = pick(random, simulation.running);
   if (host === undefined || !canLoseDisk(simulation)) return injection.skip();
-  const backup = filesOf(host);
-  const held = progressOf(host);
-  if (held === undefined) return injection.skip();
+  const backup = filesOf(host, only);
+  const logs = only === undefined ? simulation.logs : [only];
+  const held = new Map(logs.map((log) => [log, progressOf(host, log)]));
+  if ([...held.values()].includes(undefined)) return injection.skip();
+  const isProven = (): boolean => {
+    const { hosts, membership } = simulation;
+    const voters = hosts.filter(({ nodeId }) => membership.voters.includes(nodeId));
+    const others = (only === undefined ? hosts : voters).filter((other) => other !== host);
+    return simulation.logs.every((log) => {
+      const progress = held.get(log);
+      return progress === undefined || others.every((one) => knowsMore(one, host, log, progress));
+    });
+  };
   const tryAgain = (): void => {
-    if (!canLoseDisk(simulation)) return;
-    const others = simulation.hosts.filter((other) => other !== host);
-    if (!others.every((other) => knowsMore(other, host, held)))
-      return injection.after(randomInteger(random, 200, 1000), tryAgain);
+    if (!canLoseDisk(simulation) || only?.deletedMs !== undefined) return;
+    if (!isProven()) return injection.after(randomInteger(random, 200, 1000), tryAgain);
     if (host.process.alive) injection.endProcess(host, "kill");
-    restore(host, backup);
-    noteLoss(injection, host, "older backup put in place");
+    restore(host, backup, only);
+    noteLoss(injection, host, "older backup put in place", only);
   };
   injection.after(randomInteger(random, 100, 3000), () => {
     if (host.process.alive) injection.endProcess(host, "kill");
@@ -73,38 +95,75 @@ function restoreOlderStart(injection: FaultInjection): void {
   });
 }
 
-/** Removes the hard state: term, vote and the manifest of the log. */
-function loseHardState(injection: FaultInjection): void {
-  const { simulation, random } = injection;
-  const host = pick(random, simulation.running);
-  if (host === undefined || !canLoseDisk(simulation)) return injection.skip();
-  injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
-  for (const path of host.disk.files()) if (path.includes("hard-state")) host.disk.remove(path);
-  noteLoss(injection, host, "hard state lost");
+function restoreOlderLog(injection: FaultInjection): void {
+  const log = pick(injection.random, injection.simulation.liveLogs);
+  if (log === undefined) return injection.skip();
+  restoreOlderStart(injection, log);
 }
 
-function noteLoss(injection: FaultInjection, host: SimHost, what: string): void {
-  const { simulation } = injection;
+/** Removes the hard state of a log: term, vote and manifest. */
+function loseHardState(injection: FaultInjection): void {
+  const log = injection.anyLog();
+  const host = stopForLoss(injection, log);
+  if (host === undefined) return;
+  for (const path of log.filesOn(host)) if (path.includes("hard-state")) host.disk.remove(path);
+  noteLoss(injection, host, "hard state lost", log.named && log);
+}
+
+function loseLog(injection: FaultInjection): void {
+  const log = pick(injection.random, injection.simulation.liveLogs);
+  if (log === undefined) return injection.skip();
+  const host = stopForLoss(injection, log);
+  if (host === undefined) return;
+  host.disk.removeDirectory(log.directory);
+  noteLoss(injection, host, "directory of a log lost", log);
+}
+
+/** Half the time the directories are lost with the list, so that nothing shows they were there. */
+function loseLogList(injection: FaultInjection): void {
+  const [log] = injection.simulation.liveLogs;
+  if (log === undefined) return injection.skip();
+  const host = stopForLoss(injection, log);
+  if (host === undefined) return;
+  for (const path of host.disk.files()) if (path.includes("log-list")) host.disk.remove(path);
+  if (injection.random.next() < 0.5) host.disk.removeDirectory(LOGS_PATH);
+  noteLoss(injection, host, "list of logs lost");
+}
+
+/** Ends a process that has `log`. Absent: no disk may lose data now, and the fault is skipped. */
+function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefined {
+  const { simulation, random } = injection;
+  const host = pick(random, simulation.running);
+  const hasLog = (one: SimHost) => log.named === undefined || log.on(one)?.recoveredLog;
+  if (host === undefined || !canLoseDisk(simulation) || !hasLog(host)) return void injection.skip();
+  injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
+  return host;
+}
+
+/** @param only the named log that has lost data; absent: all may have */
+function noteLoss(injection: FaultInjection, host: SimHost, what: string, only?: SimLog): void {
+  const { nodeId } = host;
+  const logId = only?.named?.id;
   host.wiped = true;
-  simulation.record(what, host);
-  injection.begin({ wiped: [host.nodeId] })();
+  injection.simulation.record(what, host, logId === undefined ? undefined : { logId });
+  injection.begin(logId === undefined ? { wiped: [nodeId] } : { wipedLog: { nodeId, logId } })();
   injection.restartSoon(host);
 }
 
 /** Whether the disk of `other` proves that `host` has lost data. */
-function knowsMore(other: SimHost, host: SimHost, held: DiskProgress): boolean {
-  const mark = readNewest(other, KNOWN_DISKS_FORMAT)?.marks.get(host.nodeId);
+function knowsMore(other: SimHost, host: SimHost, log: SimLog, held: DiskProgress): boolean {
+  const mark = readNewest(other, log, KNOWN_DISKS_FORMAT)?.marks.get(host.nodeId);
   return mark !== undefined && isBehind(held, mark);
 }
 
-function progressOf(host: SimHost): DiskProgress | undefined {
-  const record = readNewest(host, HARD_STATE_FORMAT)?.record;
+function progressOf(host: SimHost, log: SimLog): DiskProgress | undefined {
+  const record = readNewest(host, log, HARD_STATE_FORMAT)?.record;
   return record && { term: record.currentTerm, incarnation: record.incarnation };
 }
 
 /** The newest record that a power loss would leave. */
-function readNewest<T>({ disk }: SimHost, format: RecordFormat<T>): T | undefined {
-  const files = pairOf(format.name).map((name) => `data/${name}`);
+function readNewest<T>({ disk }: SimHost, log: SimLog, format: RecordFormat<T>): T | undefined {
+  const files = pairOf(format.name).map((name) => `${log.directory}/${name}`);
   const records = files
     .filter((path) => disk.files().includes(path))
     .map((path) => decodeRecord(format, disk.readDurable(path)))
@@ -113,11 +172,13 @@ function readNewest<T>({ disk }: SimHost, format: RecordFormat<T>): T | undefine
 }
 
 /** The files that a power loss would leave. */
-function filesOf({ disk }: SimHost): ReadonlyMap<string, Uint8Array> {
-  return new Map(disk.files().map((path) => [path, disk.readDurable(path)]));
+function filesOf(host: SimHost, only?: SimLog): ReadonlyMap<string, Uint8Array> {
+  const paths = only?.filesOn(host) ?? host.disk.files();
+  return new Map(paths.map((path) => [path, host.disk.readDurable(path)]));
 }
 
-function restore({ disk }: SimHost, backup: ReadonlyMap<string, Uint8Array>): void {
-  for (const path of disk.files()) disk.remove(path);
+function restore({ disk }: SimHost, backup: ReadonlyMap<string, Uint8Array>, only?: SimLog): void {
+  disk.removeDirectory(only?.directory ?? LOGS_PATH);
+  if (only === undefined) for (const path of disk.files()) disk.remove(path);
   for (const [path, bytes] of backup) disk.put(path, bytes);
 }

@@ -2,6 +2,7 @@ import { CLIENT_FAULTS } from "./client-faults.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./corruption-faults.ts";
 import { DISK_FAULTS, FULL_DISK_FAULTS, LATE_SYNC, STUCK_DISK_FAULTS } from "./disk-faults.ts";
 import { FORGETTING_FAULTS, OLD_BACKUP } from "./forgetful-disks.ts";
+import { LOG_FAULTS } from "./log-faults.ts";
 import {
   MAINTENANCE_FAULTS,
   POWER_LOSS_AFTER_INSTALLATION,
@@ -31,6 +32,7 @@ const EVERY_KIND = [
   ...MEMBER_CHANGES,
   ...CLOCK_FAULTS,
   ...REMOTE_STORE_FAULTS,
+  ...LOG_FAULTS,
 ];
 
 /** What a simulated cluster may use besides appends and reads. */
@@ -41,14 +43,16 @@ export const FEATURES = [
   "compression",
   "encryption",
   "remote storage",
+  "logs",
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
 /** Kinds of faults, and the features of the cluster that meets them. */
 export interface Mix {
   readonly kinds: readonly FaultKind[];
-  /** `drawn`: each seed has another combination. */
-  readonly features?: readonly Feature[] | "drawn";
+  readonly features?: readonly Feature[];
+  /** Each seed has another combination of these. */
+  readonly drawn?: readonly Feature[];
 }
 
 /** Sets of faults by name: `--faults` takes one of these, or single kinds. */
@@ -86,7 +90,15 @@ export const FAULT_MIXES = {
   /** Clocks are wrong by days and years while leaders change and segments are deleted. */
   clocks: { kinds: [...CLOCK_FAULTS, ...PROCESS_FAULTS, ...NETWORK_FAULTS, ...MAINTENANCE_FAULTS] },
   /** Each seed draws a combination of the features, and has the faults of all of them. */
-  everything: { kinds: EVERY_KIND, features: "drawn" },
+  everything: { kinds: EVERY_KIND, drawn: FEATURES },
+  /** As `everything`, with the default log alone. */
+  "one-log": { kinds: EVERY_KIND, drawn: FEATURES.filter((feature) => feature !== "logs") },
+  /** Named logs are created, used and deleted among every fault. Mostly the members change, too. */
+  logs: {
+    kinds: [...LOG_FAULTS, ...MEMBER_CHANGES, ...TRANSFERS, ...ALL],
+    features: ["logs"],
+    drawn: ["members"],
+  },
   /** Faults for one rare case each, which random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, OLD_DENIAL, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },
 } as const satisfies Readonly<Record<string, Mix>>;
@@ -110,8 +122,8 @@ export function parseMix(text: string): Mix {
       );
     return kind;
   });
-  return {
-    kinds,
-    features: kinds.some(({ changesMembers }) => changesMembers === true) ? ["members"] : [],
-  };
+  const features: Feature[] = [];
+  if (kinds.some(({ changesMembers }) => changesMembers === true)) features.push("members");
+  if (kinds.some(({ logs }) => logs === true)) features.push("logs");
+  return { kinds, features };
 }

@@ -4,6 +4,7 @@ import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import { type BoundarySide, type OperationRecord, randomFates } from "../disk/index.ts";
 import type { Fault, Link } from "../history.ts";
 import { isLeader, type SimHost } from "../host.ts";
+import type { SimLog } from "../sim-log.ts";
 import type { Simulation, Watcher } from "../simulation.ts";
 
 /** One kind of fault. */
@@ -21,6 +22,8 @@ export interface FaultKind {
   readonly remoteStorage?: true;
   /** Changes the members: only in simulations with hosts for more nodes than found the cluster. */
   readonly changesMembers?: true;
+  /** Only in simulations with named logs. */
+  readonly logs?: true;
   readonly inject: (injection: FaultInjection) => void;
 }
 
@@ -67,11 +70,12 @@ export class Nemesis {
     // Random numbers of their own, because halts must not change the schedule.
     const halts = new FaultInjection(this, "halt", seededRandom(options.seed ^ 0x0a17_5eed));
     this.#gapMsMax = [600, 1500, 4000][randomInteger(this.#schedule, 0, 2)] ?? 1500;
-    const { maintenance, remoteStorage, founders } = simulation.options;
+    const { maintenance, remoteStorage, founders, logs } = simulation.options;
     const possible = options.kinds.filter(
       (kind) =>
         (kind.maintenance !== true || maintenance === true) &&
         (kind.remoteStorage !== true || remoteStorage === true) &&
+        (kind.logs !== true || logs === true) &&
         (kind.changesMembers !== true || founders !== undefined),
     );
     this.#kinds = this.#chooseKinds(possible);
@@ -262,6 +266,12 @@ export class FaultInjection {
     const { running } = this.simulation;
     const leader = running.find(isLeader);
     return leader !== undefined && this.random.next() < 0.5 ? leader : pick(this.random, running);
+  }
+
+  /** The default log or a named one. Without named logs, no random number is drawn. */
+  anyLog(): SimLog {
+    const { defaultLog, logs } = this.simulation;
+    return (logs.length > 1 ? pick(this.random, logs) : undefined) ?? defaultLog;
   }
 
   /** Ends the host's process. It stays down until it is started. */

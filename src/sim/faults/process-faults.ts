@@ -82,10 +82,11 @@ export const TRANSFERS: readonly FaultKind[] = [
 /** Asks the leader to hand over to any node, or to a certain one, which may lag or be down. */
 function transferLeadership(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const leader = simulation.running.find(isLeader);
+  const log = injection.anyLog();
+  const leader = simulation.running.find((host) => log.isLedBy(host));
   const to = random.next() < 0.5 ? undefined : pick(random, simulation.hosts)?.nodeId;
-  if (leader?.node === undefined) return injection.skip();
-  const { transfer } = leader.node.log();
+  const transfer = leader && log.on(leader)?.recoveredLog?.transfer;
+  if (transfer === undefined) return injection.skip();
   // The leader may refuse, or end before it answers.
   void transfer.request(to).catch(() => undefined);
   injection.begin({})();
@@ -152,7 +153,7 @@ function crashAtNextOperations(injection: FaultInjection): void {
 }
 
 /** Ends every process at its next operation of one kind. */
-function crashAtOneOf(injection: FaultInjection, places: readonly RegExp[]): void {
+export function crashAtOneOf(injection: FaultInjection, places: readonly RegExp[]): void {
   const place = pick(injection.random, places);
   if (place === undefined) return injection.skip();
   for (const host of injection.simulation.running)

@@ -248,7 +248,7 @@ describe("an entry after the last checkpoint that no node has intact", () => {
   });
 });
 
-// Found by seed 9520023 of the mix `everything` with two nodes.
+// Found by seed 9520023 of the mix `one-log` with two nodes.
 describe("a last entry with a corrupt header that only one of two voters has", () => {
   async function withLastEntry(write: (leader: LogNode) => void) {
     const bench = await Bench.of(2);

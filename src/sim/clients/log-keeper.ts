@@ -1,0 +1,62 @@
+import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import { randomInteger } from "../../common/ports.ts";
+import type { CatalogueChange } from "../named-logs-record.ts";
+import type { Simulation } from "../simulation.ts";
+import { Program, type Run } from "./program.ts";
+
+/** Few, so that names are used again, and because each log costs as much as a small cluster. */
+const NAMES = ["orders", "bills"] as const;
+const PAUSE_MS_MAX = 8000;
+/** Share of the deletions after which the name is used again at once. */
+const RECREATE_SHARE = 0.6;
+
+/** Creates and deletes named logs. */
+export class LogKeeper extends Program {
+  protected async main(run: Run): Promise<void> {
+    const { operations } = this;
+    while (!operations.stopped) {
+      await this.#change(run, this.oneOf(...NAMES)).catch((thrown: unknown) => {
+        if (this.note(thrown).code === "CLUSTER_MISMATCH") throw thrown;
+      });
+      await this.#pause(run);
+    }
+  }
+
+  async #change({ client: { logs } }: Run, name: string): Promise<void> {
+    const { simulation } = this.operations;
+    const id = (await logs.list()).find((log) => log.name === name)?.id;
+    if (id !== undefined) {
+      await noteChange(simulation, { name, id }, () => logs.delete(name, { id }));
+      if (this.random.next() >= RECREATE_SHARE) return;
+    }
+    await noteChange(simulation, { name }, () => logs.create(name));
+  }
+
+  /** In steps, so that the end of the run does not wait for it. */
+  async #pause({ host }: Run): Promise<void> {
+    const { operations } = this;
+    const untilMs = operations.nowMs + randomInteger(this.random, 1, PAUSE_MS_MAX);
+    while (!operations.stopped && operations.nowMs < untilMs) await host.sleep(200);
+  }
+}
+
+/** Makes a request and adds it to the history: a deletion if `log` has an id, else a creation. */
+export async function noteChange(
+  { catalogueChanges, time }: Simulation,
+  log: { readonly name: string; readonly id?: LogId },
+  request: () => Promise<{ readonly id: LogId | undefined } | void>,
+): Promise<void> {
+  const { id, name } = log;
+  const kind = id === undefined ? "create" : "delete";
+  const change: CatalogueChange = { kind, name, id, invokedMs: time.nowMs, outcome: "unknown" };
+  catalogueChanges.push(change);
+  try {
+    const created = await request();
+    change.id ??= created?.id;
+    change.outcome = "acknowledged";
+  } catch (thrown) {
+    change.outcome = LogError.from(thrown).outcome;
+    throw thrown;
+  }
+}

@@ -1,0 +1,105 @@
+import type { NodeLogApi } from "../runtime/node-api.ts";
+import type { Workload } from "./clients/workload.ts";
+import type { Fault, Recovery } from "./history.ts";
+import type { SimHost } from "./host.ts";
+import {
+  faultsOfLog,
+  type HeldLogs,
+  type KnownMembers,
+  type NamedLogRecord,
+  type NamedLogsRecord,
+  rolesText,
+  traceOfLog,
+} from "./named-logs-record.ts";
+import { recoverNamedLog } from "./recovery.ts";
+import { readLogs, sealedFiles } from "./run-record.ts";
+import { LOGS_PATH, type SimLog } from "./sim-log.ts";
+import type { Simulation } from "./simulation.ts";
+
+/** All members have created and deleted what their catalogue says within this time. */
+const SETTLED_MS = 10_000;
+
+/** The end of a run for its named logs: they recover, and are recorded for the checkers. */
+export class NamedLogs {
+  readonly #simulation: Simulation;
+  readonly #workload: Workload;
+  readonly #faults: readonly Fault[];
+  readonly #recoveries = new Map<SimLog, Recovery>();
+  #held: readonly HeldLogs[] | undefined;
+
+  constructor(workload: Workload, faults: readonly Fault[]) {
+    this.#simulation = workload.operations.simulation;
+    this.#workload = workload;
+    this.#faults = faults;
+  }
+
+  /** Call it when the default log has recovered. */
+  async recover(): Promise<void> {
+    const simulation = this.#simulation;
+    const untilMs = simulation.time.nowMs + SETTLED_MS;
+    while (!(await this.#look()).every(isSettled) && simulation.time.nowMs < untilMs)
+      await simulation.runFor(100);
+    for (const [log, workload] of this.#workload.named)
+      if (log.deletedMs === undefined)
+        this.#recoveries.set(log, await recoverNamedLog(simulation, workload));
+    this.#held = await this.#look();
+  }
+
+  async record(): Promise<NamedLogsRecord> {
+    const logs: NamedLogRecord[] = [];
+    for (const workload of this.#workload.named.values())
+      logs.push(...(await this.#recordOf(workload)));
+    return { changes: this.#simulation.catalogueChanges, logs, held: this.#held };
+  }
+
+  async #recordOf({ calls, operations }: Workload): Promise<readonly NamedLogRecord[]> {
+    const simulation = this.#simulation;
+    const { log } = operations;
+    const { deletedMs, founders, named } = log;
+    if (named === undefined) return [];
+    const recovery = deletedMs === undefined ? this.#recoveries.get(log) : undefined;
+    const { logs = [], unread } = recovery === undefined ? {} : await readLogs(simulation, log);
+    const events = simulation.events.filter((event) => "event" in event);
+    const record = {
+      nodes: founders,
+      ...operations.history,
+      logs,
+      sealed: recovery === undefined ? [] : sealedFiles(simulation, log),
+      trace: traceOfLog(events, named.id),
+      faults: faultsOfLog(this.#faults, named.id),
+      recovery: recovery && { ...recovery, unread, unanswered: calls.unanswered },
+      mayBeEmpty: recovery === undefined,
+    };
+    return [{ ...named, deletedMs, record }];
+  }
+
+  async #look(): Promise<readonly HeldLogs[]> {
+    const held = await Promise.all(this.#simulation.members.map((host) => this.#heldBy(host)));
+    return held.flat();
+  }
+
+  async #heldBy({ disk, node, nodeId }: SimHost): Promise<readonly HeldLogs[]> {
+    if (node?.recoveredLog === undefined) return [];
+    const listed = (await node.catalogue.list("local")).map(({ id }) => id);
+    // A directory that the list of logs does not name is kept.
+    const hasLostList = this.#faults.some(
+      ({ kind, wiped }) => kind === "lost-log-list" && wiped?.includes(nodeId),
+    );
+    const open = node
+      .logs()
+      .flatMap((log) => (log.named ? [{ id: log.named.id, members: membersIn(log) }] : []));
+    const stored = hasLostList ? undefined : disk.namesIn(LOGS_PATH);
+    return [{ nodeId, listed, stored, members: membersIn(node), open }];
+  }
+}
+
+function membersIn(log: NodeLogApi): KnownMembers {
+  const { raft, voter } = log.status();
+  return { roles: rolesText(raft?.configuration.membership ?? { voters: [] }), votes: voter };
+}
+
+function isSettled({ listed, open, stored = listed }: HeldLogs): boolean {
+  const isListed = (ids: readonly string[]) =>
+    ids.length === listed.length && ids.every((id) => listed.includes(id));
+  return isListed(stored) && isListed(open.map(({ id }) => id));
+}

@@ -3,6 +3,7 @@
 summary: All faults of all kinds, two at a time
 calm: 200ms-2s
 at-once: 2
+logs: 2
 faults:
   - { do: kill, node: leader, for: 200ms-3s }
   - { do: kill, node: follower, for: 200ms-5s }

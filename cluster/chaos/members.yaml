@@ -3,6 +3,7 @@
 summary: Members change and lose their disks, leaders hand over, and nodes are killed
 calm: 200ms-2s
 at-once: 2
+logs: 2
 faults:
   - { do: remove, node: leader, for: 1s-4s }
   - { do: remove, node: follower, for: 1s-4s }

@@ -13,7 +13,7 @@ const LONG_TIMEOUT_MS = 60_000;
 /** Shorter than most faults: these producers often give up with an unknown outcome. */
 const SHORT_TIMEOUT_MS = 800;
 
-/** The clients of one run. An unexpected error of one of them ends the run. */
+/** The clients of one log. An unexpected error of one of them ends the run. */
 export class Workload implements Disposable {
   readonly #stopping = new AbortController();
   readonly #closing = new AbortController();
@@ -41,17 +41,24 @@ export class Workload implements Disposable {
       const options = { name, consistency, session };
       return () => readAtRandom(options, nodes, calls, history, pace(number));
     };
-    this.#clients = [
-      producer("p1", 1, LONG_TIMEOUT_MS, 1),
+    const followers = nodes
+      .slice(0, 2)
+      .map((node, at) => () => follow(node, endOffset, history, pace(8 + at)));
+    const few = [
       producer("p2", 2, LONG_TIMEOUT_MS, 3),
       producer("h1", 3, SHORT_TIMEOUT_MS, 1),
-      producer("h2", 4, SHORT_TIMEOUT_MS, 3),
       reader("r1", 5, "linearizable"),
+      ...followers.slice(0, 1),
+    ];
+    const more = [
+      producer("p1", 1, LONG_TIMEOUT_MS, 1),
+      producer("h2", 4, SHORT_TIMEOUT_MS, 3),
       reader("r2", 6, "linearizable"),
       reader("l1", 7, "local"),
       reader("p1", 10, "local", true),
-      ...nodes.slice(0, 2).map((node, at) => () => follow(node, endOffset, history, pace(8 + at))),
+      ...followers.slice(1),
     ];
+    this.#clients = history.named === undefined ? [...few, ...more] : few;
   }
 
   start(): void {
@@ -121,7 +128,7 @@ async function produce(
 ): Promise<void> {
   await using client = await connected(endpoints, timeoutMs, pace);
   if (client === undefined) return;
-  const producer = client.producer({ codec: codecs.text });
+  const producer = history.logOf(client).producer({ codec: codecs.text });
   const pending = new Set<Promise<void>>();
   let number = 0;
   let sequence = 0;
@@ -240,7 +247,7 @@ async function follow(
       endpoints: node.client,
       retry: { maxElapsedMs: 10_000 },
     });
-    const tail = client.tail({
+    const tail = history.logOf(client).tail({
       from: { offset: position },
       consistency: "local",
       signal: pace.stopping,

@@ -3,8 +3,9 @@ import { once } from "node:events";
 import { cpSync, createWriteStream, existsSync } from "node:fs";
 import { basename, join } from "node:path";
 import { crc32 } from "node:zlib";
-import type { LogError } from "../client/index.ts";
+import type { Client, Log, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
+import { type LogId, type NamedLog, sequenceOf } from "../common/log-id.ts";
 import type { AppendOperation, ReadOperation, RunRecord } from "../sim/history.ts";
 import { LOCK_FILE } from "../storage/disk/layout.ts";
 import { driverMs } from "./cluster.ts";
@@ -15,25 +16,49 @@ interface KeyOfRecord {
   readonly deletes: boolean;
 }
 
-/** The operations of all clients of one run, with their results. */
+/** The operations of all clients of one log, with their results. */
 export class RunHistory {
   readonly appends: AppendOperation[] = [];
   readonly reads: ReadOperation[] = [];
-  /** Every value of this run begins with it. Other records in the log are foreign. */
-  readonly prefix = `c${randomBytes(4).toString("hex")}-`;
+  /** Every value of this run begins with it, in every log. Other records are foreign. */
+  readonly prefix: string;
+  /** Absent: the default log. */
+  readonly named: NamedLog | undefined;
   readonly #keys = new Map<string, KeyOfRecord>();
   readonly #ends = new Map<string, number>();
   #acknowledged = 0;
+
+  constructor(prefix = `c${randomBytes(4).toString("hex")}-`, named?: NamedLog) {
+    this.prefix = prefix;
+    this.named = named;
+  }
 
   get acknowledged(): number {
     return this.#acknowledged;
   }
 
+  /** This history's log, for a client. */
+  logOf(client: Client): Log {
+    const { named } = this;
+    return named === undefined ? client : client.log(named.name, { id: named.id });
+  }
+
+  /** The operations as they were known at a time: later appends have an unknown outcome. */
+  until(timeMs: number): Pick<RunRecord, "appends" | "reads"> {
+    const isSettled = ({ settledMs = Infinity }: AppendOperation | ReadOperation) => settledMs <= timeMs;
+    const unknown = { outcome: "unknown", offset: undefined, settledMs: undefined } as const;
+    return {
+      appends: this.appends.map((one) => (isSettled(one) ? one : { ...one, ...unknown })),
+      reads: this.reads.filter(isSettled),
+    };
+  }
+
   /** Adds an append of `count` records whose outcome is unknown until it is set. */
   begin(client: string, number: number, count: number, sequence?: number): AppendOperation {
+    const log = this.named === undefined ? "" : `${sequenceOf(this.named.id)}.`;
     const values = Array.from(
       { length: count },
-      (_, i) => `${this.prefix}${client}-${number}-${i}`,
+      (_, i) => `${this.prefix}${log}${client}-${number}-${i}`,
     );
     const operation: AppendOperation = {
       client,
@@ -108,12 +133,15 @@ export async function keepHistory(
   }
 }
 
-/** The lines of `history.ndjson`, without newlines: docs/internals/testing.md. */
-export function* writeHistory(record: RunRecord): Iterable<string> {
+/**
+ * The lines of `history.ndjson`, without newlines: docs/internals/testing.md. Those of named logs
+ * come last, and have their id under `of`.
+ */
+export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {
   const { nodes, recovery, mayBeEmpty, timing, delays, retention, clocks, bounds } = record;
   const { keyReads, names, refusals, repeatedNonces, programs, backlog, misdirected } = record;
   const limits = bounds?.limits;
-  const line = (kind: string, item: object) => JSON.stringify({ line: kind, ...item });
+  const line = (kind: string, item: object) => JSON.stringify({ line: kind, of, ...item });
   const judged = {
     recovery,
     timing,
@@ -128,7 +156,12 @@ export function* writeHistory(record: RunRecord): Iterable<string> {
     backlog,
     misdirected,
   };
-  yield line("run", { nodes, mayBeEmpty, ...judged, limits });
+  const { logs: named = [] } = record.namedLogs ?? {};
+  const namedLogs = record.namedLogs && {
+    ...record.namedLogs,
+    logs: named.map(({ deletedMs, id, name }) => ({ id, name, deletedMs })),
+  };
+  yield line("run", { nodes, mayBeEmpty, ...judged, limits, namedLogs });
   for (const append of record.appends) yield line("append", append);
   for (const read of record.reads) yield line("read", read);
   for (const { entries, ...log } of record.logs) {
@@ -139,4 +172,5 @@ export function* writeHistory(record: RunRecord): Iterable<string> {
   for (const fault of record.faults ?? []) yield line("fault", fault);
   for (const sample of bounds?.samples ?? []) yield line("bounds", sample);
   for (const event of record.trace) yield line("trace", event);
+  for (const log of named) yield* writeHistory(log.record, log.id);
 }

@@ -7,13 +7,14 @@ import type { NodeId } from "../common/brand.ts";
 import { payloadOf } from "../common/frame.ts";
 import { offsetAt } from "../sim/checkers/final-log.ts";
 import type { AppendOperation, ReadEntry, ReadLog, RunRecord, SealedFile } from "../sim/history.ts";
+import type { KnownMembers } from "../sim/named-logs-record.ts";
 import { type LogPage, readWholeLog } from "../sim/read-log.ts";
 import { plainBytes } from "../storage/compression/inflating-file-system.ts";
+import { LOG_DIRECTORY } from "../storage/disk/layout.ts";
+import type { Channel } from "../wire/call-port.ts";
 import { NodeConnections } from "../wire/calls.ts";
-import { callUnary } from "../wire/grpc-channel.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
-import type { WireConsistency, WireNodeStatus } from "../wire/log-messages.ts";
-import { logService } from "../wire/protos.ts";
+import type { WireConsistency, WireListedLog, WireNodeStatus } from "../wire/log-messages.ts";
 import { decodeRecordBatch } from "../wire/record-batch.ts";
 import type { ChaosNode } from "./cluster.ts";
 import type { RunHistory } from "./history.ts";
@@ -50,8 +51,7 @@ export class NodeCalls implements Disposable {
     const { from: fromOffset, maxBytes, minHighWatermark, signal } = call;
     const consistency = WIRE_CONSISTENCY[call.consistency];
     const request = { fromOffset, maxBytes, consistency, minHighWatermark, rawFrames: true };
-    const client = this.#connections.get(address);
-    const { frames, ...page } = await callUnary(client, logService().Read, request, signal);
+    const { frames, ...page } = await this.#channel(address).unary("Read", request, signal);
     const { highWatermark, logStartOffset, compactedTo, nextOffset } = page;
     const entries = [...this.#entriesOf(frames)];
     return { entries, highWatermark, logStartOffset, compactedTo, nextOffset };
@@ -59,16 +59,36 @@ export class NodeCalls implements Disposable {
 
   /** The status of the node at `address` alone. @throws LogError */
   async status(address: string): Promise<WireNodeStatus> {
-    const client = this.#connections.get(address);
     const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
-    const { nodes } = await callUnary(client, logService().Status, { cluster: false }, signal);
+    const { nodes } = await this.#channel(address).unary("Status", { cluster: false }, signal);
     const [status] = nodes;
     if (status === undefined) throw new LogError("UNAVAILABLE", `${address} sent no status`);
     return status;
   }
 
+  /** The members of the log as this node knows them. @throws LogError */
+  async members({ client, nodeId }: ChaosNode): Promise<KnownMembers> {
+    const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
+    const { members } = await this.#channel(client).unary("Members", {}, signal);
+    const roles = members.map((one) => `${one.nodeId} (${one.role})`).toSorted();
+    const votes = members.some((one) => one.nodeId === nodeId && one.role === "voter");
+    return { roles: roles.join(", "), votes };
+  }
+
+  /** The named logs in the catalogue of the node at `address`. @throws LogError */
+  async namedLogs(address: string): Promise<readonly WireListedLog[]> {
+    const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
+    const request = { consistency: WIRE_CONSISTENCY.local };
+    const { logs } = await this.#channel(address).unary("ListLogs", request, signal);
+    return logs.filter(({ id }) => id !== "");
+  }
+
   [Symbol.dispose](): void {
     this.#connections.close();
+  }
+
+  #channel(address: string): Channel {
+    return this.#connections.channel(address, undefined, this.#history.named?.id);
   }
 
   *#entriesOf(frames: Uint8Array): Iterable<ReadEntry> {
@@ -92,7 +112,11 @@ const MAX_ATTEMPTS = 50;
 const RETRY_AFTER_MS = 200;
 
 /** Reads the whole committed log of one node. */
-export function readLogOf({ nodeId, client }: ChaosNode, calls: NodeCalls): Promise<ReadLog> {
+export function readLogOf(
+  { nodeId, client }: ChaosNode,
+  calls: NodeCalls,
+  consistency: Consistency = "local",
+): Promise<ReadLog> {
   return readWholeLog({
     nodeId,
     logStartOffset: async () => (await retrying(() => calls.status(client))).logStartOffset,
@@ -103,7 +127,7 @@ export function readLogOf({ nodeId, client }: ChaosNode, calls: NodeCalls): Prom
           return await calls.read(client, {
             from,
             maxBytes: MAX_BYTES,
-            consistency: "local",
+            consistency,
             signal,
           });
         } catch (thrown) {
@@ -161,10 +185,10 @@ export function unseenBelowStart({ appends, reads, logs }: Omit<RunRecord, "node
 /** The SHA-256 hashes of the node's sealed segments. */
 export function sealedFilesOf(
   nodeId: NodeId,
-  dataDirectory: string,
+  directory: string,
   sealed: ReadonlySet<string>,
 ): readonly SealedFile[] {
-  const folder = join(dataDirectory, "log");
+  const folder = join(directory, LOG_DIRECTORY);
   return readdirSync(folder)
     .filter((file) => sealed.has(file))
     .sort()

@@ -12,6 +12,8 @@ const COMMON_FIELDS: ReadonlySet<string> = new Set([
   "pid",
   "hostname",
   "seq",
+  "log",
+  "logId",
   "atMs",
   "term",
   "event",
@@ -29,6 +31,7 @@ export class NodeTrace {
     const event = traceEventOf(nodeId, line);
     if (event === undefined) return;
     this.#events.push(event);
+    if (event.logId !== undefined) return;
     if (event.event === "leader.ready") this.#leaderTerms.set(nodeId, event.term);
     else if (LEADERSHIP_ENDS.has(event.event)) this.#leaderTerms.delete(nodeId);
   }
@@ -38,7 +41,7 @@ export class NodeTrace {
     this.#leaderTerms.delete(nodeId);
   }
 
-  /** The node that leads the newest term. */
+  /** The node that leads the newest term of the default log. */
   get leader(): NodeId | undefined {
     const [newest] = [...this.#leaderTerms].sort(([, a], [, b]) => b - a);
     return newest?.[0];
@@ -59,7 +62,7 @@ export class NodeTrace {
 
 function traceEventOf(node: NodeId, line: string): TraceEvent | undefined {
   const fields = parseObject(line) ?? {};
-  const { event, seq, time, term } = fields;
+  const { event, log, logId, seq, time, term } = fields;
   if (typeof event !== "string" || !NAMES.has(event)) return undefined;
   if (typeof seq !== "number" || typeof time !== "number" || typeof term !== "number")
     return undefined;
@@ -69,6 +72,7 @@ function traceEventOf(node: NodeId, line: string): TraceEvent | undefined {
   return {
     seq,
     node,
+    ...(typeof log === "string" && typeof logId === "string" && { log, logId }),
     // From milliseconds since 1970 to the driver's clock.
     time: time - performance.timeOrigin,
     term: Term(term),

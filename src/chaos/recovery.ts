@@ -23,14 +23,7 @@ export async function recover(
 ): Promise<Recovery> {
   for (const { nodeId } of cluster.nodes) await cluster.start(nodeId);
   const healedMs = driverMs();
-  const waitFor = async (condition: () => Promise<boolean>): Promise<number | undefined> => {
-    const deadlineMs = driverMs() + LIMIT_MS;
-    while (driverMs() < deadlineMs && !signal.aborted) {
-      if (await condition()) return driverMs();
-      await sleep(CHECK_EVERY_MS);
-    }
-    return undefined;
-  };
+  const waitFor = (condition: () => Promise<boolean>) => whenTrue(condition, signal);
   const leaderMs = await waitFor(async () => (await cluster.leader()) !== undefined);
   const acknowledgedMs = await waitFor(() => appendOne(cluster, history));
   await finishClients();
@@ -42,6 +35,19 @@ export async function recover(
   return { healedMs, limitMs: LIMIT_MS, leaderMs, acknowledgedMs, equalMs, states };
 }
 
+/** @returns when the condition was met; absent: not in time */
+export async function whenTrue(
+  condition: () => Promise<boolean>,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  const deadlineMs = driverMs() + LIMIT_MS;
+  while (driverMs() < deadlineMs && !signal.aborted) {
+    if (await condition()) return driverMs();
+    await sleep(CHECK_EVERY_MS);
+  }
+  return undefined;
+}
+
 let appended = 0;
 
 async function appendOne({ nodes }: ChaosCluster, history: RunHistory): Promise<boolean> {
@@ -50,7 +56,7 @@ async function appendOne({ nodes }: ChaosCluster, history: RunHistory): Promise<
   try {
     await using client = await connect({ endpoints, retry: { maxElapsedMs: CALL_TIMEOUT_MS } });
     const [value = ""] = operation.values;
-    const { offset } = await client.producer({ codec: codecs.text }).append({ value });
+    const { offset } = await history.logOf(client).producer({ codec: codecs.text }).append({ value });
     history.acknowledge(operation, offset);
     return true;
   } catch (thrown) {

@@ -1,6 +1,9 @@
 import type { NodeId } from "../common/brand.ts";
+import type { NamedLog } from "../common/log-id.ts";
 import { type Outcome, outcomeOf, type Verdict, type Violation } from "../sim/checkers/index.ts";
+import { titleOf } from "../sim/checkers/named-logs.ts";
 import type { ReadLog, RunRecord } from "../sim/history.ts";
+import type { NamedLogRecord } from "../sim/named-logs-record.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { isCorruption, noCounts, verifyDataDirectory } from "../storage/recovery/verify.ts";
 import type { ChaosResult } from "./run.ts";
@@ -27,6 +30,9 @@ export interface ChaosReport {
   readonly longestWithoutAckMs: number;
   /** From the end of the last fault until an append was acknowledged; null: never. */
   readonly recoveredMs: number | null;
+  /** The named logs. All numbers above are those of the default log. */
+  readonly logs: readonly LogReport[];
+  /** Of all logs. */
   readonly violations: readonly Violation[];
   /** Checks that could not be made, with the reason. */
   readonly skipped: Verdict["skipped"];
@@ -38,6 +44,14 @@ export interface ChaosReport {
   readonly kept: string | null;
 }
 
+interface LogReport extends NamedLog {
+  /** Then it is judged up to the moment when it was last read. */
+  readonly deleted: boolean;
+  readonly acknowledged: number;
+  readonly records: number;
+  readonly verdict: Outcome;
+}
+
 export function reportOf(
   result: ChaosResult & {
     readonly scenario: string;
@@ -45,9 +59,15 @@ export function reportOf(
     readonly kept: string | undefined;
   },
 ): ChaosReport {
-  const { scenario, seed, record, verdict, unchecked, startedMs, endedMs, kept } = result;
+  const { scenario, seed, record, verdict, uncheckedByLog, startedMs, endedMs, kept } = result;
   const { violations, skipped } = verdict;
   const { faults = [], recovery } = record;
+  const named = record.namedLogs?.logs ?? [];
+  const uncheckedIn = (log: NamedLog) => uncheckedByLog.get(log.id) ?? [];
+  const unchecked = [
+    ...result.unchecked,
+    ...named.flatMap((log) => uncheckedIn(log).map((reason) => `${titleOf(log)}: ${reason}`)),
+  ];
   const own = record.appends.filter(({ client }) => client !== "foreign");
   const { acknowledged = 0, failed = 0, unknown = 0 } = counts(own.map(({ outcome }) => outcome));
   const elections = record.trace.filter(({ event }) => event === "election.won").length;
@@ -69,11 +89,27 @@ export function reportOf(
       recovery?.acknowledgedMs === undefined
         ? null
         : Math.round(recovery.acknowledgedMs - recovery.healedMs),
+    logs: named.map((log) => logReportOf(log, violations, uncheckedIn(log))),
     violations,
     skipped,
     unchecked,
     verdict: outcomeOf({ violations, unchecked }),
     kept: kept ?? null,
+  };
+}
+
+function logReportOf(
+  { deletedMs, id, name, record }: NamedLogRecord,
+  all: readonly Violation[],
+  unchecked: readonly string[],
+): LogReport {
+  return {
+    id,
+    name,
+    deleted: deletedMs !== undefined,
+    acknowledged: record.appends.filter(({ outcome }) => outcome === "acknowledged").length,
+    records: Math.max(0, ...record.logs.map(recordsIn)),
+    verdict: outcomeOf({ violations: all.filter(({ logId }) => logId === id), unchecked }),
   };
 }
 
@@ -106,6 +142,7 @@ export function reportText(report: ChaosReport): string {
     ["partitions", String(report.partitions)],
     ["longest time without an ack", seconds(report.longestWithoutAckMs)],
     ["recovered", report.recoveredMs === null ? "never" : `in ${seconds(report.recoveredMs)}`],
+    ...report.logs.map((log) => [`log ${log.name}`, logText(log)] as const),
     ...(skipped.length === 0 ? [] : [["not judged", checksOf(skipped)] as const]),
     ...unchecked.map((reason) => ["UNCHECKED", reason] as const),
     ...violations.map(({ name, message }) => ["VIOLATION", `${name}: ${message}`] as const),
@@ -121,6 +158,11 @@ function appendsOf({ acknowledged, failed, unknown, records }: ChaosReport): str
     `${grouped(acknowledged)} acknowledged, ${grouped(failed)} failed, ` +
     `${grouped(unknown)} unknown; ${grouped(records)} records in the log`
   );
+}
+
+function logText({ acknowledged, deleted, verdict }: LogReport): string {
+  const fate = deleted ? ", then deleted" : "";
+  return `${grouped(acknowledged)} acknowledged${fate}; ${VERDICTS[verdict]}`;
 }
 
 function checksOf(skipped: Verdict["skipped"]): string {

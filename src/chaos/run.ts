@@ -1,36 +1,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
-import { judge, uncheckedIn, type Verdict, type Violation } from "../sim/checkers/index.ts";
-import type { Fault, ReadLog, RunRecord, SealedFile } from "../sim/history.ts";
-import { Workload } from "./clients.ts";
+import type { LogId } from "../common/log-id.ts";
+import { judge, type Verdict, type Violation } from "../sim/checkers/index.ts";
+import type { Fault, RunRecord } from "../sim/history.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";
 import { RunHistory } from "./history.ts";
+import { LoadedLog, type LoadOptions } from "./loaded-log.ts";
+import { NamedLogs } from "./named-logs.ts";
 import { Nemesis } from "./nemesis.ts";
-import {
-  foreignAppends,
-  NodeCalls,
-  readLogOf,
-  sealedFilesOf,
-  unseenBelowStart,
-} from "./node-calls.ts";
-import { recover } from "./recovery.ts";
 import type { Scenario } from "./scenario.ts";
 
 /** The first leader must be elected within this time. */
 const FIRST_LEADER_MS = 60_000;
 const CHECK_EVERY_MS = 50;
 const REPORT_EVERY_MS = 10_000;
-
-interface LoadOptions {
-  readonly cluster: ChaosCluster;
-  readonly seed: number;
-  /** Data directories that the driver can read; absent: sealed segments are not compared. */
-  readonly dataDirectories?: readonly (readonly [NodeId, string])[] | undefined;
-  /** When it is aborted, faults end, nothing is judged, and the run throws the reason. */
-  readonly signal: AbortSignal;
-  readonly log: (line: string) => void;
-}
 
 export interface ChaosOptions extends LoadOptions {
   readonly scenario: Scenario;
@@ -42,6 +26,8 @@ export interface ChaosResult {
   readonly verdict: Verdict;
   /** What every run must check and this one could not: its verdict cannot be "kept". */
   readonly unchecked: readonly string[];
+  /** The same for each named log. */
+  readonly uncheckedByLog: ReadonlyMap<LogId, readonly string[]>;
   readonly startedMs: number;
   readonly endedMs: number;
 }
@@ -54,7 +40,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   signal.addEventListener("abort", end);
   const nemesis = new Nemesis({ ...options, signal: over.signal });
   try {
-    return await judgeUnderLoad(options, async () => {
+    return await judgeUnderLoad({ ...options, namedLogs: options.scenario.logs }, async () => {
       setTimeout(end, durationMs).unref();
       await nemesis.run();
       return nemesis.faults;
@@ -69,44 +55,37 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
  * cluster recovers, every log is read, and the simulator's checkers judge the history.
  */
 export async function judgeUnderLoad(
-  options: LoadOptions,
+  options: LoadOptions & { readonly namedLogs?: number },
   injectFaults: (history: RunHistory) => Promise<readonly Fault[]>,
 ): Promise<ChaosResult> {
-  const { cluster, seed, signal, log } = options;
-  const history = new RunHistory();
-  using calls = new NodeCalls(history);
+  const { cluster, namedLogs = 0, signal, log } = options;
+  using defaultLog = new LoadedLog(options, new RunHistory());
+  const { calls, history } = defaultLog;
   await firstLeader(cluster, signal);
   const [first] = cluster.nodes;
   const endOffset = first === undefined ? 0 : (await calls.status(first.client)).highWatermark;
-  using workload = new Workload(cluster.nodes, calls, history, seed, endOffset);
   const reports = setInterval(() => log(`${history.acknowledged} acknowledged`), REPORT_EVERY_MS);
   const startedMs = driverMs();
-  workload.start();
+  defaultLog.start(endOffset);
+  using others = namedLogs > 0 ? new NamedLogs(options, defaultLog, namedLogs) : undefined;
   const faults = await injectFaults(history).finally(() => clearInterval(reports));
   const endedMs = driverMs();
+  others?.stop();
   signal.throwIfAborted();
   log("faults are over; the cluster recovers");
-  const recovery = await recover(cluster, calls, history, () => workload.stop(), signal);
+  await defaultLog.recover();
+  await others?.recover();
   signal.throwIfAborted();
   log("reading everything back");
-  const { logs, unread } = await readLogs(cluster, calls);
-  const record: RunRecord = {
-    nodes: cluster.nodes.map(({ nodeId }) => nodeId),
-    appends: [...history.appends, ...foreignAppends(logs, history)],
-    reads: history.reads,
-    logs,
-    sealed: await sealedFiles(options, calls),
-    trace: await cluster.trace(),
-    faults,
-    recovery,
-    // `uncheckedAmong` reports a run in which nothing was acknowledged.
-    mayBeEmpty: true,
-  };
+  const { record: read, unchecked } = await defaultLog.readBack();
+  const named = await others?.readBack(faults);
+  const trace = (await cluster.trace()).filter(({ logId }) => logId === undefined);
+  const record: RunRecord = { ...read, trace, faults, namedLogs: named?.record };
   log(`judging ${record.appends.length} appends and ${record.reads.length} reads`);
   const { violations, skipped } = judge(record);
   const verdict = { violations: [...violations, ...unexplainedExits(cluster, record)], skipped };
-  const unchecked = [...unread, ...uncheckedAmong(record)];
-  return { record, verdict, unchecked, startedMs, endedMs };
+  const uncheckedByLog = named?.unchecked ?? new Map();
+  return { record, verdict, unchecked, uncheckedByLog, startedMs, endedMs };
 }
 
 async function firstLeader(cluster: ChaosCluster, signal: AbortSignal): Promise<void> {
@@ -121,46 +100,6 @@ async function firstLeader(cluster: ChaosCluster, signal: AbortSignal): Promise<
       );
     await sleep(CHECK_EVERY_MS);
   }
-}
-
-/** Reads every node's log. One that cannot be read leaves the verdict open. */
-async function readLogs({ nodes }: ChaosCluster, calls: NodeCalls) {
-  const logs: ReadLog[] = [];
-  const unread: string[] = [];
-  for (const node of nodes)
-    try {
-      logs.push(await readLogOf(node, calls));
-    } catch (thrown) {
-      unread.push(`the log of ${node.nodeId} could not be read: ${(thrown as Error).message}`);
-    }
-  return { logs, unread };
-}
-
-/** What must be checked in a run of real processes, and could not be in this one. */
-function uncheckedAmong(record: RunRecord): readonly string[] {
-  const unseen = unseenBelowStart(record);
-  return [
-    ...uncheckedIn(record),
-    ...(record.reads.some(({ answer }) => answer !== undefined) ? [] : ["no read was answered"]),
-    ...(unseen === 0
-      ? []
-      : [`retention deleted ${unseen} acknowledged records before anybody read them`]),
-  ];
-}
-
-async function sealedFiles(
-  { cluster, dataDirectories }: LoadOptions,
-  calls: NodeCalls,
-): Promise<SealedFile[]> {
-  const files: SealedFile[] = [];
-  for (const [nodeId, directory] of dataDirectories ?? []) {
-    const address = cluster.nodes.find((node) => node.nodeId === nodeId)?.client ?? "";
-    const status = await calls.status(address).catch(() => undefined);
-    const segments = status?.segments.filter(({ state }) => state === "sealed") ?? [];
-    const names = new Set(segments.map(({ file }) => file));
-    files.push(...sealedFilesOf(nodeId, directory, names));
-  }
-  return files;
 }
 
 /** Processes may end because of a disk fault, and for no other reason. */

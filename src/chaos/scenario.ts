@@ -61,6 +61,8 @@ export interface Scenario {
   readonly calm: RangeMs;
   /** Number of faults that may be active together. */
   readonly atOnce: number;
+  /** Number of named logs that are created, used and deleted meanwhile. */
+  readonly logs: number;
   readonly faults: readonly FaultPlan[];
 }
 
@@ -89,6 +91,7 @@ const faultSchema = z.strictObject(
   "a fault has the keys do, node, for and by",
 );
 
+const NO_LOGS = "is a number from 0 to 9";
 const NO_FAULTS = "needs a list such as [{ do: kill, for: 2s }]";
 
 const schema = z.strictObject(
@@ -96,9 +99,10 @@ const schema = z.strictObject(
     summary: z.string("needs one line of text"),
     calm: range,
     "at-once": z.enum(["1", "2", "3"], "is 1, 2 or 3").default("1").transform(Number),
+    logs: z.string(NO_LOGS).regex(/^\d$/, NO_LOGS).default("0").transform(Number),
     faults: z.array(faultSchema, NO_FAULTS).min(1, NO_FAULTS),
   },
-  "the keys are summary, calm, at-once and faults",
+  "the keys are summary, calm, at-once, logs and faults",
 );
 
 const FORMAT = {
@@ -109,7 +113,7 @@ const FORMAT = {
 
 /** @throws LogError that names the invalid place */
 export function parseScenario(name: string, text: string, path: string): Scenario {
-  const { summary, calm, faults, "at-once": atOnce } = parseYamlAs(FORMAT, path, text);
+  const { summary, calm, faults, logs, "at-once": atOnce } = parseYamlAs(FORMAT, path, text);
   const cutsLinks = faults.some((one) => FAULTS[one.do].need === "links");
   if (cutsLinks && faults.some((one) => CHANGES_MEMBERS.has(one.do)))
     throw new LogError(
@@ -123,6 +127,7 @@ export function parseScenario(name: string, text: string, path: string): Scenari
     summary,
     calm,
     atOnce,
+    logs,
     faults: faults.map(({ for: lasts, ...rest }) => ({ ...rest, lasts })),
   };
 }

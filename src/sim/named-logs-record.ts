@@ -24,7 +24,7 @@ export interface CatalogueChange {
 }
 
 export interface NamedLogRecord extends NamedLog {
-  /** When the first node deleted it. Then its records were not read after the run. */
+  /** When the first node deleted it. */
   readonly deletedMs: number | undefined;
   /** The run as if this log were the only one. */
   readonly record: RunRecord;
@@ -44,13 +44,20 @@ export interface HeldLogs {
 
 /** The members of a log, as one node knows them. */
 export interface KnownMembers {
-  /** As `rolesText` gives them. */
+  /** A text that is equal if the same nodes have the same roles. */
   readonly roles: string;
   /** Whether this node votes with its present disk. */
   readonly votes: boolean;
 }
 
-/** `voters n1 n2, learners n4`: equal if the same nodes have the same roles. */
+/** Whether the node has created and deleted all that its catalogue says. */
+export function hasFollowedCatalogue({ listed, open, stored = listed }: HeldLogs): boolean {
+  const areListed = (ids: readonly LogId[]) =>
+    ids.length === listed.length && ids.every((id) => listed.includes(id));
+  return areListed(stored) && areListed(open.map(({ id }) => id));
+}
+
+/** `voters n1 n2, learners n4` */
 export function rolesText({ learners = [], outgoing = [], voters }: Membership): string {
   return Object.entries({ voters, outgoing, learners })
     .filter(([, nodes]) => nodes.length > 0)

@@ -4,6 +4,7 @@ import type { Fault, Recovery } from "./history.ts";
 import type { SimHost } from "./host.ts";
 import {
   faultsOfLog,
+  hasFollowedCatalogue,
   type HeldLogs,
   type KnownMembers,
   type NamedLogRecord,
@@ -37,7 +38,7 @@ export class NamedLogs {
   async recover(): Promise<void> {
     const simulation = this.#simulation;
     const untilMs = simulation.time.nowMs + SETTLED_MS;
-    while (!(await this.#look()).every(isSettled) && simulation.time.nowMs < untilMs)
+    while (!(await this.#look()).every(hasFollowedCatalogue) && simulation.time.nowMs < untilMs)
       await simulation.runFor(100);
     for (const [log, workload] of this.#workload.named)
       if (log.deletedMs === undefined)
@@ -96,10 +97,4 @@ export class NamedLogs {
 function membersIn(log: NodeLogApi): KnownMembers {
   const { raft, voter } = log.status();
   return { roles: rolesText(raft?.configuration.membership ?? { voters: [] }), votes: voter };
-}
-
-function isSettled({ listed, open, stored = listed }: HeldLogs): boolean {
-  const isListed = (ids: readonly string[]) =>
-    ids.length === listed.length && ids.every((id) => listed.includes(id));
-  return isListed(stored) && isListed(open.map(({ id }) => id));
 }

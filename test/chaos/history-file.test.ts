@@ -8,11 +8,12 @@ import { PLANTED } from "../sim/checkers/support/planted.ts";
 type Item = Readonly<Record<string, unknown>>;
 
 /** The record that the lines of a history describe. */
-function readHistory(lines: Iterable<string>): RunRecord {
+function readHistory(all: Iterable<string>, logId?: string): RunRecord {
+  const lines = [...all];
   const items = new Map<unknown, Item[]>();
   for (const text of lines) {
-    const { line, ...item } = JSON.parse(text) as Item;
-    items.set(line, [...(items.get(line) ?? []), item]);
+    const { line, of, ...item } = JSON.parse(text) as Item;
+    if (of === logId) items.set(line, [...(items.get(line) ?? []), item]);
   }
   const of = (kind: string) => items.get(kind) ?? [];
   const [{ limits, ...run } = {}] = of("run");
@@ -20,8 +21,13 @@ function readHistory(lines: Iterable<string>): RunRecord {
     const own = of("entry").filter(({ nodeId }) => nodeId === log["nodeId"]);
     return { ...log, entries: own.map(({ nodeId: _, ...entry }) => entry) };
   });
+  const named = run["namedLogs"] as RunRecord["namedLogs"];
   return {
     ...run,
+    namedLogs: named && {
+      ...named,
+      logs: named.logs.map((log) => ({ ...log, record: readHistory(lines, log.id) })),
+    },
     appends: of("append"),
     reads: of("read"),
     logs,
@@ -44,7 +50,7 @@ describe("the file of a history", () => {
   it("has one line for each operation", () => {
     const { appends } = goodRun();
     const lines = [...writeHistory(goodRun())].filter((line) =>
-      line.startsWith('{"line":"append"'),
+      line.startsWith('{"line":"append","client"'),
     );
     expect(lines).toHaveLength(appends.length);
     expect(lines[0]).toBe(

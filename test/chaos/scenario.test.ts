@@ -45,6 +45,7 @@ describe("a scenario file", () => {
       summary: "one kill",
       calm: { minMs: 1000, maxMs: 1000 },
       atOnce: 1,
+      logs: 0,
       faults: [
         {
           do: "kill",

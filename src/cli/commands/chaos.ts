@@ -20,10 +20,11 @@ const MAX_SEED = 0x7fff_ffff;
 export const run = defineCommand({
   details:
     "Acts on the running local cluster (`balsa cluster up`), or with --own on three nodes of\n" +
-    "its own in a temporary directory: only there can it cut links and make disks fail. Clients\n" +
-    "append, read and tail meanwhile. Then every fault ends, the log is read back, and the\n" +
-    "checkers of the simulator check the whole history. Exit code 10 when a promise was broken;\n" +
-    "the history is kept then, and its path printed. 9 when it could not be checked.",
+    "its own in a temporary directory: only there can it cut links, make disks fail, and create\n" +
+    "and delete logs. Clients append, read and tail meanwhile. Then every fault ends, the logs\n" +
+    "are read back, and the checkers of the simulator check the whole history. Exit code 10 when\n" +
+    "a promise was broken; the history is kept then, and its path printed. 9 when it could not\n" +
+    "be checked.",
   positionals: {
     scenario: {
       required: true,
@@ -139,14 +140,16 @@ async function runOnLocalCluster(
       `${scenario.name} breaks links or disks: that is possible only on nodes of its own`,
       `balsa chaos run ${scenario.name} --own`,
     );
-  const left = scenario.faults.filter((plan) => !possible.includes(plan)).map((plan) => plan.do);
+  const left: string[] = scenario.faults.flatMap((plan) => (possible.includes(plan) ? [] : plan.do));
+  // A cluster that is not the driver's own keeps the logs that it has.
+  if (scenario.logs > 0) left.push("named logs");
   if (left.length > 0) log(`left out without --own: ${[...new Set(left)].join(", ")}`);
   const { dataDirectories } = cluster;
   const directory = keptDirectory(keep);
   let keeping = keep !== undefined;
   try {
     const result = await recorded(directory, cluster, options, () =>
-      runChaos({ ...options, cluster, dataDirectories }),
+      runChaos({ ...options, scenario: { ...scenario, logs: 0 }, cluster, dataDirectories }),
     );
     keeping ||= result.verdict.violations.length > 0;
     if (keeping) await keepHistory(directory, result.record, dataDirectories);

@@ -8,6 +8,7 @@ import type {
   ReadOperation,
   RunRecord,
 } from "../../../../src/sim/history.ts";
+import type { NamedLogsRecord } from "../../../../src/sim/named-logs-record.ts";
 import { TraceBuilder } from "./trace-builder.ts";
 
 /** A record whose lists a test may break. */
@@ -19,6 +20,7 @@ export interface BreakableRun extends RunRecord {
   readonly sealed: { nodeId: NodeId; file: string; sha256: string }[];
   readonly trace: TraceEvent[];
   readonly faults: Fault[];
+  readonly namedLogs: NamedLogsRecord;
 }
 
 interface BreakableLog {
@@ -81,6 +83,33 @@ export function goodRun(): BreakableRun {
     ],
     delays: PROMPT,
     timing: { electionTimeoutMs: 100, electionsPerFault: 1 },
+    namedLogs: namedLogs(),
+  };
+}
+
+export const OLD_LOG = "1-00000000000000aa";
+export const LIVE_LOG = "2-00000000000000bb";
+
+/** The log `orders` is created, deleted and created again. Each gets one record. */
+function namedLogs(): NamedLogsRecord {
+  const name = "orders";
+  const log = (id: string, leader: NodeId, fromMs: number, deletedMs?: number) => {
+    const { events } = new TraceBuilder().add(fromMs, leader, 1, "election.won", { term: 1 });
+    const appends = [{ ...append("c1", 0, [`${id} a`], [fromMs, fromMs + 10]), offset: 0 }];
+    const trace = events.map((event) => ({ ...event, log: name, logId: id }));
+    const record = { nodes: NODES, appends, reads: [], logs: [], sealed: [], trace };
+    return { id, name, deletedMs, record };
+  };
+  const members = { roles: "voters n1 n2 n3", votes: true };
+  const held = { listed: [LIVE_LOG], stored: [LIVE_LOG], members, open: [{ id: LIVE_LOG, members }] };
+  return {
+    changes: [
+      { kind: "create", name, id: OLD_LOG, invokedMs: 400, outcome: "acknowledged" },
+      { kind: "delete", name, id: OLD_LOG, invokedMs: 2000, outcome: "acknowledged" },
+      { kind: "create", name, id: LIVE_LOG, invokedMs: 2100, outcome: "acknowledged" },
+    ],
+    logs: [log(OLD_LOG, "n1", 500, 2010), log(LIVE_LOG, "n2", 2200)],
+    held: NODES.map((nodeId) => ({ nodeId, ...held })),
   };
 }
 

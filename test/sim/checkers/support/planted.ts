@@ -1,5 +1,6 @@
 import { type BreakableRun, goodRun, PROMPT } from "./good-run.ts";
 import { LIFE } from "./planted-life.ts";
+import { LOGS } from "./planted-logs.ts";
 import { MEMBERS } from "./planted-members.ts";
 import { PLANTED_PROGRAMS } from "./planted-programs.ts";
 import { STABILITY } from "./planted-stability.ts";
@@ -444,6 +445,7 @@ export const PLANTED: readonly Planted[] = [
   ...CLUSTER,
   ...STABILITY,
   ...MEMBERS,
+  ...LOGS,
   ...LIFE,
   ...PLANTED_PROGRAMS,
 ];

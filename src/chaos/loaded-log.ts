@@ -1,0 +1,139 @@
+import { join } from "node:path";
+import type { NodeId } from "../common/brand.ts";
+import { uncheckedIn } from "../sim/checkers/index.ts";
+import type { ReadLog, Recovery, RunRecord, SealedFile } from "../sim/history.ts";
+import { Workload } from "./clients.ts";
+import { type ChaosCluster, type ChaosNode, driverMs } from "./cluster.ts";
+import type { RunHistory } from "./history.ts";
+import {
+  foreignAppends,
+  NodeCalls,
+  readLogOf,
+  sealedFilesOf,
+  unseenBelowStart,
+} from "./node-calls.ts";
+import { recover } from "./recovery.ts";
+
+export interface LoadOptions {
+  readonly cluster: ChaosCluster;
+  readonly seed: number;
+  /** Data directories that the driver can read; absent: sealed segments are not compared. */
+  readonly dataDirectories?: readonly (readonly [NodeId, string])[] | undefined;
+  /** When it is aborted, faults end, nothing is judged, and the run throws the reason. */
+  readonly signal: AbortSignal;
+  readonly log: (line: string) => void;
+}
+
+/** What the clients and nodes say of one log. */
+export interface LogHistory {
+  readonly record: Omit<RunRecord, "trace">;
+  /** What must be checked in a run of real processes, and cannot be in this log. */
+  readonly unchecked: readonly string[];
+}
+
+/** One log of a run, with its clients. */
+export class LoadedLog implements Disposable {
+  readonly history: RunHistory;
+  readonly calls: NodeCalls;
+  readonly #options: LoadOptions;
+  #workload: Workload | undefined;
+  #recovery: Recovery | undefined;
+
+  constructor(options: LoadOptions, history: RunHistory) {
+    this.history = history;
+    this.calls = new NodeCalls(history);
+    this.#options = options;
+  }
+
+  /** @param endOffset the end of the log now */
+  start(endOffset: number): void {
+    const { cluster, seed } = this.#options;
+    this.#workload = new Workload(cluster.nodes, this.calls, this.history, seed, endOffset);
+    this.#workload.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#workload?.stop();
+  }
+
+  async recover(): Promise<void> {
+    const { cluster, signal } = this.#options;
+    this.#recovery = await recover(cluster, this.calls, this.history, () => this.stop(), signal);
+  }
+
+  /** Reads the log of every node. One that cannot be read leaves the verdict open. */
+  async readBack(): Promise<LogHistory> {
+    const logs: ReadLog[] = [];
+    const unread: string[] = [];
+    for (const node of this.#options.cluster.nodes)
+      try {
+        logs.push(await readLogOf(node, this.calls));
+      } catch (thrown) {
+        unread.push(`the log of ${node.nodeId} could not be read: ${(thrown as Error).message}`);
+      }
+    const { record, unchecked } = this.#historyOf(logs, this.history);
+    return {
+      record: { ...record, sealed: await this.#sealedFiles(), recovery: this.#recovery },
+      unchecked: [...unread, ...unchecked],
+    };
+  }
+
+  /**
+   * Reads the log at one node while clients work, because it will be deleted. It has all that was
+   * answered until now; the result leaves out later answers.
+   * @throws LogError
+   */
+  async readBeforeDeletion(node: ChaosNode): Promise<() => LogHistory> {
+    const untilMs = driverMs();
+    const log = await readLogOf(node, this.calls, "linearizable");
+    return () => this.#historyOf([log], this.history.until(untilMs));
+  }
+
+  [Symbol.dispose](): void {
+    this.#workload?.[Symbol.dispose]();
+    this.calls[Symbol.dispose]();
+  }
+
+  #historyOf(
+    logs: readonly ReadLog[],
+    { appends, reads }: Pick<RunRecord, "appends" | "reads">,
+  ): LogHistory {
+    const record: RunRecord = {
+      nodes: this.#options.cluster.nodes.map(({ nodeId }) => nodeId),
+      appends: [...appends, ...foreignAppends(logs, this.history)],
+      reads,
+      logs,
+      sealed: [],
+      trace: [],
+      // `uncheckedAmong` reports a run in which nothing was acknowledged.
+      mayBeEmpty: true,
+    };
+    return { record, unchecked: uncheckedAmong(record) };
+  }
+
+  async #sealedFiles(): Promise<readonly SealedFile[]> {
+    const { cluster, dataDirectories = [] } = this.#options;
+    const { named } = this.history;
+    const files: SealedFile[] = [];
+    for (const [nodeId, data] of dataDirectories) {
+      const address = cluster.nodes.find((node) => node.nodeId === nodeId)?.client ?? "";
+      const status = await this.calls.status(address).catch(() => undefined);
+      const segments = status?.segments.filter(({ state }) => state === "sealed") ?? [];
+      const names = new Set(segments.map(({ file }) => file));
+      const directory = named === undefined ? data : join(data, "logs", named.id);
+      if (names.size > 0) files.push(...sealedFilesOf(nodeId, directory, names));
+    }
+    return files;
+  }
+}
+
+function uncheckedAmong(record: RunRecord): readonly string[] {
+  const unseen = unseenBelowStart(record);
+  return [
+    ...uncheckedIn(record),
+    ...(record.reads.some(({ answer }) => answer !== undefined) ? [] : ["no read was answered"]),
+    ...(unseen === 0
+      ? []
+      : [`retention deleted ${unseen} acknowledged records before anybody read them`]),
+  ];
+}

@@ -1,0 +1,197 @@
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Client, connect, LogError } from "../client/index.ts";
+import type { LogId, NamedLog } from "../common/log-id.ts";
+import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
+import type { Fault } from "../sim/history.ts";
+import {
+  type CatalogueChange,
+  type HeldLogs,
+  hasFollowedCatalogue,
+  type NamedLogsRecord,
+  traceOfLog,
+} from "../sim/named-logs-record.ts";
+import { type ChaosNode, driverMs } from "./cluster.ts";
+import { RunHistory } from "./history.ts";
+import { LoadedLog, type LoadOptions, type LogHistory } from "./loaded-log.ts";
+import { whenTrue } from "./recovery.ts";
+
+/** How long a log lives before it is deleted, if the cluster lets the driver do so. */
+const LIFE_MS_MIN = 2000;
+const LIFE_MS_MAX = 10_000;
+const CALL_LIMIT_MS = 5000;
+const RETRY_MS = 200;
+
+interface UsedLog extends NamedLog {
+  readonly load: LoadedLog;
+  /** Absent until it is about to be deleted. */
+  lastHistory?: () => LogHistory;
+  deletedMs?: number;
+}
+
+/**
+ * Creates named logs and lets clients use them. The first lives to the end. Each other one is read,
+ * deleted under load, and created again with its name.
+ */
+export class NamedLogs implements Disposable {
+  readonly #options: LoadOptions;
+  readonly #defaultLog: LoadedLog;
+  readonly #logs: UsedLog[] = [];
+  readonly #changes: CatalogueChange[] = [];
+  /** No log begins a new life or is chosen for deletion any more. */
+  readonly #stopping = new AbortController();
+  /** Requests are not repeated any more. */
+  #isGivingUp = false;
+  readonly #working: Promise<unknown>;
+
+  constructor(options: LoadOptions, defaultLog: LoadedLog, count: number) {
+    this.#options = options;
+    this.#defaultLog = defaultLog;
+    const lives = Array.from({ length: count }, (_, at) =>
+      this.#keep(`chaos-${at + 1}`, at > 0, seededRandom(options.seed ^ (at + 1))),
+    );
+    this.#working = Promise.all(lives);
+    // `recover` reports the error; until then nobody waits for the promise.
+    this.#working.catch(() => undefined);
+  }
+
+  /** Call it when the faults end. A creation or deletion that has begun goes on. */
+  stop(): void {
+    this.#stopping.abort();
+  }
+
+  /** Call it when the default log has recovered. */
+  async recover(): Promise<void> {
+    let isIdle = false;
+    const idle = this.#working.finally(() => (isIdle = true));
+    idle.catch(() => undefined);
+    await whenTrue(async () => isIdle, this.#options.signal);
+    this.#isGivingUp = true;
+    await idle;
+    const live = this.#logs.filter(({ deletedMs }) => deletedMs === undefined);
+    await Promise.all(live.map(({ load }) => load.recover()));
+  }
+
+  async readBack(
+    faults: readonly Fault[],
+  ): Promise<{ record: NamedLogsRecord; unchecked: ReadonlyMap<LogId, readonly string[]> }> {
+    const held = await this.#held();
+    const events = await this.#options.cluster.trace();
+    const unchecked = new Map<LogId, readonly string[]>();
+    const logs = [];
+    for (const { id, name, load, lastHistory, deletedMs } of this.#logs) {
+      const history = (deletedMs === undefined ? undefined : lastHistory?.()) ?? (await load.readBack());
+      unchecked.set(id, history.unchecked);
+      const record = { ...history.record, trace: traceOfLog(events, id), faults };
+      logs.push({ id, name, deletedMs, record });
+    }
+    return { record: { changes: this.#changes, logs, held }, unchecked };
+  }
+
+  [Symbol.dispose](): void {
+    this.#isGivingUp = true;
+    this.stop();
+    for (const { load } of this.#logs) load[Symbol.dispose]();
+  }
+
+  async #keep(name: string, isPassing: boolean, random: Random): Promise<void> {
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      const log = await this.#create(name);
+      if (log === undefined || !isPassing) return;
+      const lifeMs = randomInteger(random, LIFE_MS_MIN, LIFE_MS_MAX);
+      await sleep(lifeMs, undefined, { signal }).catch(() => undefined);
+      while (!signal.aborted && log.lastHistory === undefined) await this.#tryToRead(log, random);
+      if (log.lastHistory !== undefined) await this.#delete(log);
+    }
+  }
+
+  async #create(name: string): Promise<UsedLog | undefined> {
+    const change = this.#begin("create", name, undefined);
+    const created = await this.#insist(({ logs }) => logs.create(name, {}, { ifNotExists: true }));
+    const id = created?.id;
+    if (id === undefined || this.#isGivingUp) return undefined;
+    change.id = id;
+    change.outcome = "acknowledged";
+    this.#options.log(`the log ${name} is created`);
+    const history = new RunHistory(this.#defaultLog.history.prefix, { id, name });
+    const log = { id, name, load: new LoadedLog(this.#options, history) };
+    this.#logs.push(log);
+    log.load.start(0);
+    return log;
+  }
+
+  /** A log is deleted only when there is something to judge. */
+  async #tryToRead(log: UsedLog, random: Random): Promise<void> {
+    const { nodes } = this.#options.cluster;
+    const node = nodes[randomInteger(random, 0, nodes.length - 1)] as ChaosNode;
+    const read = await log.load.readBeforeDeletion(node).catch(() => undefined);
+    if (read?.().unchecked.length === 0) log.lastHistory = read;
+    else await sleep(RETRY_MS);
+  }
+
+  async #delete(log: UsedLog): Promise<void> {
+    const { id, name } = log;
+    const change = this.#begin("delete", name, id);
+    const isDeleted = await this.#insist(({ logs }) => logs.delete(name, { id }).then(() => true));
+    if (isDeleted === undefined) return;
+    change.outcome = "acknowledged";
+    log.deletedMs = driverMs();
+    this.#options.log(`the log ${name} is deleted`);
+    await log.load.stop();
+  }
+
+  #begin(kind: CatalogueChange["kind"], name: string, id: LogId | undefined): CatalogueChange {
+    const change: CatalogueChange = { kind, name, id, invokedMs: driverMs(), outcome: "unknown" };
+    this.#changes.push(change);
+    return change;
+  }
+
+  /** Repeats a request until it succeeds; absent: the run has ended before. */
+  async #insist<T>(request: (client: Client) => Promise<T>): Promise<T | undefined> {
+    const endpoints = this.#options.cluster.nodes.map(({ client }) => client);
+    while (!this.#isGivingUp)
+      try {
+        await using client = await connect({ endpoints, retry: { maxElapsedMs: CALL_LIMIT_MS } });
+        return await request(client);
+      } catch (thrown) {
+        if (!(thrown instanceof LogError)) throw thrown;
+        await sleep(RETRY_MS);
+      }
+    return undefined;
+  }
+
+  /** What the nodes have once they have settled, or when that takes too long. */
+  async #held(): Promise<readonly HeldLogs[] | undefined> {
+    const { cluster, signal } = this.#options;
+    const isSettled = (one: HeldLogs) =>
+      hasFollowedCatalogue(one) && one.open.every(({ members }) => members.roles === one.members.roles);
+    let held: readonly HeldLogs[] | undefined;
+    await whenTrue(async () => {
+      const asked = Promise.all(cluster.nodes.map((node) => this.#heldBy(node)));
+      held = await asked.catch(() => held);
+      return held?.every(isSettled) === true;
+    }, signal);
+    return held;
+  }
+
+  async #heldBy(node: ChaosNode): Promise<HeldLogs> {
+    const { nodeId } = node;
+    const { calls } = this.#defaultLog;
+    const listed = await calls.namedLogs(node.client);
+    const open = [];
+    for (const { id, load } of this.#logs)
+      if (listed.some((log) => log.id === id && log.status !== null))
+        open.push({ id, members: await load.calls.members(node) });
+    const [, data] = this.#options.dataDirectories?.find(([one]) => one === nodeId) ?? [];
+    const folder = data === undefined ? undefined : join(data, "logs");
+    return {
+      nodeId,
+      listed: listed.map(({ id }) => id),
+      stored: folder !== undefined && existsSync(folder) ? readdirSync(folder) : undefined,
+      members: await calls.members(node),
+      open,
+    };
+  }
+}

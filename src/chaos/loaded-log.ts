@@ -12,7 +12,7 @@ import {
   sealedFilesOf,
   unseenBelowStart,
 } from "./node-calls.ts";
-import { recover } from "./recovery.ts";
+import { recover, whenTrue } from "./recovery.ts";
 
 export interface LoadOptions {
   readonly cluster: ChaosCluster;
@@ -58,7 +58,12 @@ export class LoadedLog implements Disposable {
 
   async recover(): Promise<void> {
     const { cluster, signal } = this.#options;
-    this.#recovery = await recover(cluster, this.calls, this.history, () => this.stop(), signal);
+    const finish = async (): Promise<void> => {
+      // The clients of a log that was just created have had no time yet.
+      await whenTrue(async () => hasAnsweredRead(this.history), signal);
+      await this.stop();
+    };
+    this.#recovery = await recover(cluster, this.calls, this.history, finish, signal);
   }
 
   /** Reads the log of every node. One that cannot be read leaves the verdict open. */
@@ -127,11 +132,15 @@ export class LoadedLog implements Disposable {
   }
 }
 
+function hasAnsweredRead({ reads }: Pick<RunRecord, "reads">): boolean {
+  return reads.some(({ answer }) => answer !== undefined);
+}
+
 function uncheckedAmong(record: RunRecord): readonly string[] {
   const unseen = unseenBelowStart(record);
   return [
     ...uncheckedIn(record),
-    ...(record.reads.some(({ answer }) => answer !== undefined) ? [] : ["no read was answered"]),
+    ...(hasAnsweredRead(record) ? [] : ["no read was answered"]),
     ...(unseen === 0
       ? []
       : [`retention deleted ${unseen} acknowledged records before anybody read them`]),

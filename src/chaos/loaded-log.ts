@@ -1,7 +1,7 @@
-import { join } from "node:path";
 import type { NodeId } from "../common/brand.ts";
 import { uncheckedIn } from "../sim/checkers/index.ts";
 import type { ReadLog, Recovery, RunRecord, SealedFile } from "../sim/history.ts";
+import { namedLogPath } from "../storage/disk/layout.ts";
 import { Workload } from "./clients.ts";
 import { type ChaosCluster, type ChaosNode, driverMs } from "./cluster.ts";
 import type { RunHistory } from "./history.ts";
@@ -125,7 +125,7 @@ export class LoadedLog implements Disposable {
       const status = await this.calls.status(address).catch(() => undefined);
       const segments = status?.segments.filter(({ state }) => state === "sealed") ?? [];
       const names = new Set(segments.map(({ file }) => file));
-      const directory = named === undefined ? data : join(data, "logs", named.id);
+      const directory = named === undefined ? data : namedLogPath(data, named.id);
       if (names.size > 0) files.push(...sealedFilesOf(nodeId, directory, names));
     }
     return files;

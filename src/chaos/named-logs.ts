@@ -12,6 +12,7 @@ import {
   type NamedLogsRecord,
   traceOfLog,
 } from "../sim/named-logs-record.ts";
+import { LOGS_DIRECTORY } from "../storage/disk/layout.ts";
 import { type ChaosNode, driverMs } from "./cluster.ts";
 import { RunHistory } from "./history.ts";
 import { LoadedLog, type LoadOptions, type LogHistory } from "./loaded-log.ts";
@@ -185,7 +186,7 @@ export class NamedLogs implements Disposable {
       if (listed.some((log) => log.id === id && log.status !== null))
         open.push({ id, members: await load.calls.members(node) });
     const [, data] = this.#options.dataDirectories?.find(([one]) => one === nodeId) ?? [];
-    const folder = data === undefined ? undefined : join(data, "logs");
+    const folder = data === undefined ? undefined : join(data, LOGS_DIRECTORY);
     return {
       nodeId,
       listed: listed.map(({ id }) => id),

@@ -184,8 +184,8 @@ export interface Fault {
   readonly mayHalt?: readonly NodeId[] | undefined;
   /** Nodes whose disk lost its data: they are not voters any more. */
   readonly wiped?: readonly NodeId[] | undefined;
-  /** One named log was lost on this disk. Once the node notices it, it votes in no log. */
-  readonly wipedLog?: { readonly nodeId: NodeId; readonly logId: LogId } | undefined;
+  /** A disk lost one named log, or without an id all. Once that is noticed, it votes in no log. */
+  readonly wipedLog?: { readonly nodeId: NodeId; readonly logId?: LogId } | undefined;
   /** Nodes that got an older copy of their disk: once that is noticed, they do not vote. */
   readonly wentBack?: readonly NodeId[] | undefined;
   /** Nodes whose disk did not answer during a lasting fault. */

@@ -35,7 +35,7 @@ export interface HeldLogs {
   readonly nodeId: NodeId;
   /** Those of its catalogue. */
   readonly listed: readonly LogId[];
-  /** Those with a directory; absent: not known, or the disk has lost its list of logs. */
+  /** Those with a directory; absent: not known. */
   readonly stored: readonly LogId[] | undefined;
   /** Of the default log. */
   readonly members: KnownMembers;
@@ -90,6 +90,7 @@ export function traceOfLog(events: readonly TraceEvent[], id: LogId): readonly T
 export function faultsOfLog(faults: readonly Fault[], id: LogId): readonly Fault[] {
   return faults.map((fault) => {
     const { wipedLog } = fault;
-    return wipedLog?.logId === id ? { ...fault, wiped: [wipedLog.nodeId] } : fault;
+    const isHit = wipedLog !== undefined && (wipedLog.logId ?? id) === id;
+    return isHit ? { ...fault, wiped: [wipedLog.nodeId] } : fault;
   });
 }

@@ -82,14 +82,10 @@ export class NamedLogs {
   async #heldBy({ disk, node, nodeId }: SimHost): Promise<readonly HeldLogs[]> {
     if (node?.recoveredLog === undefined) return [];
     const listed = (await node.catalogue.list("local")).map(({ id }) => id);
-    // A directory that the list of logs does not name is kept.
-    const hasLostList = this.#faults.some(
-      ({ kind, wiped }) => kind === "lost-log-list" && wiped?.includes(nodeId),
-    );
     const open = node
       .logs()
       .flatMap((log) => (log.named ? [{ id: log.named.id, members: membersIn(log) }] : []));
-    const stored = hasLostList ? undefined : disk.namesIn(LOGS_PATH);
+    const stored = disk.namesIn(LOGS_PATH);
     return [{ nodeId, listed, stored, members: membersIn(node), open }];
   }
 }

@@ -1,14 +1,16 @@
 import { LogIndex, type NodeId } from "../common/brand.ts";
+import { LogError } from "../common/errors.ts";
 import type { NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { Effect, RaftStatus } from "../raft/index.ts";
 import type { Configuration } from "../raft/types.ts";
 import type { NodeLogApi } from "../runtime/node-api.ts";
+import { join, LOGS_DIRECTORY, namedLogPath } from "../storage/disk/layout.ts";
 import type { SimHost } from "./host.ts";
 
 export const DATA_DIRECTORY = "data";
 /** Has a directory for each named log. */
-export const LOGS_PATH = `${DATA_DIRECTORY}/logs`;
+export const LOGS_PATH = join(DATA_DIRECTORY, LOGS_DIRECTORY);
 
 /** An observer of one log. It must not change anything. */
 export interface LogWatcher {
@@ -33,7 +35,7 @@ export class SimLog {
 
   constructor(named: NamedLog | undefined, watchers: LogWatcher[] = []) {
     this.named = named;
-    this.directory = named === undefined ? DATA_DIRECTORY : `${LOGS_PATH}/${named.id}`;
+    this.directory = named === undefined ? DATA_DIRECTORY : namedLogPath(DATA_DIRECTORY, named.id);
     this.watchers = watchers;
   }
 
@@ -81,6 +83,16 @@ export class SimLog {
     } else if (event.event === "leader.steppedDown") host.leads.delete(event.logId);
     else if (event.event === "log.deleted") this.deletedMs ??= event.time;
     for (const watcher of this.watchers) watcher.traced?.(event, host);
+  }
+
+  /** Asks a node, because one that deletes the log while it starts traces nothing. */
+  noteIfDeleted(host: SimHost, timeMs: number): void {
+    if (this.on(host) !== undefined) return;
+    try {
+      host.node?.of(this.named?.id);
+    } catch (thrown) {
+      if (LogError.from(thrown).code === "LOG_NOT_FOUND") this.deletedMs ??= timeMs;
+    }
   }
 
   follow({ commitIndex, configuration }: RaftStatus): void {

@@ -310,7 +310,10 @@ export class Simulation {
   /** Whether a named log has the members of the default log, and they all know it. */
   #hasSettledMembers(log: SimLog): boolean {
     const { index, membership } = log.configuration;
-    const knows = (host: SimHost) => log.on(host)?.status().raft?.configuration.index === index;
+    const knows = (host: SimHost): boolean => {
+      const { raft, voter } = log.on(host)?.status() ?? {};
+      return raft?.configuration.index === index && voter === host.node?.status().voter;
+    };
     return (
       rolesText(membership) === rolesText(this.membership) &&
       this.members.every((host) => host.halted !== undefined || knows(host))
@@ -387,6 +390,8 @@ export class Simulation {
         this.events.push(event);
         if (event.logId === undefined) this.trace.push(event);
         this.#logOf(event).traced(event, host);
+        if (event.event === "entry.applied" && event.logId === undefined)
+          for (const log of this.liveLogs) log.noteIfDeleted(host, event.time);
       },
       traceDetails: true,
       observe: this.#observerOf(host),

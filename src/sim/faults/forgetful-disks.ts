@@ -2,12 +2,12 @@ import { type DiskProgress, isBehind } from "../../common/disk-mark.ts";
 import { randomInteger } from "../../common/ports.ts";
 import { HARD_STATE_FORMAT } from "../../storage/disk/hard-state.ts";
 import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
-import { pairOf } from "../../storage/disk/layout.ts";
+import { LOG_LIST_FILE, pairOf } from "../../storage/disk/layout.ts";
 import { decodeRecord, type RecordFormat } from "../../storage/disk/paired-record.ts";
 import { isLeader, type SimHost } from "../host.ts";
 import { LOGS_PATH, type SimLog } from "../sim-log.ts";
 import { canLoseDisk } from "./maintenance-faults.ts";
-import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
+import { type FaultFacts, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /**
  * A follower gets an older copy of its disk, from the same term and the same start, so that no
@@ -86,7 +86,7 @@ function restoreOlderStart(injection: FaultInjection, only?: SimLog): void {
     if (!isProven()) return injection.after(randomInteger(random, 200, 1000), tryAgain);
     if (host.process.alive) injection.endProcess(host, "kill");
     restore(host, backup, only);
-    noteLoss(injection, host, "older backup put in place", only);
+    noteLoss(injection, host, "older backup put in place", lossOf(host, only));
   };
   injection.after(randomInteger(random, 100, 3000), () => {
     if (host.process.alive) injection.endProcess(host, "kill");
@@ -107,7 +107,7 @@ function loseHardState(injection: FaultInjection): void {
   const host = stopForLoss(injection, log);
   if (host === undefined) return;
   for (const path of log.filesOn(host)) if (path.includes("hard-state")) host.disk.remove(path);
-  noteLoss(injection, host, "hard state lost", log.named && log);
+  noteLoss(injection, host, "hard state lost", lossOf(host, log));
 }
 
 function loseLog(injection: FaultInjection): void {
@@ -116,7 +116,7 @@ function loseLog(injection: FaultInjection): void {
   const host = stopForLoss(injection, log);
   if (host === undefined) return;
   host.disk.removeDirectory(log.directory);
-  noteLoss(injection, host, "directory of a log lost", log);
+  noteLoss(injection, host, "directory of a log lost", lossOf(host, log));
 }
 
 /** Half the time the directories are lost with the list, so that nothing shows they were there. */
@@ -125,9 +125,9 @@ function loseLogList(injection: FaultInjection): void {
   if (log === undefined) return injection.skip();
   const host = stopForLoss(injection, log);
   if (host === undefined) return;
-  for (const path of host.disk.files()) if (path.includes("log-list")) host.disk.remove(path);
+  for (const path of host.disk.files()) if (path.includes(LOG_LIST_FILE)) host.disk.remove(path);
   if (injection.random.next() < 0.5) host.disk.removeDirectory(LOGS_PATH);
-  noteLoss(injection, host, "list of logs lost");
+  noteLoss(injection, host, "list of logs lost", { wipedLog: { nodeId: host.nodeId } });
 }
 
 /** Ends a process that has `log`. Absent: no disk may lose data now, and the fault is skipped. */
@@ -140,13 +140,17 @@ function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefine
   return host;
 }
 
-/** @param only the named log that has lost data; absent: all may have */
-function noteLoss(injection: FaultInjection, host: SimHost, what: string, only?: SimLog): void {
-  const { nodeId } = host;
-  const logId = only?.named?.id;
+/** The default log starts first, so no log ever counts a disk on which that one has lost data. */
+function lossOf({ nodeId }: SimHost, log: SimLog | undefined): FaultFacts {
+  const logId = log?.named?.id;
+  return logId === undefined ? { wiped: [nodeId] } : { wipedLog: { nodeId, logId } };
+}
+
+function noteLoss(injection: FaultInjection, host: SimHost, what: string, loss: FaultFacts): void {
+  const logId = loss.wipedLog?.logId;
   host.wiped = true;
   injection.simulation.record(what, host, logId === undefined ? undefined : { logId });
-  injection.begin(logId === undefined ? { wiped: [nodeId] } : { wipedLog: { nodeId, logId } })();
+  injection.begin(loss)();
   injection.restartSoon(host);
 }
 

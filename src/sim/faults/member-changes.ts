@@ -21,6 +21,7 @@ export const MEMBER_CHANGES: readonly FaultKind[] = [
   { name: "replace-member", weight: 10, changesMembers: true, inject: replaceMember },
   { name: "replace-disk", weight: 10, changesMembers: true, inject: replaceDisk },
   { name: "change-all-voters", weight: 5, changesMembers: true, inject: changeAllVoters },
+  { name: "replace-in-place", weight: 16, changesMembers: true, logs: true, inject: replaceInPlace },
 ];
 
 const MAX_VOTERS = 5;
@@ -28,6 +29,8 @@ const MAX_LEARNERS = 2;
 /** A change that the leader refuses, or that nobody answers, is requested again so often. */
 const MAX_ATTEMPTS = 8;
 const RETRY_MS_MAX = 1500;
+/** How often the operator looks whether the named logs have followed a change. */
+const LOOK_EVERY_MS = 100;
 
 /** The members that follow the present ones; absent: there is nothing to change. */
 type Change = (present: Membership) => Membership | undefined;
@@ -226,12 +229,41 @@ function replaceDisk(injection: FaultInjection): void {
   if (host === undefined) return injection.skip();
   const { nodeId } = host;
   injection.begin({})();
-  remove(injection, nodeId, () => {
+  const removed = (): void => {
+    const views = [presentMembers(simulation) ?? simulation.membership, simulation.membership];
+    if (views.some(({ leaving = [] }) => leaving.includes(nodeId)))
+      return injection.after(LOOK_EVERY_MS, removed);
     // The members may have changed again since.
-    const present = presentMembers(simulation) ?? simulation.membership;
-    if ([present, simulation.membership].some((one) => membersOf(one).has(nodeId))) return;
+    if (views.some((one) => membersOf(one).has(nodeId))) return;
     giveNewDisk(injection, host);
     add(injection, host, () => promote(injection, { nodeId }));
+  };
+  remove(injection, nodeId, removed);
+}
+
+/**
+ * As `balsa members replace` for a disk that forgot: the node stays a member. So the default log
+ * may count the new disk while a named log still names the old one.
+ */
+function replaceInPlace(injection: FaultInjection): void {
+  const { simulation } = injection;
+  const host = simulation.members.find(({ wiped }) => wiped);
+  if (host === undefined) return injection.skip();
+  const { nodeId } = host;
+  injection.begin({})();
+  const awaitAllLogs = (): void => {
+    const votes = simulation.membership.voters.includes(nodeId) && host.node?.status().voter;
+    if (votes === true && simulation.areMembersSettled) host.wiped = false;
+    else if (host.wiped) injection.after(LOOK_EVERY_MS, awaitAllLogs);
+  };
+  let isAsked = false;
+  const change = (present: Membership): Membership | undefined => {
+    const rest = host.node?.status().voter === false ? demoted(present, nodeId) : undefined;
+    isAsked ||= rest !== undefined;
+    return rest && { ...rest, promotions: [...(rest.promotions ?? []), { nodeId }] };
+  };
+  request(injection, change, () => {
+    if (isAsked) awaitAllLogs();
   });
 }
 

@@ -45,7 +45,8 @@ export class RunHistory {
 
   /** The operations as they were known at a time: later appends have an unknown outcome. */
   until(timeMs: number): Pick<RunRecord, "appends" | "reads"> {
-    const isSettled = ({ settledMs = Infinity }: AppendOperation | ReadOperation) => settledMs <= timeMs;
+    const isSettled = ({ settledMs = Infinity }: AppendOperation | ReadOperation) =>
+      settledMs <= timeMs;
     const unknown = { outcome: "unknown", offset: undefined, settledMs: undefined } as const;
     return {
       appends: this.appends.map((one) => (isSettled(one) ? one : { ...one, ...unknown })),

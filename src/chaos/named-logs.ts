@@ -82,7 +82,8 @@ export class NamedLogs implements Disposable {
     const unchecked = new Map<LogId, readonly string[]>();
     const logs = [];
     for (const { id, name, load, lastHistory, deletedMs } of this.#logs) {
-      const history = (deletedMs === undefined ? undefined : lastHistory?.()) ?? (await load.readBack());
+      const history =
+        (deletedMs === undefined ? undefined : lastHistory?.()) ?? (await load.readBack());
       unchecked.set(id, history.unchecked);
       const record = { ...history.record, trace: traceOfLog(events, id), faults };
       logs.push({ id, name, deletedMs, record });
@@ -167,7 +168,8 @@ export class NamedLogs implements Disposable {
   async #held(): Promise<readonly HeldLogs[] | undefined> {
     const { cluster, signal } = this.#options;
     const isSettled = (one: HeldLogs) =>
-      hasFollowedCatalogue(one) && one.open.every(({ members }) => members.roles === one.members.roles);
+      hasFollowedCatalogue(one) &&
+      one.open.every(({ members }) => members.roles === one.members.roles);
     let held: readonly HeldLogs[] | undefined;
     await whenTrue(async () => {
       const asked = Promise.all(cluster.nodes.map((node) => this.#heldBy(node)));

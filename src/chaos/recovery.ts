@@ -56,7 +56,10 @@ async function appendOne({ nodes }: ChaosCluster, history: RunHistory): Promise<
   try {
     await using client = await connect({ endpoints, retry: { maxElapsedMs: CALL_TIMEOUT_MS } });
     const [value = ""] = operation.values;
-    const { offset } = await history.logOf(client).producer({ codec: codecs.text }).append({ value });
+    const { offset } = await history
+      .logOf(client)
+      .producer({ codec: codecs.text })
+      .append({ value });
     history.acknowledge(operation, offset);
     return true;
   } catch (thrown) {

@@ -49,7 +49,10 @@ export async function recover(simulation: Simulation, workload: Workload): Promi
  * The same for a named log, once the clients have stopped. Its time begins now, when the default
  * log has recovered, on which changes of its members depend.
  */
-export async function recoverNamedLog(simulation: Simulation, workload: Workload): Promise<Recovery> {
+export async function recoverNamedLog(
+  simulation: Simulation,
+  workload: Workload,
+): Promise<Recovery> {
   const { log } = workload.operations;
   const healedMs = simulation.time.nowMs;
   const whenTrue = async (condition: () => boolean) =>

@@ -31,7 +31,9 @@ export function isStoppedPair({ logs, running }: Simulation): boolean {
     return isStopped(log) && firstFaulty > commitIndex;
   };
   const isPair = ({ configuration }: SimLog) => configuration.membership.voters.length === 2;
-  const replicas = logs.filter(isPair).flatMap((log) => running.flatMap((host) => log.on(host) ?? []));
+  const replicas = logs
+    .filter(isPair)
+    .flatMap((log) => running.flatMap((host) => log.on(host) ?? []));
   return replicas.some(isUncommittedLoss);
 }
 

@@ -54,7 +54,10 @@ export function boundsOf(
  * Reads every running node's log through its own interface. `unread`: where that fails, and why.
  * Absent without a remote store: then only corruption explains it, which is judged elsewhere.
  */
-export async function readLogs(simulation: Simulation, log: SimLog): Promise<{
+export async function readLogs(
+  simulation: Simulation,
+  log: SimLog,
+): Promise<{
   readonly logs: readonly ReadLog[];
   readonly unread: readonly string[] | undefined;
 }> {

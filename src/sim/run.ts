@@ -99,7 +99,8 @@ export async function runSimulation(
   nemesis.stop();
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
   const isEqual = recovered.equalMs !== undefined;
-  const namedLogs = simulation.options.logs === true ? new NamedLogs(workload, nemesis.faults) : undefined;
+  const namedLogs =
+    simulation.options.logs === true ? new NamedLogs(workload, nemesis.faults) : undefined;
   if (mustRecover) await namedLogs?.recover();
   const happened = ({ name }: FaultKind) => (nemesis.counts[name] ?? 0) > 0;
   const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);

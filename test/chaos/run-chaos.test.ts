@@ -45,7 +45,9 @@ describe("balsa chaos run", () => {
     expect(report).toMatchObject({ verdict: "kept", violations: [], kept: null });
     expect(report.acknowledged).toBeGreaterThan(0);
     expect(Object.keys(report.faults).length).toBeGreaterThan(1);
-    expect(report.logs).toContainEqual(expect.objectContaining({ name: "chaos-1", verdict: "kept" }));
+    expect(report.logs).toContainEqual(
+      expect.objectContaining({ name: "chaos-1", verdict: "kept" }),
+    );
     expect(readdirSync(scratch)).toEqual([]);
     expect(processesOfScratch()).toEqual([]);
   });

@@ -140,7 +140,9 @@ async function runOnLocalCluster(
       `${scenario.name} breaks links or disks: that is possible only on nodes of its own`,
       `balsa chaos run ${scenario.name} --own`,
     );
-  const left: string[] = scenario.faults.flatMap((plan) => (possible.includes(plan) ? [] : plan.do));
+  const left: string[] = scenario.faults.flatMap((plan) =>
+    possible.includes(plan) ? [] : plan.do,
+  );
   // A cluster that is not the driver's own keeps the logs that it has.
   if (scenario.logs > 0) left.push("named logs");
   if (left.length > 0) log(`left out without --own: ${[...new Set(left)].join(", ")}`);

@@ -33,7 +33,9 @@ function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): 
   const members = new MemberLogs(nodes);
   const synced = new Map<NodeId, SyncedEntries>();
   const forgetful = new Set<string>();
-  const disks = new Disks(faults);
+  // What a disk lost before a named log began does not concern that log.
+  const beganMs = trace.find(({ event }) => event === "log.created")?.time ?? -Infinity;
+  const disks = new Disks(faults.filter(({ atMs }) => atMs >= beganMs));
   for (const event of trace) {
     logs.follow(event);
     members.follow(event);

@@ -66,9 +66,8 @@ function checkRequests({ changes, logs }: NamedLogsRecord, found: Findings): voi
   const possible = changes.filter(({ outcome }) => outcome !== "failed");
   for (const log of logs) {
     const { deletedMs } = log;
-    const isAsked = possible.some(
-      ({ kind, name, id = log.id }) => kind === "create" && name === log.name && id === log.id,
-    );
+    // A request that is repeated after its first log was deleted creates a second one.
+    const isAsked = possible.some(({ kind, name }) => kind === "create" && name === log.name);
     if (!isAsked) found.add(`${titleOf(log)} exists, and no request can have created it`);
     if (deletedMs === undefined) continue;
     const mayGo = possible.some(
@@ -157,7 +156,8 @@ function committedMembers({
     const index = factOf(event, "index") ?? 0;
     const [seen] = logs.since(event.node, index);
     if (seen === undefined || seen.index > index) continue;
-    if (seen.index > (committed.at(-1)?.index ?? 0)) committed.push({ ...seen, fromMs: event.time });
+    if (seen.index > (committed.at(-1)?.index ?? 0))
+      committed.push({ ...seen, fromMs: event.time });
   }
   return committed;
 }

@@ -25,7 +25,7 @@ export class LogKeeper extends Program {
 
   async #change({ client: { logs } }: Run, name: string): Promise<void> {
     const { simulation } = this.operations;
-    const id = (await logs.list()).find((log) => log.name === name)?.id;
+    const id = (await logs.list()).find((log) => log.name === name)?.id ?? undefined;
     if (id !== undefined) {
       await noteChange(simulation, { name, id }, () => logs.delete(name, { id }));
       if (this.random.next() >= RECREATE_SHARE) return;
@@ -56,7 +56,9 @@ export async function noteChange(
     change.id ??= created?.id;
     change.outcome = "acknowledged";
   } catch (thrown) {
-    change.outcome = LogError.from(thrown).outcome;
+    const { code, outcome } = LogError.from(thrown);
+    // An earlier attempt may have made a log that somebody else has replaced.
+    change.outcome = code === "LOG_EXISTS" ? "unknown" : outcome;
     throw thrown;
   }
 }

@@ -1,4 +1,5 @@
-import type { Client, Log } from "../../client/log-client.ts";
+import type { Client } from "../../client/log-client.ts";
+import type { Log } from "../../client/log.ts";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";

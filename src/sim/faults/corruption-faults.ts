@@ -103,7 +103,12 @@ function truncateFile(injection: FaultInjection): void {
 function corruptJournal(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const host = pick(random, simulation.hosts);
-  const path = host && injection.anyLog().filesOn(host).find((file) => nameOf(file) === JOURNAL_FILE);
+  const path =
+    host &&
+    injection
+      .anyLog()
+      .filesOn(host)
+      .find((file) => nameOf(file) === JOURNAL_FILE);
   if (host === undefined || path === undefined) return injection.skip();
   const bytes = host.disk.readFile(path);
   const copies: number[] = [];
@@ -150,7 +155,10 @@ const NEWEST_BYTES = 400;
 
 /** Returns false if this node's log must stay intact. */
 function corruptNewestEntries(injection: FaultInjection, host: SimHost): boolean {
-  const path = injection.anyLog().filesOn(host).findLast((file) => file.endsWith(".log"));
+  const path = injection
+    .anyLog()
+    .filesOn(host)
+    .findLast((file) => file.endsWith(".log"));
   if (path === undefined || !isRepairable(injection.simulation, host, path)) return false;
   const size = host.disk.readFile(path).length;
   if (size === 0) return false;

@@ -51,7 +51,8 @@ function restoreBackup(injection: FaultInjection): void {
   injection.after(randomInteger(random, 2000, 12_000), () => {
     // Nobody would notice what a leader forgot, or the first vote in a log.
     const hasLed = simulation.liveLogs.some((log) => log.leaders.has(host.nodeId));
-    if (isLeader(host) || hasLed || simulation.liveLogs.some((log) => !liveLogs.includes(log))) return;
+    if (isLeader(host) || hasLed || simulation.liveLogs.some((log) => !liveLogs.includes(log)))
+      return;
     injection.endProcess(host, "kill");
     restore(host, backup);
     simulation.record("old backup put in place", host);

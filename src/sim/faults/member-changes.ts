@@ -21,7 +21,13 @@ export const MEMBER_CHANGES: readonly FaultKind[] = [
   { name: "replace-member", weight: 10, changesMembers: true, inject: replaceMember },
   { name: "replace-disk", weight: 10, changesMembers: true, inject: replaceDisk },
   { name: "change-all-voters", weight: 5, changesMembers: true, inject: changeAllVoters },
-  { name: "replace-in-place", weight: 16, changesMembers: true, logs: true, inject: replaceInPlace },
+  {
+    name: "replace-in-place",
+    weight: 16,
+    changesMembers: true,
+    logs: true,
+    inject: replaceInPlace,
+  },
 ];
 
 const MAX_VOTERS = 5;

@@ -30,18 +30,18 @@ describe("a mix of faults", () => {
   });
 
   it("draws every combination of features that a cluster can have, and often the largest", () => {
-    const drawn = Array.from({ length: 1000 }, (_, seed) => {
+    const drawn = Array.from({ length: 2000 }, (_, seed) => {
       const { options } = createSimulation({ ...DEFAULT_RUN, seed, faults: "everything" });
-      const { founders, names, compression, encryption, keys, remoteStorage } = options;
-      return [founders, names, compression, encryption, keys, remoteStorage]
+      const { logs, founders, names, compression, encryption, keys, remoteStorage } = options;
+      return [logs, founders, names, compression, encryption, keys, remoteStorage]
         .map((feature) => (feature === undefined || feature === false ? "-" : "x"))
         .join("");
     });
     // Compaction and remote storage, the last two, exclude each other.
     expect(drawn.filter((features) => features.endsWith("xx"))).toEqual([]);
-    expect(new Set(drawn).size).toBe(2 ** 4 * 3);
-    for (const largest of ["xxxxx-", "xxxx-x"])
-      expect(drawn.filter((features) => features === largest).length).toBeGreaterThan(150);
+    expect(new Set(drawn).size).toBe(2 ** 5 * 3);
+    for (const largest of ["xxxxxx-", "xxxxx-x"])
+      expect(drawn.filter((features) => features === largest).length).toBeGreaterThan(300);
   });
 
   it("finds mixes and kinds by name, and lists all names when one is unknown", () => {

@@ -101,7 +101,12 @@ function namedLogs(): NamedLogsRecord {
     return { id, name, deletedMs, record };
   };
   const members = { roles: "voters n1 n2 n3", votes: true };
-  const held = { listed: [LIVE_LOG], stored: [LIVE_LOG], members, open: [{ id: LIVE_LOG, members }] };
+  const held = {
+    listed: [LIVE_LOG],
+    stored: [LIVE_LOG],
+    members,
+    open: [{ id: LIVE_LOG, members }],
+  };
   return {
     changes: [
       { kind: "create", name, id: OLD_LOG, invokedMs: 400, outcome: "acknowledged" },

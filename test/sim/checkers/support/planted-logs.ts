@@ -45,13 +45,15 @@ export const LOGS: readonly Planted[] = [
   {
     check: "catalogue",
     title: "a log is deleted without a request",
-    plant: withLogs(({ changes }) => ({ changes: changes.filter(({ kind }) => kind !== "delete") })),
+    plant: withLogs(({ changes }) => ({
+      changes: changes.filter(({ kind }) => kind !== "delete"),
+    })),
     message: `orders (${OLD_LOG}) is deleted, and no request can have done so`,
   },
   {
     check: "catalogue",
-    title: "a log exists although its creation failed",
-    plant: withLogs(({ changes }) => ({ changes: changes.filter(({ id }) => id !== LIVE_LOG) })),
+    title: "a log exists that nobody has created",
+    plant: withLogs(({ changes }) => ({ changes: changes.filter(({ kind }) => kind !== "create") })),
     message: "exists, and no request can have created it",
   },
   {

@@ -53,7 +53,9 @@ export const LOGS: readonly Planted[] = [
   {
     check: "catalogue",
     title: "a log exists that nobody has created",
-    plant: withLogs(({ changes }) => ({ changes: changes.filter(({ kind }) => kind !== "create") })),
+    plant: withLogs(({ changes }) => ({
+      changes: changes.filter(({ kind }) => kind !== "create"),
+    })),
     message: "exists, and no request can have created it",
   },
   {

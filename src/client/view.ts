@@ -4,6 +4,7 @@ import type { GetResponse, TailResponse } from "../wire/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import { callCluster, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
+import { LinearizableGets } from "./get-stream.ts";
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
 import { Scope } from "./scope.ts";
@@ -95,6 +96,7 @@ export class KeyValueView<V> implements View<V> {
   readonly #context: ClientContext;
   readonly #codec: Codec<V>;
   readonly #prefix: string;
+  readonly #linearizable: LinearizableGets;
   readonly #newProducer: () => Producer<V>;
   readonly #closing = new AbortController();
   readonly #gets = new Semaphore(MAX_GETS);
@@ -110,6 +112,7 @@ export class KeyValueView<V> implements View<V> {
     this.#context = context;
     this.#codec = codec;
     this.#prefix = prefix;
+    this.#linearizable = new LinearizableGets(context);
     this.#newProducer = () => newProducer(codec);
   }
 
@@ -207,6 +210,7 @@ export class KeyValueView<V> implements View<V> {
 
   async close(): Promise<void> {
     this.#closing.abort(new LogError("CLOSED", "the view is closed"));
+    this.#linearizable.close();
     await this.#producer?.close();
   }
 
@@ -229,7 +233,9 @@ export class KeyValueView<V> implements View<V> {
       consistency: consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE",
     } as const;
     try {
-      const answer = await callCluster(this.#context, "read", "Get", request, options);
+      const answer = await (consistency === "local"
+        ? callCluster(this.#context, "read", "Get", request, options)
+        : this.#linearizable.get(request, options));
       sawEnd(this.#context, answer.highWatermark);
       return answer;
     } finally {

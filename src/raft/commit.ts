@@ -12,7 +12,7 @@ import type { Membership, RejectReason } from "./types.ts";
 
 /**
  * How long the newest commitIndex waits for a message that would carry it to a follower anyway,
- * unless readers wait there. Much shorter than a heartbeat interval, so that local reads are fresh.
+ * unless readers wait there. Much shorter than a heartbeat interval, to keep local reads fresh.
  */
 const COMMIT_NOTICE_MS = 5;
 

@@ -34,6 +34,7 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
   Read: "read",
   Tail: "read",
   Get: "read",
+  GetStream: "read",
   Offsets: "read",
   Locate: "read",
   Entry: "read",

@@ -127,7 +127,7 @@ export class OpenCalls {
   track(call: ServerCall, stream?: StreamKind): AbortSignal {
     const controller = new AbortController();
     if (this.#closed !== undefined) controller.abort(this.#closed);
-    else if (call.cancelled) controller.abort(callerGone());
+    else if (call.cancelled) controller.abort(CALLER_GONE);
     else {
       this.#controllers.set(controller.signal, controller);
       if (stream !== undefined) this.#streams.set(controller.signal, stream);
@@ -136,7 +136,7 @@ export class OpenCalls {
         this.#streams.delete(controller.signal);
         this.#needLeader.delete(controller.signal);
         this.#readers.delete(controller.signal);
-        controller.abort(callerGone());
+        controller.abort(CALLER_GONE);
       });
     }
     return controller.signal;
@@ -178,6 +178,5 @@ export function shuttingDown(): LogError {
   return new LogError("CLOSED", "the node is shutting down", { hint: "ask another node" });
 }
 
-function callerGone(): LogError {
-  return new LogError("ABORTED", "the caller went away");
-}
+/** Every call ends with it: a new error would capture a stack each time. */
+const CALLER_GONE = new LogError("ABORTED", "the caller went away");

@@ -18,6 +18,7 @@ import * as admin from "./admin.ts";
 import { append, appendStream, PendingAppends } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 import { MemberStatusClient } from "./member-status.ts";
+import { getStream } from "./get-stream.ts";
 import { getKey } from "./keys.ts";
 import { createLog, deleteLog, listLogs, resolveLog } from "./logs.ts";
 import { changeMember, members, preferLeaders } from "./members.ts";
@@ -131,6 +132,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     Read: unary(read),
     Tail: stream(tail),
     Get: unary(getKey),
+    GetStream: duplex(getStream),
     FindAppends: unary(findAppends),
     Offsets: unary(offsets),
     Trace: unary(trace),

@@ -19,7 +19,15 @@ export async function getKey(
   const { frame, highWatermark } = found;
   const [record = null] = frame === undefined ? [] : frameRecords(frame);
   metrics.fetched(1, record?.value?.length ?? 0);
-  return { record, highWatermark };
+  const leader = consistency === "CONSISTENCY_LOCAL" ? undefined : leaderOf(node);
+  return { record, highWatermark, leader };
+}
+
+/** As `GetResponse.leader`. */
+function leaderOf(node: ServiceContext["node"]): string | undefined {
+  const { raft, clientAddresses } = node.status();
+  if (raft?.role === "leader") return "";
+  return raft?.leaderId && clientAddresses.get(raft.leaderId);
 }
 
 /**

@@ -15,6 +15,7 @@ export interface LogService {
   readonly Read: Method<ReadRequest, ReadResponse>;
   readonly Tail: Method<TailRequest, TailResponse>;
   readonly Get: Method<GetRequest, GetResponse>;
+  readonly GetStream: Method<GetRequest, GetResponse>;
   readonly FindAppends: Method<FindAppendsRequest, FindAppendsResponse>;
   readonly Offsets: Method<OffsetsRequest, OffsetsResponse>;
   readonly Locate: Method<LocateRequest, LocateResponse>;
@@ -345,6 +346,11 @@ export interface GetResponse {
   /** Unset: the key has no record. Without a value: the key is deleted. */
   readonly record: LogRecord | null;
   readonly highWatermark: number;
+  /**
+   * Where a linearizable get is fastest: the leader's address; empty if this node leads. Unset for
+   * a local get, and if the node does not know it.
+   */
+  readonly leader?: string | undefined;
 }
 
 export interface FindAppendsRequest {

@@ -67,7 +67,9 @@ const EXPECTED: Readonly<Record<string, readonly string[]>> = {
   any: ["Status", "Members", "ResolveLog", "ListLogs"],
   append: ["Append", "AppendStream", "FindAppends", "OpenName"],
   read: [
-    ..."Read Tail Get Offsets Locate Entry Watch Trace JoinGroup Names SeekGroup".split(" "),
+    ..."Read Tail Get GetStream Offsets Locate Entry Watch Trace JoinGroup Names SeekGroup".split(
+      " ",
+    ),
     ..."GetSettings Segments Snapshots Diagnostics".split(" "),
   ],
   admin: [

@@ -23,6 +23,11 @@ export class HighWatermarkWaiters {
     return this.#waiters.size === 0;
   }
 
+  /** Whether a wait for this high watermark would succeed at once. */
+  hasReached(highWatermark: Offset): boolean {
+    return !this.#closed && this.#highWatermark >= highWatermark;
+  }
+
   wait(beyond: Offset, options: CallOptions = {}): Promise<void> {
     if (this.#closed) return Promise.reject(closing());
     if (this.#highWatermark > beyond) return Promise.resolve();
@@ -78,7 +83,7 @@ export async function reachBound(
   { minHighWatermark = Offset(0), signal }: ReadOptions,
   late: (bound: Offset) => LogError = behind,
 ): Promise<void> {
-  if (minHighWatermark === 0) return;
+  if (minHighWatermark === 0 || waiters.hasReached(minHighWatermark)) return;
   const ending = new AbortController();
   const follow = () => ending.abort(signal?.reason);
   signal?.addEventListener("abort", follow, { once: true });

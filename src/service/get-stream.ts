@@ -1,0 +1,35 @@
+import { accept, type ServerDuplex } from "../wire/call-port.ts";
+import type { GetRequest, GetResponse } from "../wire/log-messages.ts";
+import type { Received } from "../wire/method.ts";
+import type { ServiceContext } from "./context.ts";
+import { getKey } from "./keys.ts";
+
+/** `GetStream`: one `Get` after the other. The first one that fails ends the stream. */
+export function getStream(
+  context: ServiceContext,
+  call: ServerDuplex<GetRequest, GetResponse>,
+): void {
+  const signal = context.calls.track(call);
+  let isOver = false;
+  let answered = Promise.resolve();
+  const end = (thrown?: unknown): void => {
+    if (!isOver && !call.cancelled) call.end(thrown);
+    isOver = true;
+  };
+  const answer = async (request: Received<GetRequest>): Promise<void> => {
+    const response = await getKey(context, accept(request), signal);
+    // Nothing more is read while the caller leaves answers unread.
+    if (!isOver && call.write(response)) call.resume();
+  };
+  call.listen({
+    message: (request) => {
+      if (isOver) return;
+      call.pause();
+      answered = answer(request).catch(end);
+    },
+    drain: () => call.resume(),
+    end: () => void answered.then(() => end()),
+  });
+  if (signal.aborted) end(signal.reason);
+  else signal.addEventListener("abort", () => end(signal.reason));
+}

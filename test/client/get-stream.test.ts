@@ -1,0 +1,97 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { LogError } from "../../src/common/errors.ts";
+import { deferred } from "../../src/common/promises.ts";
+import { backgroundScheduler, systemClock } from "../../src/common/system-ports.ts";
+import { type Client, codecs, connect, type View } from "../../src/index.ts";
+import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
+import type { FakeNode } from "../support/fake-node.ts";
+import { until } from "../support/until.ts";
+
+let cluster: FakeCluster;
+let client: Client;
+let view: View<string>;
+let leader: FakeNode;
+let follower: FakeNode;
+/** The client's timers in the background, which run only when a test says so. */
+const timers = new Map<() => void, number>();
+
+function passPeriod(): void {
+  for (const [run, delayMs] of [...timers]) if (delayMs === 250 && timers.delete(run)) run();
+}
+
+beforeEach(async () => {
+  vi.spyOn(systemClock, "nowMs").mockReturnValue(0);
+  vi.spyOn(backgroundScheduler, "after").mockImplementation((delayMs, run) => {
+    timers.set(run, delayMs);
+    return () => void timers.delete(run);
+  });
+  cluster = await startFakeCluster(2);
+  [leader, follower] = [cluster.node("n1"), cluster.node("n2")];
+  client = await connect(cluster.addressOf("n2"));
+  view = client.view({ codec: codecs.text });
+  await view.put("k", "v");
+  follower.copyLog(leader);
+  while (leader.reads.length === 0) expect(await view.get("k")).toBe("v");
+  follower.reads.length = leader.reads.length = 0;
+});
+
+afterEach(async () => {
+  await client.close();
+  await cluster[Symbol.asyncDispose]();
+  vi.restoreAllMocks();
+});
+
+/** Which nodes a get reads at. */
+async function readersOf(get: () => Promise<unknown>): Promise<readonly string[]> {
+  follower.reads.length = leader.reads.length = 0;
+  await get();
+  return cluster.nodes.filter(({ reads }) => reads.length > 0).map(({ nodeId }) => nodeId);
+}
+
+describe("linearizable gets that follow each other", () => {
+  it("go to the leader, but local ones and those beside them do not", async () => {
+    expect(await readersOf(() => view.get("k"))).toEqual(["n1"]);
+    expect(await readersOf(() => view.get("k", { consistency: "local" }))).toEqual(["n2"]);
+    const both = () => Promise.all([view.get("k"), view.get("k")]);
+    expect(await readersOf(both)).toEqual(["n1", "n2"]);
+  });
+
+  it("are answered by another node when the leader fails, which is then left alone", async () => {
+    leader.refuseReads = new LogError("CORRUPT", "a bad block");
+    expect(await view.get("k")).toBe("v");
+    leader.refuseReads = undefined;
+    for (let count = 0; count < 5; count++)
+      expect(await readersOf(() => view.get("k"))).toEqual(["n2"]);
+  });
+
+  it("are answered by another node when the leader is silent", async () => {
+    leader.keysAsked = () => deferred<void>().promise;
+    const value = view.get("k");
+    passPeriod();
+    passPeriod();
+    expect(await value).toBe("v");
+  });
+
+  it("end with the caller's signal and with its time", async () => {
+    leader.keysAsked = follower.keysAsked = () => deferred<void>().promise;
+    const caller = new AbortController();
+    const aborted = view.get("k", { signal: caller.signal });
+    await until(() => leader.reads.length > 0);
+    caller.abort("enough");
+    await expect(aborted).rejects.toMatchObject({ code: "ABORTED" });
+    await expect(view.get("k", { timeoutMs: 5 })).rejects.toMatchObject({ code: "TIMEOUT" });
+  });
+
+  it("leave a node that leads no more", async () => {
+    follower.lead(2);
+    leader.follow("n2", 2);
+    expect(await readersOf(() => view.get("k"))).toEqual(["n1"]);
+    expect(await readersOf(() => view.get("k"))).toEqual(["n2"]);
+  });
+
+  it("keep no stream open when they stop", async () => {
+    passPeriod();
+    passPeriod();
+    expect(await readersOf(() => view.get("k"))).toEqual(["n2"]);
+  });
+});

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogIndex } from "../../src/common/brand.ts";
 import type { Effect } from "../../src/raft/index.ts";
 import { UncommittedBytes } from "../../src/raft/state.ts";
-import { appended, Solo } from "./support/solo.ts";
+import { append, appended, Solo } from "./support/solo.ts";
 
 const FULL = { bytes: 100, makesRoom: false };
 const FREES = { bytes: 100, makesRoom: true };
@@ -101,6 +101,18 @@ describe("a new commitIndex", () => {
     expect(solo.receive("n2", appended(1, 2))).toMatchObject([notice]);
     expect(solo.receive("n3", waits(2))).toEqual([]);
     expect(solo.receive("n2", waits(2))).toMatchObject([notice]);
+  });
+
+  it("is answered only by a follower that has been silent for a heartbeat interval", () => {
+    const solo = new Solo();
+    solo.node.step({ type: "readersChanged", waiting: true });
+    solo.receive("n2", append(1, "n2", { terms: [1, 1] }));
+    solo.sync();
+    expect(solo.sent().at(-1)).toMatchObject({ matchIndex: 2, readersWait: true });
+    const notice = (commit: number) => append(1, "n2", { prev: [2, 1], commit });
+    expect(solo.receive("n2", notice(1))).toEqual([]);
+    solo.nowMs += 1000;
+    expect(solo.receive("n2", notice(2))).toMatchObject([{ matchIndex: 2 }]);
   });
 
   it("is sent once", () => {

@@ -50,6 +50,22 @@ describe("a reader of the log", () => {
     await expect(answer).rejects.toMatchObject({ code: "OFFSET_TRIMMED", logStartOffset: 21 });
   });
 
+  it("tells the core that readers wait, until a commit finds none", async () => {
+    const events: RaftEvent[] = [];
+    const post = (event: RaftEvent) => void events.push(event);
+    const state = { highWatermark: Offset(0), appliedIndex: LAST.index };
+    const reader = new LogReader(testReplicaContext({ post, state }));
+    for (const offset of [0, 1, 2]) {
+      const woken = reader.waitBeyond(Offset(offset));
+      state.highWatermark = Offset(offset + 1);
+      reader.applied(true);
+      await woken;
+    }
+    expect(events).toEqual([{ type: "readersChanged", waiting: true }]);
+    reader.applied(true);
+    expect(events.slice(1)).toEqual([{ type: "readersChanged", waiting: false }]);
+  });
+
   it("shows no entry whose records are all trimmed while its segment is there", async () => {
     const place = { file: "1.log", position: 0, recordCount: 2 };
     const log = {

@@ -77,6 +77,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/raft/planted-bugs.test.ts",
   "test/raft/properties.test.ts",
   "test/runtime/close.test.ts",
+  "test/runtime/many-logs-budgets.test.ts",
   "test/runtime/replica/appends/lasting-cursors.test.ts",
   "test/runtime/replica/maintenance/storm.test.ts",
   "test/runtime/rescue/rescue.test.ts",

@@ -1,7 +1,7 @@
 # Append each record exactly once, and read as a group, with nothing but gRPC:
 #   pip install grpcio-tools && PYTHONPATH=proto python3 docs/examples/4-python.py
 # The same in Go, with more comments: 4-go/main.go
-import functools, itertools, queue, random, sys, time
+import functools, itertools, os, queue, random, sys, time
 import grpc
 
 log, service = grpc.protos_and_services("balsa/log/v1/log.proto")
@@ -11,17 +11,17 @@ TRY_AGAIN = {"UNAVAILABLE", "RESOURCE_EXHAUSTED", "DEADLINE_EXCEEDED"}
 
 
 @functools.cache
-def stub(address):
+def channel(address):
     find_lost_nodes = [("grpc.keepalive_time_ms", 10_000)]
-    return service.LogStub(grpc.insecure_channel(address, find_lost_nodes))
+    return grpc.insecure_channel(address, find_lost_nodes)
 
 
-def call(attempt, try_again=TRY_AGAIN):
+def call(attempt, try_again=TRY_AGAIN, stub=service.LogStub):
     """Tries a call that may be repeated, until a node serves it. Errors name the leader."""
     address = next(others)
     while True:
         try:
-            return attempt(stub(address))
+            return attempt(stub(channel(address)))
         except grpc.RpcError as error:
             if error.code().name not in try_again:
                 raise
@@ -63,6 +63,16 @@ def read(node, group):
             next(member)  # committed
 
 
+def end_of(name):
+    """Another log than the default one: the same calls at NamedLog, with the id of the log."""
+    found = call(lambda node: node.ResolveLog(log.ResolveLogRequest(name=name), timeout=5))
+    named = dict(metadata=[("balsa-log-id", found.id)], timeout=5)
+    ends = call(lambda node: node.Offsets(log.OffsetsRequest(), **named), stub=service.NamedLogStub)
+    return ends.high_watermark
+
+
+if name := os.environ.get("OTHER_LOG"):
+    print(name, "ends at", end_of(name), file=sys.stderr, flush=True)
 append("python", ["hello from Python"])
 # ABORTED: this program was paused, and another member of the group took over.
 call(lambda node: read(node, "python"), TRY_AGAIN | {"ABORTED"})

@@ -21,17 +21,18 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
 // The nodes of the cluster, with a connection to each that was called.
 type cluster struct {
 	addresses []string
-	clients   map[string]balsa.LogClient
+	clients   map[string]*grpc.ClientConn
 	next      int
 }
 
-func (c *cluster) client(address string) balsa.LogClient {
+func (c *cluster) client(address string) *grpc.ClientConn {
 	if c.clients[address] == nil {
 		connection, err := grpc.NewClient(address,
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -40,13 +41,18 @@ func (c *cluster) client(address string) balsa.LogClient {
 		if err != nil {
 			log.Fatal(err)
 		}
-		c.clients[address] = balsa.NewLogClient(connection)
+		c.clients[address] = connection
 	}
 	return c.clients[address]
 }
 
-// Tries a call that may be repeated, until a node serves it.
+// Tries a call of the default log.
 func (c *cluster) call(attempt func(balsa.LogClient) error) error {
+	return c.try(func(node *grpc.ClientConn) error { return attempt(balsa.NewLogClient(node)) })
+}
+
+// Tries a call that may be repeated, until a node serves it.
+func (c *cluster) try(attempt func(*grpc.ClientConn) error) error {
 	address := ""
 	for {
 		if address == "" {
@@ -148,10 +154,34 @@ func read(node balsa.LogClient, group string) error {
 	return err
 }
 
+// Another log than the default one: the same calls at NamedLog, with the id of the log.
+func (c *cluster) endOf(name string) (end uint64, err error) {
+	err = c.try(func(node *grpc.ClientConn) error {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		found, err := balsa.NewLogClient(node).ResolveLog(ctx, &balsa.ResolveLogRequest{Name: name})
+		if err != nil {
+			return err
+		}
+		ctx = metadata.AppendToOutgoingContext(ctx, "balsa-log-id", found.Id)
+		ends, err := balsa.NewNamedLogClient(node).Offsets(ctx, &balsa.OffsetsRequest{})
+		end = ends.GetHighWatermark()
+		return err
+	})
+	return end, err
+}
+
 func main() {
-	nodes := &cluster{addresses: os.Args[1:], clients: map[string]balsa.LogClient{}}
+	nodes := &cluster{addresses: os.Args[1:], clients: map[string]*grpc.ClientConn{}}
 	if len(nodes.addresses) == 0 {
 		nodes.addresses = []string{"127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"}
+	}
+	if name := os.Getenv("OTHER_LOG"); name != "" {
+		end, err := nodes.endOf(name)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Fprintln(os.Stderr, name, "ends at", end)
 	}
 	if err := nodes.append("go", []string{"hello from Go"}); err != nil {
 		log.Fatal(err)

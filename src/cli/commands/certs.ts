@@ -2,7 +2,7 @@ import { randomBytes, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
-import { isRight, type Right, RIGHT_FORMS, RIGHTS } from "../../runtime/config/rights.ts";
+import { isRight, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue } from "../../runtime/config/quantity.ts";
 import { certificateName, dayOf, expiryOf } from "../../wire/certificates.ts";
@@ -157,28 +157,34 @@ export const token = defineCommand({
     "lines that belong below `tokens:` in the access file of the nodes: they have its hash.",
   positionals: { name: { required: true, describe: "Name of the holder, for the log" } },
   flags: {
-    right: {
+    right: { many: true, choices: RIGHTS, describe: "read, append or admin; may be repeated" },
+    logs: {
       many: true,
-      read: parseRight,
-      complete: () => RIGHTS,
-      describe: "read, append or admin, or for a named log as in read:orders; may be repeated",
+      read: logPattern,
+      describe: "The rights are for this log, or for all that match, as in 'shop-*'; may be repeated",
     },
     days: { ...flags.days, describe: "How long it is valid" },
     out: { describe: "The file; default: NAME.token" },
   },
-  examples: [["certs token ci --right append", "for a build that only appends"]],
-  async run({ name, right, days, out = `${name}.token` }) {
+  examples: [["certs token ci --right append", "for a build that only appends"], ["certs token billing --logs orders --logs bills", "reads these two logs"]],
+  async run({ name, right, logs, days, out = `${name}.token` }) {
     if (existsSync(out)) throw invalidValue("--out", `${out} exists already`);
     const { hashOfToken } = await import("../../service/access.ts");
     const made = randomBytes(32).toString("base64url");
     replaceFile(out, `${made}\n`, 0o600);
-    const rights = right.length === 0 ? ["read"] : right;
+    const kinds = right.length === 0 ? ["read"] : right;
+    const rights = logs.length === 0 ? kinds : logs.flatMap((log) => kinds.map((kind) => `${kind}:${log}`));
     const expires = dayOf(Date.now() + days * DAY_MS);
     const hash = hashOfToken(made).toString("hex");
     const lines = [`sha256: ${hash}`, `rights: [${rights.join(", ")}]`, `expires: ${expires}`];
     await write(`  ${name}:\n${lines.map((line) => `    ${line}\n`).join("")}`);
   },
 });
+
+function logPattern(text: string): string {
+  if (isRight(`read:${text}`)) return text;
+  throw new InvalidValue(`"${text}" is no name of a log, and no beginning of one with a * after it`);
+}
 
 function authorityPath(dir: string): string {
   return join(dir, "ca.key");
@@ -243,9 +249,4 @@ function hostsOf({ subjectAltName = "" }: X509Certificate): readonly string[] {
 
 function readText(path: string): string {
   return readTextFileSync(path, { hint: "`balsa certs create` makes an authority" });
-}
-
-function parseRight(text: string): Right {
-  if (isRight(text)) return text;
-  throw new InvalidValue(`"${text}": ${RIGHT_FORMS}`);
 }

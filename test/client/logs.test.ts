@@ -1,0 +1,153 @@
+import { describe, expect, it } from "vitest";
+import { MAX_LOGS } from "../../src/common/limits.ts";
+import { createTestCluster, type LogError } from "../../src/embedding/test-cluster.ts";
+import { codecs } from "../../src/index.ts";
+
+async function started(seed = 1, nodes = 3) {
+  const cluster = await createTestCluster(nodes, { seed });
+  const client = await cluster.connect();
+  const valuesOf = async (log: string) => (await cluster.read({ log })).map(({ value }) => value);
+  return { cluster, client, valuesOf };
+}
+
+const failure = (call: Promise<unknown>) =>
+  call.then(
+    () => expect.unreachable(),
+    (error: LogError) => error,
+  );
+
+describe("A named log", () => {
+  it("has its own records, settings and leader", async () => {
+    const { cluster, client, valuesOf } = await started();
+    const orders = await client.logs.create("orders");
+    const prices = await client.logs.create("prices", { cleanupPolicy: "compact" });
+    expect(await orders.producer().append({ value: "order" })).toMatchObject({ offset: 0 });
+    await cluster.append({ value: "plain" });
+    await prices.view({ codec: codecs.text }).put("tea", "3");
+    expect(await client.log("prices").view({ codec: codecs.text }).get("tea")).toBe("3");
+    expect([await valuesOf("orders"), await valuesOf("default")]).toEqual([["order"], ["plain"]]);
+    expect((await orders.admin.settings()).cleanupPolicy).toBe("delete");
+
+    const first = await cluster.leader();
+    const other = cluster.nodes.find((node) => node !== first) as string;
+    await orders.admin.preferLeaders([other]);
+    await cluster.until(async () => (await cluster.leader({ log: "orders" })) === other);
+    expect(await cluster.leader()).toBe(first);
+    await cluster.sleep(500);
+    expect(await client.logs.describe("orders")).toMatchObject({ id: orders.id, leader: other });
+    const listed = (await client.logs.list()).map((log) => [log.name, log.highWatermark]);
+    expect(Object.fromEntries(listed)).toEqual({ default: 1, orders: 1, prices: 1 });
+  });
+
+  it("is not created by a typo, and is found once it exists", async () => {
+    const { client, valuesOf } = await started();
+    await client.logs.create("orders");
+    const producer = client.log("ordres").producer();
+    expect(await failure(producer.append({ value: "lost" }))).toMatchObject({
+      code: "LOG_NOT_FOUND",
+      outcome: "failed",
+      hint: expect.stringContaining("did you mean orders?"),
+    });
+    await client.logs.create("ordres");
+    await producer.append({ value: "found" });
+    expect([await valuesOf("ordres"), await valuesOf("default")]).toEqual([["found"], []]);
+  });
+
+  it.each([[""], ["a b"], ["../x"], ["x".repeat(300)], [undefined], [7]])(
+    "cannot have the name %j",
+    async (name) => {
+      const { client } = await started(1, 1);
+      expect(() => client.log(name as string)).toThrow("is no name for a log");
+      expect((await failure(client.logs.create(name as string))).code).toBe("INVALID_ARGUMENT");
+    },
+  );
+
+  it("is created once, and only within the limit", async () => {
+    const { client } = await started(1, 1);
+    const { id } = await client.logs.create("log-1");
+    for (const name of ["log-1", "default"])
+      expect((await failure(client.logs.create(name))).code).toBe("LOG_EXISTS");
+    expect((await client.logs.create("log-1", {}, { ifNotExists: true })).id).toBe(id);
+    for (let count = 2; count < MAX_LOGS; count++) await client.logs.create(`log-${count}`);
+    const { message } = await failure(client.logs.create("one-more"));
+    expect(message).toContain(`at most ${MAX_LOGS} logs`);
+  });
+
+  it("ends its readers and writers when it is deleted, and they never meet its successor", async () => {
+    const { cluster, client, valuesOf } = await started();
+    const orders = await client.logs.create("orders");
+    const producer = orders.producer();
+    await producer.append({ value: "old" });
+    const ends: string[] = [];
+    const read = (name: string, records: (log: typeof orders) => AsyncIterable<unknown>) =>
+      cluster.start(name, async (own) => {
+        try {
+          for await (const _ of records(own.log("orders"))) ends.push("read");
+        } catch (error) {
+          ends.push((error as LogError).code);
+        }
+      });
+    read("tail", (log) => log.tail());
+    read("group", (log) => log.group("billing"));
+    await cluster.until(() => ends.length === 2);
+    await client.logs.delete("orders");
+    await client.logs.create("orders");
+    await cluster.append({ value: "new" }, { log: "orders" });
+    await cluster.until(() => ends.length === 4);
+    expect(ends).toEqual(["read", "read", "LOG_NOT_FOUND", "LOG_NOT_FOUND"]);
+    const { id } = orders;
+    for (const call of [
+      () => producer.append({ value: "late" }),
+      () => orders.offsets(),
+      () => orders.admin.trim(1),
+      () => client.log("orders", { id }).offsets(),
+      () => client.logs.delete("orders", { id }),
+    ])
+      expect(await failure(call())).toMatchObject({
+        code: "LOG_NOT_FOUND",
+        message: "the log orders was deleted",
+      });
+    expect(await valuesOf("orders")).toEqual(["new"]);
+  });
+
+  it("leaves the outcome of an append unknown that its deletion overtakes", async () => {
+    const { cluster, client } = await started();
+    const orders = await client.logs.create("orders");
+    const first = await cluster.leader();
+    const other = cluster.nodes.find((node) => node !== first) as string;
+    await orders.admin.preferLeaders([other]);
+    await cluster.until(async () => (await cluster.leader({ log: "orders" })) === other);
+    const producer = orders.producer();
+    await producer.append({ value: "acknowledged" });
+    cluster.partition([other]);
+    const undecided = failure(producer.append({ value: "undecided" }));
+    await client.logs.delete("orders");
+    cluster.heal();
+    expect(await undecided).toMatchObject({ code: "LOG_NOT_FOUND", outcome: "unknown" });
+  });
+
+  it("is read locally without a majority", async () => {
+    const { cluster, client } = await started();
+    await client.logs.create("orders");
+    await cluster.append({ value: "order" }, { log: "orders" });
+    await cluster.sleep(500);
+    cluster.kill("n1");
+    cluster.kill("n2");
+    const records = await cluster.read({ log: "orders", node: "n3", consistency: "local" });
+    expect(records).toHaveLength(1);
+  });
+
+  it("is created and deleted without an error when the answers get lost", async () => {
+    const { cluster, client } = await started();
+    for (let delayMs = 0; delayMs < 12; delayMs += 2)
+      for (const change of [() => client.logs.create("log"), () => client.logs.delete("log")]) {
+        const leader = await cluster.leader();
+        const changed = change();
+        await cluster.sleep(delayMs);
+        cluster.kill(leader);
+        await changed;
+        await cluster.restart(leader);
+      }
+    expect(await client.logs.list()).toHaveLength(1);
+  });
+});

@@ -9,7 +9,7 @@ import { type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import { ClientProcess } from "../sim/calls/client-process.ts";
 import { ALL_LOST } from "../sim/disk/index.ts";
-import { isLeader, type SimHost } from "../sim/host.ts";
+import type { SimHost } from "../sim/host.ts";
 import { Simulation } from "../sim/simulation.ts";
 import {
   ReplicatedState,
@@ -265,9 +265,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     const { hosts } = this.#simulation;
     checkLogName(log);
     const leads = (host: SimHost): boolean => {
-      if (log === DEFAULT_LOG_NAME) return isLeader(host);
       const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
-      return logs.find(({ named }) => named?.name === log)?.status().raft?.role === "leader";
+      const found = logs.find(({ named }) => (named?.name ?? DEFAULT_LOG_NAME) === log);
+      return found?.status().raft?.role === "leader";
     };
     return this.#time.wait(
       "cluster.leader()",

@@ -30,8 +30,8 @@ describe("A named log", () => {
 
     const first = await cluster.leader();
     const other = cluster.nodes.find((node) => node !== first) as string;
-    await orders.admin.preferLeaders([other]);
-    await cluster.until(async () => (await cluster.leader({ log: "orders" })) === other);
+    await orders.admin.transferLeadership(other);
+    expect(await cluster.leader({ log: "orders" })).toBe(other);
     expect(await cluster.leader()).toBe(first);
     await cluster.sleep(500);
     expect(await client.logs.describe("orders")).toMatchObject({ id: orders.id, leader: other });
@@ -73,7 +73,7 @@ describe("A named log", () => {
     expect(message).toContain(`at most ${MAX_LOGS} logs`);
   });
 
-  it("ends its readers and writers when it is deleted, and they never meet its successor", async () => {
+  it("ends its readers and writers when it is deleted: they never meet its successor", async () => {
     const { cluster, client, valuesOf } = await started();
     const orders = await client.logs.create("orders");
     const producer = orders.producer();
@@ -115,8 +115,8 @@ describe("A named log", () => {
     const orders = await client.logs.create("orders");
     const first = await cluster.leader();
     const other = cluster.nodes.find((node) => node !== first) as string;
-    await orders.admin.preferLeaders([other]);
-    await cluster.until(async () => (await cluster.leader({ log: "orders" })) === other);
+    await orders.admin.transferLeadership(other);
+    expect(await cluster.leader({ log: "orders" })).toBe(other);
     const producer = orders.producer();
     await producer.append({ value: "acknowledged" });
     cluster.partition([other]);

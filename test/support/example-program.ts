@@ -18,13 +18,15 @@ interface Program {
 class Example implements Disposable {
   /** By offset: after a failure a group may read records again. */
   readonly records = new Map<number, string>();
+  stderr = "";
   readonly #process;
 
   constructor({ command, words = [], env }: Program, nodes: readonly string[]) {
     this.#process = spawn(command, [...words, ...nodes], {
-      env: { ...process.env, ...env },
-      stdio: ["ignore", "pipe", "inherit"],
+      env: { ...process.env, ...env, OTHER_LOG: "orders" },
+      stdio: ["ignore", "pipe", "pipe"],
     });
+    this.#process.stderr.on("data", (text: Buffer) => (this.stderr += text.toString()));
     createInterface({ input: this.#process.stdout }).on("line", (line) => {
       const [, offset, value = ""] = /^(\d+) (.*)$/.exec(line) ?? [];
       this.records.set(Number(offset), value);
@@ -33,7 +35,7 @@ class Example implements Disposable {
 
   async prints(offset: number, value: string): Promise<void> {
     await eventually(`${offset} ${value}`, () => {
-      if (this.#process.exitCode !== null) throw new Error("the example has ended");
+      if (this.#process.exitCode !== null) throw new Error(`the example has ended: ${this.stderr}`);
       return this.records.has(offset);
     });
     expect(this.records.get(offset)).toBe(value);
@@ -46,12 +48,15 @@ class Example implements Disposable {
 
 /**
  * What an example in another language must do: find the leader through a follower, append once,
- * read as a group, and go on when the leader is killed, or when it is killed itself.
+ * read as a group, and go on when the leader is killed, or when it is killed itself. It also finds
+ * the end of a named log.
  */
 export async function checkExample(program: Program): Promise<void> {
   await using cluster = await TestCluster.start("1MiB");
   await using client = await connect({ endpoints: cluster.endpoints });
   const append = (value: string) => client.producer().append({ value });
+  const orders = await client.logs.create("orders");
+  await orders.producer().appendBatch([{ value: "one" }, { value: "two" }]);
   const follower = await eventually("a follower that knows its leader", async () => {
     const members = await cluster.members();
     return members.find(({ role, leaderId }) => role === "follower" && leaderId !== "");
@@ -61,6 +66,7 @@ export async function checkExample(program: Program): Promise<void> {
   {
     using example = new Example(program, nodes);
     await example.prints(0, program.value);
+    await eventually("the end of orders", () => example.stderr.includes("orders ends at 2"));
     await append("second");
     await example.prints(1, "second");
     await cluster.killHard(await cluster.leader());

@@ -161,19 +161,24 @@ export const token = defineCommand({
     logs: {
       many: true,
       read: logPattern,
-      describe: "The rights are for this log, or for all that match, as in 'shop-*'; may be repeated",
+      describe:
+        "The rights are for this log, or for all that match, as in 'shop-*'; may be repeated",
     },
     days: { ...flags.days, describe: "How long it is valid" },
     out: { describe: "The file; default: NAME.token" },
   },
-  examples: [["certs token ci --right append", "for a build that only appends"], ["certs token billing --logs orders --logs bills", "reads these two logs"]],
+  examples: [
+    ["certs token ci --right append", "for a build that only appends"],
+    ["certs token billing --logs orders --logs bills", "reads these two logs"],
+  ],
   async run({ name, right, logs, days, out = `${name}.token` }) {
     if (existsSync(out)) throw invalidValue("--out", `${out} exists already`);
     const { hashOfToken } = await import("../../service/access.ts");
     const made = randomBytes(32).toString("base64url");
     replaceFile(out, `${made}\n`, 0o600);
     const kinds = right.length === 0 ? ["read"] : right;
-    const rights = logs.length === 0 ? kinds : logs.flatMap((log) => kinds.map((kind) => `${kind}:${log}`));
+    const rights =
+      logs.length === 0 ? kinds : logs.flatMap((log) => kinds.map((kind) => `${kind}:${log}`));
     const expires = dayOf(Date.now() + days * DAY_MS);
     const hash = hashOfToken(made).toString("hex");
     const lines = [`sha256: ${hash}`, `rights: [${rights.join(", ")}]`, `expires: ${expires}`];
@@ -183,7 +188,9 @@ export const token = defineCommand({
 
 function logPattern(text: string): string {
   if (isRight(`read:${text}`)) return text;
-  throw new InvalidValue(`"${text}" is no name of a log, and no beginning of one with a * after it`);
+  throw new InvalidValue(
+    `"${text}" is no name of a log, and no beginning of one with a * after it`,
+  );
 }
 
 function authorityPath(dir: string): string {

@@ -1,0 +1,214 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Client, credentials, Metadata, type ServiceDefinition } from "@grpc/grpc-js";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { BALSA } from "../../src/cli/command-list.ts";
+import type { CommandGroup } from "../../src/cli/command.ts";
+import { COMMANDS_OF_A_LOG } from "../../src/common/log-hints.ts";
+import { connect } from "../../src/index.ts";
+import { hashOfToken } from "../../src/service/access.ts";
+import { loadProto, LOG_PROTO } from "../../src/wire/protos.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { PreviousRelease } from "../support/previous-release.ts";
+import { eventually } from "../support/until.ts";
+import { balsa, RunningBalsa } from "./run-balsa.ts";
+
+const ACCESS = `
+anonymous: [read:*, append:*, admin]
+tokens:
+  plain: { sha256: ${hashOfToken("plain").toString("hex")}, rights: [read, append] }
+  shop:
+    sha256: ${hashOfToken("shop").toString("hex")}
+    rights: [read:shop-*, append:shop-*, admin:shop-*]
+`;
+
+const directory = mkdtempSync(join(tmpdir(), "balsa-logs-"));
+let cluster: TestCluster;
+
+beforeAll(async () => {
+  const file = join(directory, "access.yaml");
+  writeFileSync(file, ACCESS);
+  cluster = await TestCluster.start("1MiB", { "listen.http": "127.0.0.1:0", "access.file": file });
+  await using client = await connect({ endpoints: cluster.endpoints });
+  await Promise.all(["bills", "web", "stock"].map((name) => client.logs.create(name)));
+});
+
+afterAll(async () => {
+  await cluster[Symbol.asyncDispose]();
+  rmSync(directory, { recursive: true });
+});
+
+const environment = (more = {}) => ({
+  env: { BALSA_ENDPOINTS: cluster.endpoints.join(), ...more },
+});
+
+async function run(line: string, more = {}) {
+  const { code, stdout, stderr } = await balsa(line.split(" "), environment(more));
+  return { code, stdout: stdout.toString(), stderr };
+}
+
+/** One append as a client makes it that was generated from the schema. Resolves with its status. */
+function stockAppend(address: string, service: string, logId?: string): Promise<number> {
+  const { Append } = loadProto(LOG_PROTO)[`balsa.log.v1.${service}`] as ServiceDefinition;
+  const { path, requestSerialize, responseDeserialize } = Append ?? expect.unreachable();
+  const client = new Client(address, credentials.createInsecure());
+  const metadata = new Metadata();
+  if (logId !== undefined) metadata.set("balsa-log-id", logId);
+  const request = { batch: { records: [{ value: Buffer.from("stock") }] } };
+  return new Promise<number>((resolve) =>
+    client.makeUnaryRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      request,
+      metadata,
+      (error) => resolve(error?.code ?? 0),
+    ),
+  ).finally(() => client.close());
+}
+
+describe("The commands", () => {
+  it("create, use, show and delete a log", async () => {
+    expect((await run("log create orders retention.ms=1h")).stdout).toContain("created");
+    await run("append a b", { BALSA_LOG: "orders" });
+    const tail = new RunningBalsa(["tail", "--log", "orders", "-o", "start"], environment());
+    await tail.says("a\nb\n");
+    const [described, status, hinted, refused] = await Promise.all([
+      run("log describe orders --json"),
+      run("status"),
+      run("kv get key --log orders"),
+      run("log delete orders"),
+    ]);
+    expect(JSON.parse(described.stdout)).toMatchObject({
+      highWatermark: 2,
+      settings: { "retention.ms": "1h" },
+    });
+    expect(status.stdout).toMatch(/RECORDS 0[^]*`balsa log list` shows \d others/);
+    expect(hinted.stderr).toContain("cleanup.policy=compact --log orders`");
+    expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining("--yes") });
+    expect((await run("log delete orders --yes")).code).toBe(0);
+    expect(await tail.finished).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining("the log orders was deleted"),
+    });
+    expect((await run("log list")).stdout).not.toContain("orders");
+  });
+
+  it("refuse a name that is mistyped or empty", async () => {
+    const [mistyped, empty] = await Promise.all([
+      run("append x --log bils"),
+      run("append x --log="),
+    ]);
+    expect(mistyped).toMatchObject({ code: 3, stderr: expect.stringContaining("mean bills?") });
+    expect(empty.code).not.toBe(0);
+  });
+
+  it("have --log wherever a hint adds it", async () => {
+    const lacking: string[] = [];
+    const visit = async ({ commands }: CommandGroup, path: string): Promise<void> => {
+      for (const [name, entry] of Object.entries(commands)) {
+        const line = `${path}${name} `;
+        if ("commands" in entry) await visit(entry, line);
+        else if (COMMANDS_OF_A_LOG.some((command) => line.startsWith(`${command} `)))
+          if (!("log" in (await entry.load()).flags)) lacking.push(line);
+      }
+    };
+    await visit(BALSA, "");
+    expect(lacking).toEqual([]);
+  });
+});
+
+describe("HTTP", () => {
+  const urlOf = (nodeId: string, path: string) =>
+    eventually(`the HTTP port of ${nodeId}`, () => {
+      const [, address] = /serves metrics at (http:\S+)\/metrics/.exec(cluster.told(nodeId)) ?? [];
+      return address && `${address}${path}`;
+    });
+
+  it("appends to a log through any node, and reads it", async () => {
+    for (const body of cluster.nodeIds) {
+      const url = await urlOf(body, "/logs/web/records");
+      await eventually("an append", async () => (await fetch(url, { method: "POST", body })).ok);
+    }
+    const read = async (path: string) => (await fetch(await urlOf("n1", path))).text();
+    expect((await read("/logs/web/records")).match(/"value":"n\d"/g)).toHaveLength(3);
+    expect(await read("/logs/default/records")).toBe("");
+  });
+
+  it.each([
+    ["/logs/wbe/records", 404],
+    ["/logs//records", 400],
+    ["/logs/a%20b/records", 400],
+  ])("answers %s with %i", async (path, status) => {
+    const answer = await fetch(await urlOf("n1", path), { method: "POST", body: "x" });
+    expect(answer.status).toBe(status);
+    expect(await answer.json()).toMatchObject({ outcome: "failed", records: 0 });
+  });
+
+  it("does not tell a caller without the right whether a log exists", async () => {
+    const headers = { authorization: "Bearer plain" };
+    for (const name of ["web", "none"]) {
+      const answer = await fetch(await urlOf("n1", `/logs/${name}/records`), { headers });
+      expect(answer.status).toBe(403);
+    }
+  });
+});
+
+it("A caller sees, uses and manages only the logs to which it has a right", async () => {
+  await using shop = await connect({ endpoints: cluster.endpoints, token: "shop" });
+  await (await shop.logs.create("shop-orders")).producer().append({ value: "order" });
+  expect((await shop.logs.list()).map(({ name }) => name)).toEqual(["default", "shop-orders"]);
+  await using plain = await connect({ endpoints: cluster.endpoints, token: "plain" });
+  for (const call of [
+    () => shop.offsets(),
+    () => shop.log("bills").offsets(),
+    () => shop.log("none").offsets(),
+    () => shop.logs.create("other"),
+    () => shop.logs.delete("bills"),
+    () => plain.log("shop-orders").producer().append({ value: "x" }),
+  ])
+    await expect(call()).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+  await shop.logs.delete("shop-orders");
+});
+
+describe("A stock gRPC client", () => {
+  const [OK, INVALID_ARGUMENT, UNIMPLEMENTED] = [0, 3, 12];
+
+  it("reaches a log with its id at the service for named logs, and in no other way", async () => {
+    await using client = await connect({ endpoints: cluster.endpoints });
+    const { id } = await client.logs.describe("stock");
+    const statuses = (service: string, logId?: string) =>
+      Promise.all(cluster.endpoints.map((address) => stockAppend(address, service, logId)));
+    await eventually("an append", async () => (await statuses("NamedLog", id ?? "")).includes(OK));
+    for (const wrong of [
+      statuses("Log", id ?? ""),
+      statuses("NamedLog"),
+      statuses("NamedLog", "stock"),
+    ])
+      expect(new Set(await wrong)).toEqual(new Set([INVALID_ARGUMENT]));
+    expect((await client.log("stock").offsets()).highWatermark).toBeGreaterThan(0);
+    expect((await client.offsets()).highWatermark).toBe(0);
+  });
+
+  it("is refused by a node of an earlier release, as Balsa's client is", async () => {
+    await using old = await TestCluster.start(
+      "1MiB",
+      {},
+      new PreviousRelease("58ebfe4e").program,
+      1,
+    );
+    await using client = await connect({ endpoints: old.endpoints });
+    const id = "1-0123456789abcdef";
+    expect(await stockAppend(old.addressOf("n1"), "NamedLog", id)).toBe(UNIMPLEMENTED);
+    for (const call of [
+      () => client.log("orders", { id }).producer().append({ value: "x" }),
+      () => client.logs.create("orders"),
+    ])
+      await expect(call()).rejects.toMatchObject({
+        message: expect.stringContaining("earlier version"),
+        outcome: "failed",
+      });
+    expect((await client.offsets()).highWatermark).toBe(0);
+  });
+});

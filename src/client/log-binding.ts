@@ -75,6 +75,7 @@ export class LogBinding {
   }
 
   #naming(error: LogError): LogError {
+    if (this.name === DEFAULT_LOG_NAME) return error;
     const message = namingLog(error.message, this.name);
     const hint = error.hint && namingLog(error.hint, this.name);
     return message === error.message && hint === error.hint

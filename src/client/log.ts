@@ -71,7 +71,7 @@ export class LogHandle implements Log {
   }
 
   producer<V = string | Uint8Array>(options: ProducerOptions<V> = {}): Producer<V> {
-    this.#checkOpen();
+    this.#check(options);
     const { all } = this.#writers;
     const producer = new LogProducer<V>(this.#context, options, () => void all.delete(producer));
     all.add(producer);
@@ -79,7 +79,7 @@ export class LogHandle implements Log {
   }
 
   group<V = Uint8Array>(name: string, options: GroupOptions<V> = {}): GroupConsumer<V> {
-    this.#checkOpen();
+    this.#check(options);
     const { all } = this.#writers;
     const group = new LogGroup<V>(this.#context, name, options, () => all.delete(group));
     all.add(group);
@@ -87,17 +87,17 @@ export class LogHandle implements Log {
   }
 
   tail<V = Uint8Array>(options: TailOptions<V> = {}): Tail<V> {
-    this.#checkOpen();
+    this.#check(options);
     return new TailIterator<V>(this.#context, options);
   }
 
   view<V = Uint8Array>(options: ViewOptions<V> = {}): View<V> {
-    this.#checkOpen();
+    this.#check(options);
     return new KeyValueView<V>(this.#context, options, (codec) => this.producer({ codec }));
   }
 
   async offsets(options: CallOptions = {}): Promise<LogOffsets> {
-    this.#checkOpen();
+    this.#check(options);
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const answer = await callCluster(this.#context, "read", "Offsets", request, options);
     sawEnd(this.#context, answer.highWatermark);
@@ -109,7 +109,13 @@ export class LogHandle implements Log {
     return this;
   }
 
-  #checkOpen(): void {
+  /** Other unknown options do no harm. With this one, records would go to the wrong log. */
+  #check(options: object): void {
     if (this.#writers.isClosed) throw new LogError("CLOSED", "the client is closed");
+    const { log = this.name } = { ...options } as { readonly log?: unknown };
+    if (typeof log !== "string" || log === this.name) return;
+    throw new LogError("INVALID_ARGUMENT", 'there is no option "log"', {
+      hint: `call the method of client.log(${JSON.stringify(log)})`,
+    });
   }
 }

@@ -1,5 +1,3 @@
-import { DEFAULT_LOG_NAME } from "./log-id.ts";
-
 /** Commands that mean the default log unless they have `--log`. */
 export const COMMANDS_OF_A_LOG: readonly string[] = [
   "append",
@@ -23,7 +21,7 @@ const COMMAND = new RegExp(`\`(balsa (?:${COMMANDS_OF_A_LOG.join("|")})(?: [^\`]
 
 /** Adds `--log` to the commands that a text names: as they stand, they would hit another log. */
 export function namingLog(text: string, log: string | undefined): string {
-  if (log === undefined || log === DEFAULT_LOG_NAME) return text;
+  if (log === undefined) return text;
   return text.replaceAll(COMMAND, (whole, command: string) =>
     / --(log|help)\b/.test(command) ? whole : `\`${command} --log ${log}\``,
   );

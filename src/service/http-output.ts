@@ -23,8 +23,16 @@ export class RecordOutput {
   readonly #signal: AbortSignal;
   /** Present: it writes events. */
   readonly #scheduler: Scheduler | undefined;
+  /** Follows the offset in the id of an event, so that no reader continues in a later log. */
+  readonly #ofLog: string;
 
-  constructor(response: ServerResponse, signal: AbortSignal, scheduler: Scheduler | undefined) {
+  constructor(
+    response: ServerResponse,
+    signal: AbortSignal,
+    scheduler: Scheduler | undefined,
+    logId?: string,
+  ) {
+    this.#ofLog = logId === undefined ? "" : `@${logId}`;
     this.#response = response;
     this.#signal = signal;
     this.#scheduler = scheduler;
@@ -36,7 +44,7 @@ export class RecordOutput {
     this.#response.flushHeaders();
     if (this.#scheduler === undefined) return;
     // A reader that loses this node before the first record continues here all the same.
-    this.#response.write(`id: ${from - 1}\n\n`);
+    this.#response.write(`id: ${from - 1}${this.#ofLog}\n\n`);
     this.#beat(this.#scheduler);
   }
 
@@ -47,7 +55,7 @@ export class RecordOutput {
       const json = JSON.stringify(recordJson(printed(record)));
       return this.#scheduler === undefined
         ? `${json}\n`
-        : `id: ${record.offset}\ndata: ${json}\n\n`;
+        : `id: ${record.offset}${this.#ofLog}\ndata: ${json}\n\n`;
     });
     if (this.#response.write(lines.join(""))) return;
     await once(this.#response, "drain", { signal: this.#signal });

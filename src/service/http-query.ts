@@ -9,13 +9,15 @@ interface Query {
   readonly from: ReadFrom;
   readonly limit: number;
   readonly consistency: Consistency;
+  /** The named log in which the reader got its last event. */
+  readonly logId: string | undefined;
 }
 
 /** @throws LogError INVALID_ARGUMENT */
 export function queryOf(request: IncomingMessage): Query {
   const { headers } = request;
   const query = parametersOf(request, ["from", "limit", "consistency"]);
-  const last = headers["last-event-id"]?.toString();
+  const [last, logId] = headers["last-event-id"]?.toString().split("@") ?? [];
   const wanted = query.get("from") ?? "start";
   const from = last === undefined ? readFromIn(wanted) : afterEvent(last);
   if (from === undefined) {
@@ -28,7 +30,7 @@ export function queryOf(request: IncomingMessage): Query {
   const consistency = query.get("consistency") ?? "linearizable";
   if (consistency !== "linearizable" && consistency !== "local")
     throw invalid(`consistency: "${consistency}" is not known`, "linearizable, or local");
-  return { from, limit, consistency };
+  return { from, limit, consistency, logId };
 }
 
 /** Whether the request asks for an event stream. */

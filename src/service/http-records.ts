@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
 import { foreignSite, hostOf } from "../common/address.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
+import { deletedLog } from "../common/log-errors.ts";
 import { namingLog } from "../common/log-hints.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
@@ -9,6 +10,7 @@ import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
 import { type ServerCall, visibleError } from "../wire/call-port.ts";
 import type { GuardedCall } from "../wire/grpc-port.ts";
 import type { Connection } from "../wire/connections.ts";
+import { LOG_ID_KEY } from "../wire/log-routing.ts";
 import { logService } from "../wire/protos.ts";
 import type { ReadFrom } from "../wire/read-from.ts";
 import type { AccessControl } from "./access.ts";
@@ -159,12 +161,18 @@ export class HttpRecords {
   }
 
   /** Resolves the name for this request alone, as consistently as the request reads. */
-  async #contextOf({ log, request }: Exchange, call: GuardedCall): Promise<ServiceContext> {
+  async #contextOf(
+    { log, request, response }: Exchange,
+    call: GuardedCall,
+  ): Promise<ServiceContext> {
     const { access, context, logs } = this.#options;
-    if (log === DEFAULT_LOG_NAME) return context;
-    const consistency = request.method === "GET" ? queryOf(request).consistency : "linearizable";
+    const query = request.method === "GET" ? queryOf(request) : undefined;
     const rights = access?.rightsOf(call);
-    return logs.of(await idOfLog(context.host, log, consistency, { rights }));
+    const id = await idOfLog(context.host, log, query?.consistency ?? "linearizable", { rights });
+    const expected = query?.logId ?? request.headers[LOG_ID_KEY] ?? id;
+    if (expected !== id) throw deletedLog(log);
+    if (id !== undefined) response.setHeader(LOG_ID_KEY, id);
+    return logs.of(id);
   }
 
   /** @throws LogError when the request may not be served */
@@ -257,7 +265,12 @@ export class HttpRecords {
       throw new LogError("OFFSET_BEYOND_END", `offset ${from} is past the end ${end}`, {
         hint: "an event stream waits for it: -H 'Accept: text/event-stream'",
       });
-    const output = new RecordOutput(response, signal, follows ? scheduler : undefined);
+    const output = new RecordOutput(
+      response,
+      signal,
+      follows ? scheduler : undefined,
+      context.node.named?.id,
+    );
     // What a majority had to confirm, it has confirmed.
     const tail = { ...LOCAL_TAIL, fromOffset: from };
     let left = limit;
@@ -295,7 +308,8 @@ export class HttpRecords {
     if (response.headersSent || response.destroyed) return void response.destroy();
     const { code, message, outcome, retryable, hint = HINTS[code] } = error;
     const written = upload?.written ?? (request.method === "POST" ? { records: 0 } : {});
-    const answer = { code, message, hint: hint && namingLog(hint, log), outcome, ...written };
+    const named = log === DEFAULT_LOG_NAME ? undefined : log;
+    const answer = { code, message, hint: hint && namingLog(hint, named), outcome, ...written };
     if (upload !== undefined && !upload.mayRepeat(outcome)) {
       const next = outcome === "unknown" ? "the next may be: read the log first" : "send the rest";
       const done = `${upload.written.records} records are appended; ${next}`;

@@ -7,6 +7,7 @@ import {
   type LogId,
   type NamedLog,
 } from "../common/log-id.ts";
+import { deferred } from "../common/promises.ts";
 import { nearest } from "../runtime/config/quantity.ts";
 import { ALL_RIGHTS, grants, type RightKind } from "../runtime/config/rights.ts";
 import type { CatalogueConsistency, NodeApi, NodeLogApi } from "../runtime/node-api.ts";
@@ -87,8 +88,25 @@ export async function listLogs(
 ): Promise<ListLogsResponse> {
   const all = await context.host.catalogue.list(readConsistency(consistency));
   const shown = all.filter(({ name }) => may(caller, "any", name));
+  if (consistency === "CONSISTENCY_LINEARIZABLE") await catchUp(context, shown);
   const logs = [{ id: "", name: DEFAULT_LOG_NAME }, ...shown].map((log) => listed(context, log));
   return { logs, hidden: all.length - shown.length };
+}
+
+/** A log without a majority must not keep the others from being listed. */
+const CATCH_UP_MS = 300;
+
+/** Waits until this node has what the logs have acknowledged, as far as they can say it. */
+async function catchUp(
+  { host, scheduler }: ServiceContext,
+  logs: readonly NamedLog[],
+): Promise<void> {
+  const readers = logs.map(({ id }) => openHere(host, id)?.recoveredLog?.reader);
+  const asked = readers.map(async (reader) => reader?.offsets("linearizable"));
+  const { promise, resolve } = deferred<void>();
+  const cancel = scheduler.after(CATCH_UP_MS, resolve);
+  await Promise.race([Promise.allSettled(asked), promise]);
+  cancel();
 }
 
 function listed(context: ServiceContext, { id, name }: NamedLog): WireListedLog {

@@ -136,6 +136,19 @@ describe("HTTP", () => {
     expect(await read("/logs/default/records")).toBe("");
   });
 
+  it("lets no reader continue in a later log of the same name", async () => {
+    const url = await urlOf("n2", "/logs/web/records?limit=1");
+    const accept = "text/event-stream";
+    const events = await (await fetch(url, { headers: { accept } })).text();
+    const [, last = "", id = ""] = /id: (-1@(\S+))/.exec(events) ?? [];
+    const statusWith = async (headers: Record<string, string>) =>
+      (await fetch(url, { headers })).status;
+    expect(await statusWith({ "last-event-id": last, "balsa-log-id": id })).toBe(200);
+    const earlier = "1-0123456789abcdef";
+    expect(await statusWith({ "last-event-id": `0@${earlier}` })).toBe(404);
+    expect(await statusWith({ "balsa-log-id": earlier })).toBe(404);
+  });
+
   it.each([
     ["/logs/wbe/records", 404],
     ["/logs//records", 400],

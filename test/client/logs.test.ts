@@ -33,10 +33,10 @@ describe("A named log", () => {
     await orders.admin.transferLeadership(other);
     expect(await cluster.leader({ log: "orders" })).toBe(other);
     expect(await cluster.leader()).toBe(first);
-    await cluster.sleep(500);
+    await cluster.append({ value: "second" }, { log: "orders" });
     expect(await client.logs.describe("orders")).toMatchObject({ id: orders.id, leader: other });
     const listed = (await client.logs.list()).map((log) => [log.name, log.highWatermark]);
-    expect(Object.fromEntries(listed)).toEqual({ default: 1, orders: 1, prices: 1 });
+    expect(Object.fromEntries(listed)).toEqual({ default: 1, orders: 2, prices: 1 });
   });
 
   it("is not created by a typo, and is found once it exists", async () => {
@@ -51,6 +51,11 @@ describe("A named log", () => {
     await client.logs.create("ordres");
     await producer.append({ value: "found" });
     expect([await valuesOf("ordres"), await valuesOf("default")]).toEqual([["found"], []]);
+  });
+
+  it("is not chosen by an option, which would be ignored", async () => {
+    const { client } = await started(1, 1);
+    expect(() => client.producer({ log: "orders" } as object)).toThrow('no option "log"');
   });
 
   it.each([[""], ["a b"], ["../x"], ["x".repeat(300)], [undefined], [7]])(

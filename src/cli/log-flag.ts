@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import { namingLog } from "../common/log-hints.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Flags } from "./command.ts";
-import { invalidValue } from "./failure.ts";
+import { type FailureReport, invalidValue } from "./failure.ts";
 
 /** The flag of every command that concerns one log. */
 export const logFlag = {
@@ -39,10 +39,18 @@ export function logOption(args: LogArguments): string {
 }
 
 let logOfCommand: string | undefined;
+let isFromVariable = false;
 
 /** Notes the log of the running command. @throws Failure when no log can have its name */
 export function useLogOf(args: LogArguments): void {
   logOfCommand = chosenLog(args);
+  isFromVariable = logOfCommand !== undefined && args.log === undefined;
+}
+
+/** A variable is easily forgotten, or meant for something else. */
+export function withOriginOfLog(report: FailureReport): FailureReport {
+  if (!isFromVariable || report.code !== "LOG_NOT_FOUND") return report;
+  return { ...report, message: `${report.message} (BALSA_LOG is ${logOfCommand})` };
 }
 
 /** A message of the running command. The commands that it names get `--log`, too. */

@@ -1,11 +1,11 @@
 import { type FailureReport, reportOf } from "./failure.ts";
-import { withLogOption } from "./log-flag.ts";
+import { withLogOption, withOriginOfLog } from "./log-flag.ts";
 import { printableLines } from "../common/printable.ts";
 import { paint, say, wantsColor } from "./terminal.ts";
 
 /** Prints an error in the format of the command's output; returns the exit code. */
 export function printFailure(thrown: unknown, words: readonly string[]): number {
-  const report = reportOf(thrown);
+  const report = withOriginOfLog(reportOf(thrown));
   if (wantsJson(words)) say(asJson(report));
   else for (const line of asText(report)) process.stderr.write(`${line}\n`);
   if (wantsStack(words) && thrown instanceof Error) say(stackOf(thrown));

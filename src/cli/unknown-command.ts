@@ -19,7 +19,9 @@ export function unknownCommand(
 
 /** Commands of similar programs, and the command here. */
 const ELSEWHERE: readonly (readonly [words: RegExp, hint: string])[] = [
-  [/^(topics?|streams?)$/, "there is one log, without topics: `balsa append`, `balsa tail`"],
+  [/^(topics?|streams?)$/, "they are called logs here: `balsa log list`, `balsa log create`"],
+  [/^logs$/, "`balsa log list` lists the logs, `balsa cluster logs` prints what the nodes say"],
+  [/^create$/, "`balsa log create NAME` creates a log"],
   [/^put$/, "`balsa kv put KEY VALUE` stores a value under a key"],
   [/^(produce|publish|pub|add|write|send|push)$/, "`balsa append VALUE` appends a record"],
   [/^(subscribe|sub|read|cat|fetch|follow)$/, "`balsa tail` prints records"],

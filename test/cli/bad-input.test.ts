@@ -24,7 +24,7 @@ const TABLE: readonly (readonly [line: string, code: number, answer: string])[] 
   ["", 128, "say what to do: balsa <command>"],
   ["tial", 128, 'unknown command "tial", did you mean tail?'],
   ["tial --help", 128, 'unknown command "tial", did you mean tail?'],
-  ["topic list", 128, "there is one log, without topics"],
+  ["topic list", 128, "they are called logs here"],
   ["put k v", 128, "`balsa kv put KEY VALUE`"],
   ["produce x", 128, "`balsa append VALUE`"],
   ["kill leader", 128, "did you mean `balsa cluster kill`?"],

@@ -5,7 +5,7 @@ import { JsonRecords } from "../../wire/json-records.ts";
 import { batchesOfLines, batchesOfValues } from "../append-input.ts";
 import { importFailure, importWarning } from "../append-report.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import { logFlags, withLog } from "../cluster-logs.ts";
+import { logFlags, logIdOf, withLog } from "../cluster-logs.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
@@ -104,6 +104,8 @@ export const append = defineCommand({
       throw invalidValue("--tombstone", "which key?", "`balsa append -Z -k KEY ''`");
     if (args.sequence !== undefined && args.producer === undefined)
       throw invalidValue("--sequence", "whose numbers are they?", "add --producer NAME");
+    // Before any input is taken.
+    await logIdOf(args);
     const run = new AppendRun(args);
     try {
       await withLog(args, (log) => run.all(log));

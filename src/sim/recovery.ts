@@ -158,10 +158,20 @@ export async function scrubAll(simulation: Simulation, limitMs = SCRUB_MS): Prom
     });
     const isDone = (host: SimHost) =>
       (rounds.get(host) ?? 0) >= SCRUB_ROUNDS ||
-      (log.named !== undefined && log.on(host) === undefined);
+      (log.named !== undefined && !hasSealedFiles(log, host));
     return () => simulation.running.every(isDone);
   });
   await simulation.runUntil(() => conditions.every((isMet) => isMet()), limitMs);
+}
+
+/** Without any, a scrubber has nothing to read and reports no round. */
+function hasSealedFiles(log: SimLog, host: SimHost): boolean {
+  const segments = log.on(host)?.status().segments;
+  if (segments === undefined) return false;
+  if (segments.some(({ state }) => state === "sealed")) return true;
+  return host.disk
+    .namesIn(`${log.directory}/snapshots`)
+    .some((name) => name.endsWith(".compacted"));
 }
 
 /** Checkpoints and compacted files that another node has must be repaired in this time. */

@@ -22,9 +22,9 @@ export const run = defineCommand({
     "Acts on the running local cluster (`balsa cluster up`), or with --own on three nodes of\n" +
     "its own in a temporary directory: only there can it cut links, make disks fail, and create\n" +
     "and delete logs. Clients append, read and tail meanwhile. Then every fault ends, the logs\n" +
-    "are read back, and the checkers of the simulator check the whole history. Exit code 10 when\n" +
-    "a promise was broken; the history is kept then, and its path printed. 9 when it could not\n" +
-    "be checked.",
+    "are read back, and the checkers of the simulator check the whole history. Exit code 10\n" +
+    "when a promise was broken; the history is kept then, and its path printed. 9 when it\n" +
+    "could not be checked.",
   positionals: {
     scenario: {
       required: true,

@@ -371,7 +371,8 @@ export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequ
   const wire: Record<string, number | string | boolean> = {};
   const unlimited: string[] = [];
   for (const [key, value] of Object.entries(changes)) {
-    if (!KEYS.has(key)) throw invalid(`there is no setting ${key}`);
+    if (!KEYS.has(key))
+      throw invalid(`there is no setting ${key}`, `settings: ${[...KEYS].join(", ")}`);
     if (value === null) {
       const name = UNLIMITED_SETTINGS.get(key);
       if (name === undefined) throw invalid(`${key} cannot be unlimited`);
@@ -379,7 +380,7 @@ export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequ
     } else if (key === "minCleanableDirtyRatio")
       wire["minCleanableDirtyRatioMillionths"] = checked(key, Math.round(Number(value) * MILLION));
     else if (typeof value === "number") wire[key] = checked(key, value);
-    else if (value !== undefined) wire[key] = value;
+    else if (value !== undefined) wire[key] = checkedType(key, value);
   }
   return { changes: wire, unlimited };
 }
@@ -389,8 +390,18 @@ function checked(key: string, value: number): number {
   throw invalid(`${key} cannot be ${value}`);
 }
 
-function invalid(message: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message);
+/** Protobuf would read "1h" as 1, and "false" as true. */
+function checkedType(key: string, value: string | boolean): string | boolean {
+  const refusal = (hint: string) => invalid(`${key} cannot be ${JSON.stringify(value)}`, hint);
+  if (/(Ms|Bytes)$/.test(key) && !/^\d+$/.test(String(value)))
+    throw refusal(`give a number of ${key.endsWith("Ms") ? "milliseconds" : "bytes"}`);
+  if (key === "remoteStorageEnable" && String(value) !== String(Boolean(value)))
+    throw refusal("give true or false");
+  return value;
+}
+
+function invalid(message: string, hint?: string): LogError {
+  return new LogError("INVALID_ARGUMENT", message, { hint });
 }
 
 export type MemberRole =

@@ -123,8 +123,8 @@ class LogClient extends LogHandle implements Client {
     return this.#context.binding.clusterId;
   }
 
-  log(name: string, { id }: LogOptions = {}): Log {
-    return new LogHandle(this.#context.forLog(name, id), this.#writers);
+  log(name: string, options?: LogOptions): Log {
+    return new LogHandle(this.#context.forLog(name, options?.id), this.#writers);
   }
 
   close(): Promise<void> {

@@ -137,7 +137,9 @@ export async function createLog(
   return { id };
 }
 
-const POLL_MS = 10;
+/** The pauses double: many logs may be created at once, and the node is busy with them. */
+const FIRST_PAUSE_MS = 5;
+const LAST_PAUSE_MS = 100;
 
 /** Waits until the new log takes appends, as far as this node knows. */
 async function untilLed(
@@ -145,13 +147,15 @@ async function untilLed(
   { id, name }: NamedLog,
   signal: AbortSignal,
 ): Promise<void> {
+  let pauseMs = FIRST_PAUSE_MS;
   while (openHere(host, id)?.healthy !== true) {
     if (signal.aborted) {
       const { code, message } = LogError.from(signal.reason);
       throw new LogError(code, message, { outcome: "unknown" });
     }
     if (!(await host.catalogue.list("local")).some((log) => log.id === id)) throw deletedLog(name);
-    await new Promise<void>((resolve) => scheduler.after(POLL_MS, resolve));
+    await new Promise<void>((resolve) => scheduler.after(pauseMs, resolve));
+    pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
   }
 }
 

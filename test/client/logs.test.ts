@@ -67,6 +67,15 @@ describe("A named log", () => {
     },
   );
 
+  it.each([{ retentionMs: "1h" }, { segmentBytes: "8MiB" }, { remoteStorageEnable: "false" }])(
+    "is not created with the setting %j",
+    async (settings) => {
+      const { client } = await started(1, 1);
+      const { message } = await failure(client.logs.create("orders", settings as object));
+      expect(message).toContain(`cannot be "${Object.values(settings)[0]}"`);
+    },
+  );
+
   it("is created once, and only within the limit", async () => {
     const { client } = await started(1, 1);
     const { id } = await client.logs.create("log-1");

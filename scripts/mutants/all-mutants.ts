@@ -3,6 +3,7 @@ import { CONSENSUS_BUGS } from "./bugs/consensus.ts";
 import { CORRUPTION_BUGS } from "./bugs/corruption.ts";
 import { KNOWN_BUGS } from "./bugs/known.ts";
 import { LOG_LIFE_BUGS } from "./bugs/log-life.ts";
+import { LOG_BUGS } from "./bugs/logs.ts";
 import { MEMBER_BUGS } from "./bugs/members.ts";
 import { NAME_BUGS } from "./bugs/names.ts";
 import { STORAGE_BUGS } from "./bugs/storage.ts";
@@ -18,6 +19,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...MEMBER_BUGS,
   ...NAME_BUGS,
   ...CLIENT_BUGS,
+  ...LOG_BUGS,
 ];
 
 /** The bug with this name or id. */

@@ -48,7 +48,7 @@ export class SimLog {
     return this.#configuration;
   }
 
-  /** Only the first voters count: a node that begins with others later is wrong. */
+  /** Only the first voters count: a node that begins with others is wrong. */
   foundedBy(voters: readonly NodeId[]): void {
     if (this.#founders.length > 0) return;
     this.#founders = voters;
@@ -81,6 +81,8 @@ export class SimLog {
       host.leads.add(event.logId);
       this.leaders.add(host.nodeId);
     } else if (event.event === "leader.steppedDown") host.leads.delete(event.logId);
+    else if (event.event === "log.created")
+      this.foundedBy(String(event.facts["founders"]).split(", "));
     else if (event.event === "log.deleted") this.deletedMs ??= event.time;
     for (const watcher of this.watchers) watcher.traced?.(event, host);
   }

@@ -334,7 +334,6 @@ export class Simulation {
     return (unstarted, logId) => {
       const log = logId === undefined ? this.defaultLog : this.namedLogs.get(logId);
       assert(log !== undefined, "a log is traced before its core starts");
-      log.foundedBy(unstarted.configuration.membership.voters);
       const invariants = new InvariantChecker(unstarted);
       const watchers = log.watchers.filter((watcher) => "stepped" in watcher);
       return (event, effects, after) => {

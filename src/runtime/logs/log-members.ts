@@ -31,7 +31,9 @@ export class LogMembers {
 
   /** The members or the logs of the cluster have changed. */
   wake(): void {
-    if (this.#defaultLog.replica?.state.catalogue.created !== 0) this.#lookAfter(0);
+    const hasLogs = this.#defaultLog.replica?.state.catalogue.created !== 0;
+    // A member may be leaving because of a first log whose creation was lost.
+    if (hasLogs || this.#cluster?.leaving !== undefined) this.#lookAfter(0);
   }
 
   stop(): void {

@@ -195,7 +195,8 @@ export class NamedLogs {
     });
     assert(channel !== undefined, "a log connects when it is made");
     this.#open.set(id, { log, channel });
-    if (founding !== undefined) log.context.tracer.trace("log.created");
+    const founders = cluster.voters.map(({ nodeId }) => nodeId).join(", ");
+    if (founding !== undefined) log.context.tracer.trace("log.created", { founders });
     log.context.members.joined(cluster, preferred);
     log.validation.handshakes.start();
     log.wait(`recovering the log ${name}`);

@@ -101,11 +101,14 @@ export const logMembers = defineCheck({
   name: "log-members",
   id: "K37 log members",
   sentence:
-    "A node leaves the default log only when no other log needs its vote, and in the end every " +
-    "log has the members of the default log.",
+    "All nodes begin a log with the same founders, a node leaves the default log only when no " +
+    "other log needs its vote, and in the end every log has the members of the default log.",
   skips: withoutEnd,
   check(record, found) {
-    for (const log of record.namedLogs?.logs ?? []) checkLeaving(record, log, found);
+    for (const log of record.namedLogs?.logs ?? []) {
+      checkFounders(log, found);
+      checkLeaving(record, log, found);
+    }
     for (const { members, nodeId, open } of record.namedLogs?.held ?? [])
       for (const { id, members: ofLog } of open) {
         const add = (what: string) => found.add(`on ${nodeId} ${what}`, { nodes: [nodeId] });
@@ -116,6 +119,17 @@ export const logMembers = defineCheck({
       }
   },
 });
+
+function checkFounders(log: NamedLogRecord, found: Findings): void {
+  const [first, ...later] = log.record.trace.filter(({ event }) => event === "log.created");
+  const expected = first?.facts["founders"];
+  for (const { facts, node, time } of later)
+    if (facts["founders"] !== expected)
+      found.add(`${node} begins ${titleOf(log)} with ${facts["founders"]}, not ${expected}`, {
+        timeMs: time,
+        nodes: [node],
+      });
+}
 
 /** A removed node ends once the default log has committed members without it. */
 function checkLeaving(record: RunRecord, log: NamedLogRecord, found: Findings): void {

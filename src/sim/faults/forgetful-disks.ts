@@ -115,7 +115,11 @@ function loseLog(injection: FaultInjection): void {
   const log = pick(injection.random, injection.simulation.liveLogs);
   if (log === undefined) return injection.skip();
   const host = stopForLoss(injection, log);
-  if (host === undefined) return;
+  if (host !== undefined) removeLog(injection, host, log);
+}
+
+/** The host's process must be down. */
+export function removeLog(injection: FaultInjection, host: SimHost, log: SimLog): void {
   host.disk.removeDirectory(log.directory);
   noteLoss(injection, host, "directory of a log lost", lossOf(host, log));
 }

@@ -1,7 +1,8 @@
 import { randomInteger } from "../../common/ports.ts";
 import { noteChange } from "../clients/log-keeper.ts";
 import { isLeader } from "../host.ts";
-import { FORGOTTEN_LOG_FAULTS } from "./forgetful-disks.ts";
+import { FORGOTTEN_LOG_FAULTS, removeLog } from "./forgetful-disks.ts";
+import { canLoseDisk } from "./maintenance-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { crashAtOneOf } from "./process-faults.ts";
 
@@ -19,6 +20,7 @@ const LOG_PLACES: readonly RegExp[] = [
 /** Faults that need named logs. Most other faults hit named logs as well. */
 export const LOG_FAULTS: readonly FaultKind[] = [
   { name: "recreate-unseen", weight: 6, logs: true, inject: recreateUnseen },
+  { name: "lost-unseen-log", weight: 3, logs: true, inject: loseUnseenLog },
   {
     name: "crash-at-catalogue",
     weight: 8,
@@ -30,20 +32,52 @@ export const LOG_FAULTS: readonly FaultKind[] = [
 
 /** Deletes a log and creates another of its name while a node is down, which may have led it. */
 function recreateUnseen(injection: FaultInjection): void {
+  const start = recreateWithout(injection);
+  if (start !== undefined) injection.after(randomInteger(injection.random, 200, 4000), start);
+}
+
+/**
+ * Two of three nodes write a new log. Then one loses it, and meets only the third, which has no
+ * mark of its disk in that log. If these two counted as a majority, records would be lost.
+ */
+function loseUnseenLog(injection: FaultInjection): void {
+  const { random, simulation } = injection;
+  const isPossible = () => simulation.members.length === 3 && canLoseDisk(simulation);
+  if (!isPossible()) return injection.skip();
+  const known = simulation.liveLogs;
+  const start = recreateWithout(injection);
+  if (start === undefined) return;
+  injection.after(randomInteger(random, 1000, 3000), () => {
+    const log = simulation.liveLogs.find((one) => !known.includes(one));
+    const writers = simulation.running.filter((host) => log?.on(host)?.recoveredLog !== undefined);
+    const [loser, witness] = random.next() < 0.5 ? writers : writers.toReversed();
+    if (log !== undefined && loser !== undefined && witness !== undefined && isPossible()) {
+      for (const host of [loser, witness]) injection.endProcess(host, "kill");
+      removeLog(injection, loser, log);
+      injection.after(randomInteger(random, 3000, 7000), injection.keepDown(witness));
+    }
+    start();
+  });
+}
+
+/**
+ * Stops a follower, and replaces a log by a new one.
+ * @returns what starts the follower again; absent: the fault is skipped
+ */
+function recreateWithout(injection: FaultInjection): (() => void) | undefined {
   const { random, simulation } = injection;
   const { named } = pick(random, simulation.liveLogs) ?? {};
   const leader = simulation.running.find(isLeader);
-  const host = pick(
-    random,
-    simulation.running.filter((one) => one !== leader),
-  );
+  const followers = simulation.running.filter((one) => one !== leader);
+  const host = pick(random, followers);
   const catalogue = leader?.node?.catalogue;
-  if (named === undefined || host === undefined || catalogue === undefined) return injection.skip();
+  if (named === undefined || host === undefined || catalogue === undefined)
+    return void injection.skip();
   injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
-  injection.after(randomInteger(random, 200, 4000), injection.keepDown(host));
   const { id, name } = named;
   const create = () => noteChange(simulation, { name }, () => catalogue.create(name, {}));
   void noteChange(simulation, named, () => catalogue.delete(id))
     .then(() => injection.after(0, () => void create().catch(() => undefined)))
     .catch(() => undefined);
+  return injection.keepDown(host);
 }

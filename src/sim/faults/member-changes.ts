@@ -11,6 +11,7 @@ import { isLeader, type SimHost } from "../host.ts";
 import type { Simulation } from "../simulation.ts";
 import { isPerhapsLost, mayCorrupt } from "./corruption-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
+import { pauseFor } from "./process-faults.ts";
 
 /** Not faults, but an operator who changes the members while there are faults. */
 export const MEMBER_CHANGES: readonly FaultKind[] = [
@@ -252,7 +253,7 @@ function replaceDisk(injection: FaultInjection): void {
  * may count the new disk while a named log still names the old one.
  */
 function replaceInPlace(injection: FaultInjection): void {
-  const { simulation } = injection;
+  const { random, simulation } = injection;
   const host = simulation.members.find(({ wiped }) => wiped);
   if (host === undefined) return injection.skip();
   const { nodeId } = host;
@@ -269,7 +270,10 @@ function replaceInPlace(injection: FaultInjection): void {
     return rest && { ...rest, promotions: [...(rest.promotions ?? []), { nodeId }] };
   };
   request(injection, change, () => {
-    if (isAsked) awaitAllLogs();
+    if (!isAsked) return;
+    // Without a third node, a named log stops unless it counts the new disk.
+    if (random.next() < 0.5) pauseFor(injection, randomInteger(random, 200, 3000));
+    awaitAllLogs();
   });
 }
 

@@ -53,7 +53,7 @@ function restartOne(injection: FaultInjection): void {
 }
 
 /** SIGSTOP and SIGCONT. A `stall` is the same, as short as a garbage collection. */
-function pauseFor(injection: FaultInjection, ms: number): void {
+export function pauseFor(injection: FaultInjection, ms: number): void {
   const host = injection.victim();
   if (host === undefined) return injection.skip();
   const { process } = host;

@@ -44,6 +44,20 @@ describe("the members of the cluster", () => {
     expect(await cluster.appendTo(id, "on n2")).toBe(2);
   });
 
+  it("keep a founder of the first log that is removed before the creation is applied", async () => {
+    const cluster = await LogsCluster.withLogs(4, { nodes: 2 });
+    const leader = await cluster.leader();
+    const other = await cluster.follower();
+    const { lastIndex } = leader.status().raft ?? {};
+    other.disk.fault({ operation: "write", effect: "slow", delayMs: 100, times: 1 });
+    const created = leader.catalogue.create("orders", {});
+    await cluster.until("it is appended", () => leader.status().raft?.lastIndex !== lastIndex);
+    expect(await leader.catalogue.list("local")).toEqual([]);
+    await cluster.changeMembers((present) => withoutMember(present, other.nodeId));
+    await cluster.until("it ends", () => other.halted?.kind === "removed");
+    expect(await cluster.appendTo((await created).id, "x")).toBe(0);
+  });
+
   it("lose a node that is dead, and found later logs without it", async () => {
     const cluster = await LogsCluster.withLogs(3);
     await cluster.appendTo(await cluster.create("early"), "x");

@@ -53,6 +53,8 @@ export class MemberChanges implements MembersApi {
   readonly #awaited = new Map<Deferred<void>, NodeId>();
   #ending: Ending | undefined;
   #isPromoting = false;
+  /** The entry that creates the first named log may be on its way, and not applied yet. */
+  #hasNamedFounders = false;
   #cancel: Cancel | undefined;
 
   constructor(
@@ -85,7 +87,7 @@ export class MemberChanges implements MembersApi {
     const moved = this.#movedAlone(wanted);
     if (moved !== undefined) await this.#needAddress(moved.logged, moved.configured);
     const present = this.present();
-    const mayBeNeeded = this.#context.state.catalogue.created > 0;
+    const mayBeNeeded = this.#hasNamedFounders || this.#context.state.catalogue.created > 0;
     await this.#change(present, mayBeNeeded ? withLeaving(present, wanted) : wanted);
   }
 
@@ -122,6 +124,7 @@ export class MemberChanges implements MembersApi {
 
   /** The founders of a log that is created now. @throws LogError as `present` */
   votersWithDisks(): readonly Voter[] {
+    this.#hasNamedFounders = true;
     return this.present().voters.map((nodeId) => {
       const diskId = this.diskOf(nodeId);
       assert(diskId !== undefined, "a voter is a node with its disk");

@@ -2,6 +2,7 @@ import type { RunRecord } from "../../../../src/sim/history.ts";
 import type { HeldLogs, NamedLogsRecord } from "../../../../src/sim/named-logs-record.ts";
 import { goodRun, LIVE_LOG, OLD_LOG } from "./good-run.ts";
 import { END, type Planted, withTrace } from "./planting.ts";
+import { TraceBuilder } from "./trace-builder.ts";
 
 function withLogs(change: (logs: NamedLogsRecord) => Partial<NamedLogsRecord>): () => RunRecord {
   return () => {
@@ -75,6 +76,16 @@ export const LOGS: readonly Planted[] = [
     title: "a member lacks a log",
     plant: withHeld(() => ({ open: [] })),
     message: `n1 has no replica of the log ${LIVE_LOG}`,
+  },
+  {
+    check: "log-members",
+    title: "a late node begins a log with other founders",
+    plant: withLiveLog(() => ({
+      trace: new TraceBuilder()
+        .add(2200, "n1", 0, "log.created", { founders: "n1, n2, n3" })
+        .add(END, "n4", 0, "log.created", { founders: "n1, n2, n4" }).events,
+    })),
+    message: `n4 begins orders (${LIVE_LOG}) with n1, n2, n4, not n1, n2, n3`,
   },
   {
     check: "log-members",

@@ -50,7 +50,12 @@ export class SharedTick {
 
   #plan(): void {
     const atMs = this.#clock.nowMs() + this.#everyMs;
-    this.#next = { atMs, cancel: this.#scheduler.after(this.#everyMs, () => this.#tick()) };
+    // Deferred: after a pause of the process, the heartbeats that have arrived meanwhile are read
+    // first. Otherwise all followers here would campaign at once.
+    const cancel = this.#scheduler.after(this.#everyMs, () =>
+      this.#scheduler.defer(() => this.#next?.cancel === cancel && this.#tick()),
+    );
+    this.#next = { atMs, cancel };
   }
 
   #tick(): void {

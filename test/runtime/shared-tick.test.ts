@@ -44,6 +44,17 @@ describe("the shared tick", () => {
     expect(wokenMs).toEqual([500, 537]);
   });
 
+  it("lets events that have arrived go before it", () => {
+    const { time, tick } = running();
+    const order: string[] = [];
+    tick.before(150, () => order.push("tick"));
+    const timer = time.after.bind(time);
+    time.defer = (run) => void timer(0, run);
+    time.after(100, () => order.push("heartbeat"));
+    time.advance(100);
+    expect(order).toEqual(["heartbeat", "tick"]);
+  });
+
   it("ends long timers at a tick and short ones on time, and then stops", () => {
     const { time, tick, cancel } = running();
     const endedMs: number[] = [];

@@ -98,8 +98,12 @@ export class LogBinding {
       const { code, hint, message, retryable } = LogError.from(thrown);
       if (!retryable && code !== "TIMEOUT") throw thrown;
       // The leader that the error may name is that of the default log.
-      if (!isLocal) throw new LogError(code, message, { hint, cause: thrown });
-      await ask("CONSISTENCY_LOCAL", RESOLVE_TIMEOUT_MS);
+      const undecided = new LogError(code, message, { hint, cause: thrown });
+      if (!isLocal) throw undecided;
+      await ask("CONSISTENCY_LOCAL", RESOLVE_TIMEOUT_MS).catch((local: unknown) => {
+        // A node that is behind cannot tell that a log does not exist.
+        throw LogError.from(local).code === "LOG_NOT_FOUND" ? undecided : local;
+      });
     }
   }
 }

@@ -151,6 +151,17 @@ describe("A named log", () => {
     expect(records).toHaveLength(1);
   });
 
+  it("is not denied by a node that has missed its creation", async () => {
+    const { cluster, client } = await started();
+    cluster.kill("n3");
+    await client.logs.create("orders");
+    cluster.kill("n1");
+    cluster.kill("n2");
+    await cluster.restart("n3");
+    const read = cluster.read({ log: "orders", node: "n3", consistency: "local" });
+    expect(await failure(read)).toMatchObject({ retryable: true });
+  });
+
   it("is created and deleted without an error when the answers get lost", async () => {
     const { cluster, client } = await started();
     for (let delayMs = 0; delayMs < 12; delayMs += 2)

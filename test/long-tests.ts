@@ -26,6 +26,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/members.test.ts",
   "test/cli/named-files.test.ts",
   "test/cli/offline-tools.test.ts",
+  "test/cli/operating-logs.test.ts",
   "test/cli/operating.test.ts",
   "test/cli/other-cluster.test.ts",
   "test/cli/package.test.ts",

@@ -55,7 +55,11 @@ export async function logIdOf(args: LogCommandArguments): Promise<LogId | undefi
 
 /** As {@link clusterAccess}, for calls that concern the log that the command line names. */
 export async function logAccess(args: LogCommandArguments): Promise<Access> {
-  const logId = await logIdOf(args);
+  return logAccessOf(await logIdOf(args));
+}
+
+/** The same for the log with this id; absent: the default log. */
+export async function logAccessOf(logId: LogId | undefined): Promise<Access> {
   const access = await clusterAccess();
   return {
     ...access,

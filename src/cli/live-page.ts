@@ -3,9 +3,12 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import type { Client, Producer } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
+import { DEFAULT_LOG_NAME, type NamedLog } from "../common/log-id.ts";
 import type { AppendRecord, Query, StructurePicture, Subject } from "../common/scene.ts";
 import { askStatus, clientIdentity, clusterAccess } from "./cluster-client.ts";
+import { logAccessOf } from "./cluster-logs.ts";
 import { packagePath } from "../server/package-files.ts";
+import { namedLogPath } from "../storage/disk/layout.ts";
 import type { Channel } from "../wire/call-port.ts";
 import { askTable, changeSize, findRecord } from "../wire/scene-calls.ts";
 import type { LiveCluster, LiveNode } from "../view/live-cluster.ts";
@@ -41,17 +44,24 @@ export interface LocalProcesses {
   readonly client?: Parameters<typeof clientIdentity>[0];
 }
 
-/** The running nodes as the source of a page. Nothing is loaded or asked before a page is open. */
+/** One log of running nodes as the source of a page. Nothing is asked before a page is open. */
 export class LiveSource implements ViewSource {
   readonly #findNodes: () => Promise<readonly LiveNode[]>;
   /** Absent: the page can only look. */
   readonly #processes: LocalProcesses | undefined;
+  /** Absent: the default log. */
+  readonly #log: NamedLog | undefined;
   #opened: Promise<OpenedScene> | undefined;
   #client: Promise<PageClient> | undefined;
   #leader = "";
   #appends = 0;
 
-  constructor(findNodes: () => Promise<readonly LiveNode[]>, processes?: LocalProcesses) {
+  constructor(
+    findNodes: () => Promise<readonly LiveNode[]>,
+    processes?: LocalProcesses,
+    log?: NamedLog,
+  ) {
+    this.#log = log;
     this.#findNodes = findNodes;
     this.#processes = processes;
   }
@@ -82,7 +92,8 @@ export class LiveSource implements ViewSource {
 
   async inspect(subject: Subject): Promise<readonly StructurePicture[]> {
     const { node, file } = subject;
-    const directory = this.#processes?.dataDirectoryOf(node);
+    const root = this.#processes?.dataDirectoryOf(node);
+    const directory = root && this.#log ? namedLogPath(root, this.#log.id) : root;
     if (directory === undefined && "index" in subject) return this.#fetchEntry(node, subject.index);
     if (directory === undefined)
       throw new RequestError(404, `the files of ${node} are not on this machine`);
@@ -143,14 +154,16 @@ export class LiveSource implements ViewSource {
   }
 
   async close(): Promise<void> {
-    (await this.#opened)?.cluster.close();
+    const opened = await this.#opened?.catch(() => undefined);
+    opened?.cluster.close();
+    opened?.stream.end();
     await (await this.#client)?.client.close();
   }
 
   async #open(): Promise<OpenedScene> {
     const { LiveCluster } = await import("../view/live-cluster.ts");
     const nodes = await this.#findNodes();
-    const access = await clusterAccess();
+    const access = await logAccessOf(this.#log?.id);
     // A whole second, so that the marks of the time axis are round.
     const originMs = Math.floor((Date.now() - BEFORE_MS) / 1000) * 1000;
     // To find a record changes nothing, so every page may.
@@ -182,9 +195,10 @@ export class LiveSource implements ViewSource {
       { endpoints, ...clientIdentity(this.#processes?.client) },
       { timeoutMs: APPEND_TIMEOUT_MS },
     );
-    client.on("leader", ({ id }) => (this.#leader = id));
+    const log = client.log(this.#log?.name ?? DEFAULT_LOG_NAME, { id: this.#log?.id });
+    log.on("leader", ({ id }) => (this.#leader = id));
     // An entry for each record: one can see them come.
-    return { client, producer: client.producer({ batchRecords: 1 }) };
+    return { client, producer: log.producer({ batchRecords: 1 }) };
   }
 
   async #appendOne(producer: Producer, { stream, originMs }: OpenedScene): Promise<void> {

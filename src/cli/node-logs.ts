@@ -1,5 +1,5 @@
 import { LogError } from "../common/errors.ts";
-import type { NamedLog } from "../common/log-id.ts";
+import { type NamedLog, sequenceOf } from "../common/log-id.ts";
 import type { WireNodeStatus } from "../wire/log-messages.ts";
 import { clusterAccess } from "./cluster-client.ts";
 
@@ -9,7 +9,7 @@ export interface LogOnNodes extends NamedLog {
 }
 
 export interface LogsOnNodes {
-  /** Those that any node knows. */
+  /** Those that any node knows, in the order of their creation. */
   readonly logs: readonly LogOnNodes[];
   /** Why there may be more. */
   readonly unseen: string | undefined;
@@ -50,7 +50,8 @@ export async function askLogsOnNodes(
     }),
   );
   const names = new Map(answers.flat().map(({ id, name }) => [id, name]));
-  const logs = [...names].map(([id, name]) => ({
+  const inOrder = [...names].sort(([a], [b]) => sequenceOf(a) - sequenceOf(b));
+  const logs = inOrder.map(([id, name]) => ({
     id,
     name,
     nodes: nodes.map(

@@ -8,6 +8,7 @@ import type { Fault } from "../sim/history.ts";
 import type { RunOptions } from "../sim/options.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 import { addressOf } from "../view/page/address.ts";
+import type { Access } from "../wire/identity.ts";
 import { LiveCluster, type LiveNode } from "../view/live-cluster.ts";
 import { recordsOfFaults, sceneOfTrace } from "../view/trace-scene.ts";
 import type { ViewSource } from "../view/server.ts";
@@ -59,16 +60,22 @@ export class SceneRecorder {
   readonly written: Promise<void>;
 
   /** The scene begins at `originMs` (since 1970), as far as the nodes remember. */
-  constructor(file: string, nodes: readonly LiveNode[], head: Omit<SceneHead, "balsaScene">) {
+  constructor(
+    file: string,
+    nodes: readonly LiveNode[],
+    head: Omit<SceneHead, "balsaScene">,
+    access?: Access,
+  ) {
     this.#originMs = head.originMs ?? Date.now();
     this.#output = createWriteStream(file);
     this.written = finished(this.#output);
     this.written.catch(() => undefined);
     this.#put({ balsaScene: 1, ...head });
-    this.#cluster = new LiveCluster(nodes, this.#originMs, (record) => {
+    const put = (record: SceneRecord): void => {
       if (record.kind === "node") this.#told.add(record.node);
       this.#put(record);
-    });
+    };
+    this.#cluster = new LiveCluster(nodes, this.#originMs, put, undefined, access);
     this.#cluster.start();
   }
 

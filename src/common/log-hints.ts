@@ -13,6 +13,7 @@ export const COMMANDS_OF_A_LOG: readonly string[] = [
   "snapshot trigger",
   "snapshot list",
   "trace",
+  "why",
   "config get",
   "config set",
 ];

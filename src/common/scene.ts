@@ -30,6 +30,12 @@ export interface SceneHead {
   readonly startMs?: number | undefined;
 }
 
+/** One log of running nodes. Each has a scene of its own. */
+export interface LogSummary {
+  readonly name: string;
+  readonly leader?: string | undefined;
+}
+
 /** Milliseconds since the beginning of the scene. */
 type TimeMs = number;
 

@@ -4,7 +4,9 @@ import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { foreignSite, isThisMachine } from "../common/address.ts";
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import {
+  type LogSummary,
   type NodeRecord,
   type Query,
   type SceneHead,
@@ -32,6 +34,10 @@ export interface ViewSource {
   act?(action: Action): Promise<void>;
   inspect?(subject: Subject): Promise<readonly StructurePicture[]>;
   table?(query: Query): Promise<object>;
+  /** The logs of running nodes, the default log first. */
+  logs?(): Promise<readonly LogSummary[]>;
+  /** The source for one of them. */
+  ofLog?(name: string): Promise<ViewSource>;
   close?(): Promise<void>;
 }
 
@@ -176,7 +182,7 @@ export class ViewServer {
     const { method = "", headers, url = "/" } = request;
     const foreign = foreignSite(headers, "http", isThisMachine);
     if (foreign !== undefined) throw new RequestError(foreign.status, foreign.message);
-    const [path = "/"] = url.split("?", 1);
+    const [path = "/", search] = url.split("?", 2);
     const isRead = method === "GET" || method === "HEAD";
     const file = path === "/" ? "index.html" : path.slice(1);
     const bytes = isRead ? this.#options.files.get(file) : undefined;
@@ -184,8 +190,12 @@ export class ViewServer {
     if (isRead && path.startsWith("/open/")) return this.#open(path.slice(6), response);
     if (!this.#isToken(headers.authorization))
       throw new RequestError(401, "the address of the page has a token: open it as it was printed");
-    const { source } = this.#options;
-    if (method === "GET" && path === "/scene") return this.#sendScene(response);
+    const { source: cluster } = this.#options;
+    if (method === "GET" && path === "/logs")
+      return this.#work(response, async () => (await cluster.logs?.()) ?? []);
+    const log = new URLSearchParams(search).get("log") ?? DEFAULT_LOG_NAME;
+    const source = (await cluster.ofLog?.(log)) ?? cluster;
+    if (method === "GET" && path === "/scene") return this.#sendScene(source, response);
     if (method === "POST" && path === "/act") {
       if (source.act === undefined) throw new RequestError(403, "this page can only look");
       const action = actionIn(await this.#bodyOf(request));
@@ -219,11 +229,11 @@ export class ViewServer {
     response.writeHead(302, { location: `/${this.#fragment}`, "cache-control": "no-store" }).end();
   }
 
-  async #sendScene(response: ServerResponse): Promise<void> {
+  async #sendScene(source: ViewSource, response: ServerResponse): Promise<void> {
     if (this.#scenes >= MAX_SCENES) throw new RequestError(503, "too many pages are open");
     this.#scenes++;
     try {
-      const scene = await this.#options.source.scene();
+      const scene = await source.scene();
       response.writeHead(200, {
         "content-type": "application/x-ndjson; charset=utf-8",
         "cache-control": "no-store",
@@ -364,6 +374,12 @@ export class SceneStream {
       if (this.#readers.size === 0) this.#source.stop();
     });
     return reader;
+  }
+
+  /** Ends the scene for all who read it. */
+  end(): void {
+    for (const reader of this.#readers) reader.push(null);
+    this.#readers.clear();
   }
 
   #forgetHalf(): void {

@@ -209,6 +209,21 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
     await clickAtRandom(page, seededRandom(1), 30);
+    // Another log, chosen by its name and its leader.
+    await run("log create orders");
+    await run("append --log orders first second");
+    await page.goto("about:blank");
+    await page.goto((await run("view")).trim());
+    await page.getByRole("option", { name: /^orders: n\d leads$/ }).waitFor({ state: "attached" });
+    await page.locator(".log-choice select").selectOption("orders");
+    await until(`viewer.history.at("n1", viewer.nowMs)?.highWatermark === 2`);
+    await student.click("Records");
+    await student.details.getByText("second").click();
+    await student.click(/^Look at entry/);
+    await student.details.getByText("Frame in the .log file").waitFor();
+    await run("log delete orders --yes");
+    await page.getByRole("status").getByText("there is no log orders").waitFor();
+    await page.locator(".log-choice select").selectOption("default");
     // Lessons from the printed address have all their buttons.
     await student.click("Begin with lesson 1");
     await page.getByRole("button", { name: "Isolate: n1" }).waitFor();

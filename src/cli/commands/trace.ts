@@ -97,13 +97,18 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
   await requireReachable(endpoints);
   const { SceneRecorder } = await import("../recording.ts");
   const nodes = await findNodes(endpoints, args.timeout);
-  const recorder = new SceneRecorder(file, nodes, {
-    originMs: Date.now() - last,
-    verbs: [],
-    isLive: false,
-    title: `recorded ${new Date().toISOString()}`,
-    startMs: args.follow ? last : undefined,
-  });
+  const recorder = new SceneRecorder(
+    file,
+    nodes,
+    {
+      originMs: Date.now() - last,
+      verbs: [],
+      isLive: false,
+      title: `recorded ${new Date().toISOString()}`,
+      startMs: args.follow ? last : undefined,
+    },
+    await logAccess(args),
+  );
   if (args.follow) {
     say("Ctrl-C ends the recording");
     await Promise.race([recorder.written, once(process, "SIGINT")]);

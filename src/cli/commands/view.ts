@@ -8,7 +8,8 @@ import { requireReachable } from "../reachability.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { findNodes, LiveSource, PAGE_PORTS, readPageFiles } from "../live-page.ts";
+import { LiveLogs } from "../live-logs.ts";
+import { findNodes, PAGE_PORTS, readPageFiles } from "../live-page.ts";
 import { write } from "../output.ts";
 import { askSupervisor, findSupervisor, type PageAddresses } from "../supervisor/control.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
@@ -95,10 +96,10 @@ async function pageOfSupervisor(procfile: string): Promise<PageAddresses | undef
   return (await askSupervisor(found.file, { verb: "page", nodes: [] }))?.page;
 }
 
-async function liveSource(args: ClusterArguments): Promise<LiveSource> {
+async function liveSource(args: ClusterArguments): Promise<ViewSource> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  return new LiveSource(() => findNodes(endpoints, args.timeout));
+  return new LiveLogs(() => findNodes(endpoints, args.timeout));
 }
 
 async function show({ address, addressForOnce }: PageAddresses, open: boolean): Promise<void> {

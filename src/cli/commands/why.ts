@@ -2,7 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LiveCluster } from "../../view/live-cluster.ts";
 import { SceneHistory } from "../../view/history.ts";
 import { type Question, why as whyOf } from "../../view/why.ts";
-import { clusterAccess, clusterFlags } from "../cluster-client.ts";
+import type { Access } from "../../wire/identity.ts";
+import { logAccess, logFlags } from "../cluster-logs.ts";
 import { requireReachable } from "../reachability.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { type ArgumentsOf, defineCommand } from "../command.ts";
@@ -23,7 +24,7 @@ const positionals = {
 
 const flags = {
   node: { describe: "The node to look at; default: the leader" },
-  ...clusterFlags,
+  ...logFlags,
 } as const;
 
 export const why = defineCommand({
@@ -37,12 +38,13 @@ export const why = defineCommand({
     ["why leader n3", "why n3 leads, or does not"],
     ["why entry 120", "why entry 120 is committed, or not yet"],
     ["why segment 00000000000000000000.log", "why it was not deleted"],
+    ["why leader --log orders", "the same questions for another log"],
     ["why read n2", "why a read at n2 waits"],
   ],
   async run(args) {
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const history = await historyOf(endpoints, args.timeout);
+    const history = await historyOf(endpoints, args.timeout, await logAccess(args));
     const question = questionOf(args, history);
     const answer = whyOf(history, history.endMs, question);
     const { reason, facts, source } = answer;
@@ -58,9 +60,12 @@ const LISTENS_MS = 300;
 const LOOK_EVERY_MS = 20;
 
 /** What all nodes tell of themselves. */
-async function historyOf(endpoints: readonly string[], timeoutMs: number): Promise<SceneHistory> {
+async function historyOf(
+  endpoints: readonly string[],
+  timeoutMs: number,
+  access: Access,
+): Promise<SceneHistory> {
   const nodes = await findNodes(endpoints, timeoutMs);
-  const access = await clusterAccess();
   const history = new SceneHistory();
   const originMs = Date.now() - BEFORE_MS;
   const cluster = new LiveCluster(

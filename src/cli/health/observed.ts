@@ -3,6 +3,7 @@ import type { LogId } from "../../common/log-id.ts";
 import type { WireMember } from "../../wire/admin-messages.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
 import { askStatus, clusterAccess, type ClusterArguments, leaderOf } from "../cluster-client.ts";
+import { logAccessOf } from "../cluster-logs.ts";
 import { askLogsOnNodes, type LogOnNodes } from "../node-logs.ts";
 import { requireReachable } from "../reachability.ts";
 import { resolveEndpoints } from "../endpoints.ts";
@@ -116,7 +117,7 @@ async function askLeader(
 ): Promise<Pick<Observed, "members" | "unconfirmed">> {
   const { callNode } = await import("../../wire/calls.ts");
   const { adminService, logService } = await import("../../wire/protos.ts");
-  const access = { ...(await clusterAccess()), logId };
+  const access = await logAccessOf(logId);
   const leader = leaderOf(nodes);
   const asked = (leader ?? nodes.find((node) => !isDown(node)))?.clientAddress ?? "";
   // Only a leader that a majority follows answers a linearizable read.

@@ -3,7 +3,8 @@ import { deferred } from "../../common/promises.ts";
 import { identify } from "../../storage/node-process-identity.ts";
 import { askStatus } from "../cluster-client.ts";
 import { EXIT } from "../failure.ts";
-import { LiveSource, PAGE_PORTS, readPageFiles } from "../live-page.ts";
+import { LiveLogs } from "../live-logs.ts";
+import { PAGE_PORTS, readPageFiles } from "../live-page.ts";
 import { isLeaderReady, type LogLine } from "../../server/log-line.ts";
 import type { LiveNode } from "../../view/live-cluster.ts";
 import { RequestError, ViewServer } from "../../view/server.ts";
@@ -45,7 +46,7 @@ export class Supervisor {
   readonly #startedAtMs = Date.now();
   readonly #stopped = deferred<number>();
   #control: ControlServer | undefined;
-  readonly #pageSource: LiveSource;
+  readonly #pageSource: LiveLogs;
   #page: ViewServer | undefined;
   #announced = false;
   #stopping = false;
@@ -63,7 +64,7 @@ export class Supervisor {
       nodeOf: (nodeId) => this.#nodeOf(nodeId),
       publish: () => this.#publish(),
     });
-    this.#pageSource = new LiveSource(() => this.#liveNodes(), {
+    this.#pageSource = new LiveLogs(() => this.#liveNodes(), {
       verbs: ["append", "kill", "pause", "resume", "start", "set"],
       run: (verb, nodeId) => this.#actForPage(verb, nodeId),
       dataDirectoryOf: (nodeId) => this.#nodeOf(nodeId)?.spec.dataDirectory,

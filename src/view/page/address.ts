@@ -21,7 +21,8 @@ export type Shown = Focus & {
     /** A seed of `balsa sim run`, with its faults. */
     | { readonly source: "run"; readonly options: RunOptions }
     /** Running nodes, or a file, from the server that serves the page. */
-    | { readonly source: "live" | "recording" }
+    | { readonly source: "live"; readonly log?: string | undefined }
+    | { readonly source: "recording" }
   );
 
 /** @throws Error when the injections to skip are no numbers */
@@ -40,7 +41,7 @@ export function parseAddress(hash: string): Shown {
     rule: fields.get("rule") ?? undefined,
     entry,
   };
-  if (fields.has("live")) return { source: "live", ...common };
+  if (fields.has("live")) return { source: "live", log: fields.get("log") ?? undefined, ...common };
   if (fields.has("recording")) return { source: "recording", ...common };
   const seed = number("seed") ?? 1;
   if (fields.has("run")) {
@@ -85,6 +86,8 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
     if (variant !== undefined) fields.push(`variant=${variant}`);
     if (actions.length > 0) fields.push(`do=${actions.map(actionText).join()}`);
   } else fields.push(shown.source);
+  if (shown.source === "live" && shown.log !== undefined)
+    fields.push(`log=${encodeURIComponent(shown.log)}`);
   if (entry !== undefined)
     fields.push(`entry=${entry.node}${entry.index === undefined ? "" : `.${entry.index}`}`);
   if (rule !== undefined) fields.push(`rule=${encodeURIComponent(rule)}`);

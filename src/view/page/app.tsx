@@ -5,6 +5,7 @@ import { Details } from "./details.tsx";
 import { Icon } from "./icon.tsx";
 import { isDown, type Lane, stateText } from "./layout.ts";
 import { LessonPanel } from "./lesson-panel.tsx";
+import { LogChoice } from "./log-choice.tsx";
 import { Part, shortNames } from "./panel.tsx";
 import { TOOLS } from "./selection.ts";
 import type { Stage } from "./stage.ts";
@@ -164,6 +165,7 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
         )}
         <Mode viewer={viewer} address="#seed=1" isOn={viewer.isSandbox} text="Sandbox" />
       </nav>
+      <LogChoice viewer={viewer} />
       <p role="status" class={failure === undefined ? "" : "failure"} title={failure ?? headline}>
         {failure ?? headline}
       </p>

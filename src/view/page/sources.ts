@@ -1,4 +1,4 @@
-import type { SceneHead, SceneRecord } from "../../common/scene.ts";
+import type { LogSummary, SceneHead, SceneRecord } from "../../common/scene.ts";
 import { SANDBOX_VERBS, type SandboxAction, type Scenario } from "../../sim/scenario.ts";
 import type { SceneHistory } from "../history.ts";
 import type { BrokenRule, FromWorker, Request, ToWorker } from "../sandbox/messages.ts";
@@ -12,6 +12,8 @@ export interface Source {
   act(action: SandboxAction): void;
   /** Bytes or a table, as they are at `atMs`; of running nodes, as they are now. */
   ask(request: Request, atMs: number): Promise<unknown>;
+  /** The logs of running nodes, as they were last listed. */
+  readonly logs?: readonly LogSummary[];
   /** The page is about to show `timeMs`. */
   reach(timeMs: number): void;
   close(): void;
@@ -133,20 +135,27 @@ export class SimulatedSource implements Source {
 
 /** What a page keeps of running nodes. */
 const KEPT_MS = 600_000;
+const LIST_LOGS_EVERY_MS = 2000;
 
 /** Running nodes, or a recording, told by the server that serves the page. */
 export class ServedSource implements Source {
   head: SceneHead = { balsaScene: 1, verbs: [], isLive: false, title: "" };
+  logs: readonly LogSummary[] = [];
   readonly #history: SceneHistory;
   readonly #listener: Listener;
+  /** Names the log in a request. */
+  readonly #query: string;
   readonly #headers: HeadersInit;
   readonly #closing = new AbortController();
 
-  constructor(token: string, history: SceneHistory, listener: Listener) {
+  constructor(token: string, shown: Shown, history: SceneHistory, listener: Listener) {
+    const log = shown.source === "live" ? shown.log : undefined;
+    this.#query = log === undefined ? "" : `?${new URLSearchParams({ log }).toString()}`;
     this.#headers = { authorization: `Bearer ${token}` };
     this.#history = history;
     this.#listener = listener;
     void this.#follow();
+    if (shown.source === "live") void this.#followLogs();
   }
 
   act({ verb, node, value }: SandboxAction): void {
@@ -177,9 +186,23 @@ export class ServedSource implements Source {
     }
   }
 
+  async #followLogs(): Promise<void> {
+    const { signal } = this.#closing;
+    while (!signal.aborted) {
+      try {
+        const response = await fetch("logs", { headers: this.#headers, signal });
+        if (response.ok) this.logs = (await response.json()) as readonly LogSummary[];
+        this.#listener.changed();
+      } catch {
+        // The scene says what is wrong.
+      }
+      await new Promise((resolve) => setTimeout(resolve, LIST_LOGS_EVERY_MS));
+    }
+  }
+
   async #read(): Promise<void> {
     const { signal } = this.#closing;
-    const response = await fetch("scene", { headers: this.#headers, signal });
+    const response = await fetch(`scene${this.#query}`, { headers: this.#headers, signal });
     if (!response.ok || response.body === null) throw new Error(await reasonOf(response));
     this.#history.clear();
     let rest = "";
@@ -205,7 +228,11 @@ export class ServedSource implements Source {
 
   async #post(path: string, body: object): Promise<Response> {
     const headers = { ...this.#headers, "content-type": "application/json" };
-    const response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) });
+    const response = await fetch(`${path}${this.#query}`, {
+      method: "POST",
+      headers,
+      body: JSON.stringify(body),
+    });
     if (!response.ok) throw new Error(await reasonOf(response));
     return response;
   }

@@ -125,7 +125,7 @@ export class Viewer {
       this.head = this.source.head;
     } else {
       const kept = sessionStorage.getItem(TOKEN_KEY) ?? "";
-      this.source = new ServedSource(kept, this.history, this.#listener());
+      this.source = new ServedSource(kept, shown, this.history, this.#listener());
     }
     this.#openLesson(shown.lesson !== before.lesson);
   }

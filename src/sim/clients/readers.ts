@@ -132,6 +132,8 @@ export class KeyClient extends Writer {
       const drawn = this.draw();
       const key = drawn.keys?.[0];
       if (key === undefined) continue;
+      // Gets that follow each other closely take another way to the leader.
+      for (let more = this.oneOf(0, 0, 5); more > 0; more--) await this.#read(view, key);
       const offset = await this.#read(view, key);
       if (this.random.next() < CHANGE_SHARE) await this.#change(producer, drawn, offset);
     }

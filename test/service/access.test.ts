@@ -58,7 +58,7 @@ const TRIM = "/balsa.admin.v1.Admin/Trim";
 /** The calls of the public files, as a client finds them. */
 const paths = [LOG_PROTO, ADMIN_PROTO].flatMap((file) =>
   Object.entries(loadProto(file)).flatMap(([, service]) =>
-    "format" in service ? [] : Object.values(service).map(({ path }) => path as string),
+    "format" in service ? [] : Object.values(service).map(({ path }) => path),
   ),
 );
 const namedPaths = paths.filter((path) => path.includes(".NamedLog"));

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
-import type { ListLogsResponse, WireNodeStatus } from "../../wire/log-messages.ts";
+import type { WireNodeStatus } from "../../wire/log-messages.ts";
 import { askFullStatus, leaderOf } from "../cluster-client.ts";
 import { askLogs, type LogCommandArguments, logFlags, logIdOf } from "../cluster-logs.ts";
 import { requireReachable } from "../reachability.ts";
@@ -68,10 +68,8 @@ async function askStatusOfLog(
 async function otherLogs(args: LogCommandArguments, nodes: Nodes): Promise<string> {
   const mayHaveLogs = nodes.some(({ clusterVersion }) => clusterVersion >= SINCE_VERSION.logs);
   if (chosenLog(args) !== undefined || !mayHaveLogs) return "";
-  const { logs = [], hidden = 0 } = await askLogs(args, "local").catch(
-    () => ({}) as Partial<ListLogsResponse>,
-  );
-  const more = logs.length + hidden - 1;
+  const found = await askLogs(args, "local").catch(() => undefined);
+  const more = found === undefined ? 0 : found.logs.length + found.hidden - 1;
   if (more < 1) return "";
   return `This is the default log; \`balsa log list\` shows ${counted(more, "other")}.\n`;
 }

@@ -10,9 +10,18 @@ export class Semaphore {
     this.#free = permits;
   }
 
+  get isAwaited(): boolean {
+    return this.#waiting.size + this.#urgent.size > 0;
+  }
+
+  /** Takes a permit even if none is free. Those that wait then wait for one more release. */
+  overdraw(): void {
+    this.#free--;
+  }
+
   /** Takes a permit if one is free. */
   tryAcquire(): boolean {
-    if (this.#free === 0) return false;
+    if (this.#free <= 0) return false;
     this.#free--;
     return true;
   }
@@ -57,7 +66,7 @@ export class Semaphore {
   release(): void {
     const queue = this.#urgent.size > 0 ? this.#urgent : this.#waiting;
     const [admit] = queue;
-    if (admit === undefined) {
+    if (admit === undefined || this.#free < 0) {
       this.#free++;
       return;
     }

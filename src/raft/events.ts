@@ -76,6 +76,8 @@ export type RaftEvent =
   | { readonly type: "streamClosed"; readonly peer: NodeId }
   /** Data moves to or from `peer`. On a slow link, heartbeats and their answers wait behind it. */
   | { readonly type: "streamBusy"; readonly peer: NodeId }
+  /** The disk finishes other writes, behind which those of this node may wait: it does not hang. */
+  | { readonly type: "diskBusy" }
   /**
    * Whether `peer` runs on the disk that the cluster knows. If not, it is a non-voter. Reported of
    * this node itself, too, whenever a configuration names it.

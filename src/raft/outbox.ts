@@ -113,6 +113,12 @@ export class DiskWatch {
     this.#hardStateSinceMs = durable ? undefined : (this.#hardStateSinceMs ?? nowMs);
   }
 
+  /** The time without progress begins again. */
+  progressed(): void {
+    this.#logSinceMs = undefined;
+    this.#hardStateSinceMs = undefined;
+  }
+
   /** Whether a write has made no progress for longer than `limitMs`. */
   stalled(nowMs: number, limitMs: number): boolean {
     const sinceMs = Math.min(this.#logSinceMs ?? nowMs, this.#hardStateSinceMs ?? nowMs);

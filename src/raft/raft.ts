@@ -125,6 +125,8 @@ function handle(state: RaftState, event: RaftEvent): void {
       return streamClosed(state, event.peer);
     case "streamBusy":
       return streamBusy(state, event.peer);
+    case "diskBusy":
+      return state.disk.progressed();
     case "peerAdmitted":
       return peerAdmitted(state, event.peer, event.admitted);
     case "disowned":

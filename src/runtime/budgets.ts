@@ -6,13 +6,15 @@ import type { Clock, Scheduler } from "../common/ports.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import { StorageBudgets } from "../storage/budgets.ts";
 import type { FileSystem } from "../storage/disk/file-system.ts";
-import { sharedDisk } from "../storage/disk/shared-disk.ts";
+import { type SharedDisk, sharedDisk } from "../storage/disk/shared-disk.ts";
 import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
 import { InflightWindows } from "./inflight-windows.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";
 import { SharedTick } from "./shared-tick.ts";
 
+/** Elections that a node begins at once. With more, their syncs would only wait for each other. */
+const MAX_ELECTIONS = 3;
 /** Snapshots on their way to one node. Two, so that small logs pass beside a large one. */
 const MAX_SNAPSHOTS_TO_PEER = 2;
 
@@ -41,7 +43,9 @@ interface BudgetPorts {
 export class NodeBudgets {
   readonly storage: StorageBudgets;
   /** The disk as named logs use it. The default log, which all others depend on, never waits. */
-  readonly sharedDisk: FileSystem;
+  readonly sharedDisk: SharedDisk;
+  /** Of named logs. */
+  readonly elections = new Semaphore(MAX_ELECTIONS);
   readonly keys: KeyBudgets = keyBudgets();
   readonly remoteCache: Budget;
   readonly inflight: InflightWindows;

@@ -7,14 +7,16 @@ import { altered, type FileSystem } from "../../src/storage/disk/file-system.ts"
 import { JOURNAL_BYTES } from "../../src/storage/log/journal.ts";
 import { SmallCluster } from "./replica/maintenance/small-cluster.ts";
 
-const LOGS = 8;
-
 /** A simulated cluster with named logs, and a producer for each. */
-async function manyLogs(settings: Partial<LogSettings>, options: Partial<SimulationOptions>) {
+async function manyLogs(
+  settings: Partial<LogSettings>,
+  options: Partial<SimulationOptions>,
+  count = 8,
+) {
   const cluster = await SmallCluster.started(1, {}, options);
   const { simulation } = cluster;
   const client = await cluster.result(new ClientProcess(simulation, simulation.fork()).connect());
-  const names = Array.from({ length: LOGS }, (_, at) => `log-${at}`);
+  const names = Array.from({ length: count }, (_, at) => `log-${at}`);
   const logs = await cluster.result(
     Promise.all(names.map((name) => client.logs.create(name, settings))),
   );
@@ -30,7 +32,7 @@ async function manyLogs(settings: Partial<LogSettings>, options: Partial<Simulat
   const reached = (nodeId: string, end: number) =>
     cluster.until(
       `${nodeId} has ${end} records of each log`,
-      () => ends(nodeId).filter((one) => one === end).length === LOGS,
+      () => ends(nodeId).filter((one) => one === end).length === count,
     );
   /** The most activities at once, for each value of `of`, by the events of the trace. */
   const mostAtOnce = (begin: string, end: RegExp, of: (event: never) => string) => {
@@ -83,6 +85,21 @@ describe("a node with many logs", () => {
     expect(mostAtOnce("compaction.started", /compaction.finished/, ({ node }) => node)).toBe(1);
     expect(mostAtOnce("snapshot.sending", /snapshot.(sent|refused)/, ({ node }) => node)).toBe(2);
     expect(open.size).toBe(3);
+  });
+
+  it("elects and keeps all leaders on disks that are slow for so many", async () => {
+    const count = 30;
+    const { cluster, simulation, append } = await manyLogs({}, { segmentBytes: 1 << 20 }, count);
+    for (const { disk } of simulation.hosts)
+      disk.fault({ operation: "sync", effect: "slow", delayMs: 80, times: Infinity });
+    simulation.crash(cluster.host("n1"), ALL_LOST);
+    const led = () =>
+      cluster.nodes.flatMap((node) => node.logs().filter((log) => log.log().proposals.open));
+    await cluster.until("every log has a leader", () => led().length === count + 1, 15_000);
+    await append(2, 5000);
+    expect(simulation.events).not.toContainEqual(
+      expect.objectContaining({ event: "disk.stalled" }),
+    );
   });
 
   it("survives with a nearly full disk that the majority needs in every log", async () => {

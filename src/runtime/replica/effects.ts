@@ -17,6 +17,7 @@ import type { LogReader } from "./reads/log-reader.ts";
 import type { EventPayload, ReplicaContext } from "./replica-context.ts";
 import type { SnapshotReceiver } from "./snapshots/receiver.ts";
 import type { SnapshotSender } from "./snapshots/sender.ts";
+import { Timeouts } from "./timeouts.ts";
 
 /** The parts of a replica that have a share in the effects. */
 interface ReplicaParts {
@@ -36,6 +37,8 @@ export class Effects implements Sender {
   readonly #parts: ReplicaParts;
   readonly #applier: Applier;
   readonly #deadline: Deadline;
+  /** Absent: the default log, which waits for no other. */
+  readonly #timeouts: Timeouts | undefined;
   /** How much is being read from the disk for each follower. */
   readonly #reading = new Map<NodeId, number>();
 
@@ -43,15 +46,16 @@ export class Effects implements Sender {
     this.#context = context;
     this.#parts = parts;
     this.#applier = applier;
-    this.#deadline = new Deadline(
-      context,
-      (early) => context.core.post({ type: "timedOut", ...(early && { early }) }),
-      context.named && context.budgets.tick,
-    );
+    const timeouts = context.named && new Timeouts(context, () => parts.proposals.open);
+    const reached = (early: boolean): void =>
+      timeouts === undefined ? context.core.post({ type: "timedOut" }) : timeouts.reached(early);
+    this.#timeouts = timeouts;
+    this.#deadline = new Deadline(context, reached, context.named && context.budgets.tick);
   }
 
   stop(): void {
     this.#deadline.stop();
+    this.#timeouts?.stop();
     this.#context.budgets.inflight.leave(this);
   }
 

@@ -9,26 +9,42 @@ const MAX_SYNCS = 4;
 /** An election waits for these files. */
 const URGENT_NAMES: readonly string[] = [...pairOf(HARD_STATE_FILE), ...pairOf(KNOWN_DISKS_FILE)];
 
+export interface SharedDisk extends FileSystem {
+  readonly syncs: {
+    /** Whether some wait for their turn. */
+    areWaiting(): boolean;
+    /** How many have ended so far. */
+    done(): number;
+  };
+}
+
 /**
  * The same file system for many logs at once. Their syncs take turns, those of votes first. Of the
  * files that logs keep open to write, at most `maxOpenFiles` have a descriptor while they are not
  * in use; the others are opened again when they are needed.
  */
-export function sharedDisk(beneath: FileSystem, maxOpenFiles: number): FileSystem {
-  const disk: Disk = { beneath, maxOpenFiles, syncs: new Semaphore(MAX_SYNCS), open: new Set() };
-  return altered(beneath, {
+export function sharedDisk(beneath: FileSystem, maxOpenFiles: number): SharedDisk {
+  const permits = new Semaphore(MAX_SYNCS);
+  let done = 0;
+  const inTurn: Disk["inTurn"] = async (sync, priority) => {
+    await permits.run(sync, priority);
+    done++;
+  };
+  const disk: Disk = { beneath, maxOpenFiles, inTurn, open: new Set() };
+  const fileSystem = altered(beneath, {
     async open(path, mode, writes) {
       const file = await beneath.open(path, mode, writes);
       return mode === "read" ? file : new SharedFile(disk, file, writes === "synced");
     },
-    syncDirectory: (path) => disk.syncs.run(() => beneath.syncDirectory(path)),
+    syncDirectory: (path) => inTurn(() => beneath.syncDirectory(path)),
   });
+  return { ...fileSystem, syncs: { areWaiting: () => permits.isAwaited, done: () => done } };
 }
 
 interface Disk {
   readonly beneath: FileSystem;
   readonly maxOpenFiles: number;
-  readonly syncs: Semaphore;
+  readonly inTurn: (sync: () => Promise<void>, priority?: "urgent") => Promise<void>;
   /** The files that are kept open and have a descriptor, in the order of their last use. */
   readonly open: Set<SharedFile>;
 }
@@ -95,7 +111,7 @@ class SharedFile implements File {
 
   /** A file that waits for its turn needs no descriptor. */
   #inTurn(call: (file: File) => Promise<void>): Promise<void> {
-    return this.#disk.syncs.run(() => this.#use(call), this.#priority);
+    return this.#disk.inTurn(() => this.#use(call), this.#priority);
   }
 
   async #use<T>(call: (file: File) => Promise<T>): Promise<T> {

@@ -109,6 +109,8 @@ export function describeEvent(event: RaftEvent): string {
       return `sees the stream of ${event.peer} close`;
     case "streamBusy":
       return `sees data move on the stream of ${event.peer}`;
+    case "diskBusy":
+      return "sees its disk finish other writes";
     case "peerAdmitted":
       return `learns that ${event.peer} ${event.admitted ? "counts" : "does not count"}`;
     case "disowned":

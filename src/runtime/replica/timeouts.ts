@@ -1,0 +1,90 @@
+import type { Cancel } from "../../common/ports.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+
+/** A pre-vote writes nothing. After this time it no longer keeps other logs from their turn. */
+const PRE_VOTE_MS = 50;
+
+/**
+ * Tells the core of a named log that its deadline has come, with regard for the other logs of the
+ * node (docs/internals/budgets.md). An election costs a dozen syncs. If all logs began theirs at
+ * once, they would time out behind each other and begin again, for ever. So they take turns.
+ */
+export class Timeouts {
+  readonly #context: ReplicaContext;
+  readonly #isReady: () => boolean;
+  readonly #stopping = new AbortController();
+  /** Present while this log has a turn: cancels the timer that ends it. */
+  #turn: Cancel | undefined;
+  #isWaiting = false;
+  /** Of the shared disk, at the last timeout. */
+  #syncsDone = 0;
+
+  /** @param isReady whether this node leads and takes appends */
+  constructor(context: ReplicaContext, isReady: () => boolean) {
+    this.#context = context;
+    this.#isReady = isReady;
+    context.leader.onChange(() => this.#leaderChanged());
+  }
+
+  reached(early: boolean): void {
+    const { budgets, clock, core, leader } = this.#context;
+    this.#reportBusyDisk();
+    const isDue = () => clock.nowMs() >= (core.status().electionDeadlineMs ?? Infinity);
+    if (leader.role === "leader" || !isDue())
+      return core.post({ type: "timedOut", ...(early && { early }) });
+    this.#endTurn();
+    if (this.#isWaiting) return;
+    if (budgets.elections.tryAcquire()) return this.#campaign();
+    this.#isWaiting = true;
+    void budgets.elections.acquireUnless(this.#stopping.signal).then((hasTurn) => {
+      this.#isWaiting = false;
+      if (!hasTurn) return;
+      if (isDue() && !this.#stopping.signal.aborted) return this.#campaign();
+      // It has heard from a leader or a candidate meanwhile.
+      budgets.elections.release();
+      core.post({ type: "timedOut" });
+    });
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+    this.#endTurn();
+  }
+
+  /** Writes that wait behind those of other logs are no sign of a disk that hangs. */
+  #reportBusyDisk(): void {
+    const { syncs } = this.#context.budgets.sharedDisk;
+    if (syncs.areWaiting() && syncs.done() !== this.#syncsDone)
+      this.#context.core.post({ type: "diskBusy" });
+    this.#syncsDone = syncs.done();
+  }
+
+  /** With a permit. */
+  #campaign(): void {
+    this.#endTurn();
+    this.#holdFor(PRE_VOTE_MS);
+    this.#context.core.post({ type: "timedOut" });
+  }
+
+  /** An election has its turn until the winner's first entry is committed. */
+  #leaderChanged(): void {
+    const { budgets, leader, options } = this.#context;
+    if (leader.role === "follower" || this.#isReady()) return this.#endTurn();
+    if (leader.role === "preCandidate" || this.#stopping.signal.aborted) return;
+    // Its pre-vote was slow, or a leader has handed over to it.
+    if (this.#turn === undefined) budgets.elections.overdraw();
+    this.#holdFor(options.electionTimeoutMsMax);
+  }
+
+  #holdFor(delayMs: number): void {
+    this.#turn?.();
+    this.#turn = this.#context.scheduler.after(delayMs, () => this.#endTurn());
+  }
+
+  #endTurn(): void {
+    if (this.#turn === undefined) return;
+    this.#turn();
+    this.#turn = undefined;
+    this.#context.budgets.elections.release();
+  }
+}

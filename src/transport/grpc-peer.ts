@@ -254,7 +254,10 @@ export class GrpcPeer {
   #makeSharedStream(ports: StreamPorts): PeerStream<WireLogBatch> {
     const user: StreamUser<WireLogBatch> = {
       opened: () => this.#listener?.opened(),
-      received: (batch) => void this.#listener?.received(unpackLogBatch(batch)),
+      received: (batch) => {
+        this.#listener?.received(unpackLogBatch(batch));
+        return undefined;
+      },
       ended: () => this.#listener?.ended(),
     };
     return new PeerStream(this.#connection, raftService().Logs, user, ports);

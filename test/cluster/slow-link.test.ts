@@ -6,7 +6,8 @@ import { TestCluster } from "../support/cluster.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 import { eventually } from "../support/until.ts";
-import { alone, appendEntries, TestPeers } from "../transport/peers.ts";
+import { alone, appendEntries, identityOf, TestPeers } from "../transport/peers.ts";
+import { RecordingHandler } from "../transport/recording-handler.ts";
 
 /** 1 Mbit/s. */
 const BYTES_PER_SECOND = 125_000;
@@ -119,6 +120,27 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
     // Both know meanwhile that the other one lives.
     expect([n1.handler.busy[0], n2.handler.busy[0]]).toEqual(["n2", "n1"]);
     expect(link.bytes).toBeLessThan(1.2 * BYTES);
+  });
+
+  it("a log stays in contact while the entries of another fill the link", async ({ expect }) => {
+    await using peers = new TestPeers("n1", "n2");
+    const [n1, n2] = [await peers.start("n1"), await peers.start("n2")];
+    await using link = await slowLink(n2.transport.address);
+    peers.addresses.set("n2", link.address);
+    const open = (logId: string) => {
+      const leader = new RecordingHandler(identityOf("n1"));
+      const follower = new RecordingHandler(identityOf("n2"));
+      n2.transport.openLog(logId, follower);
+      return { leader, follower, channel: n1.transport.openLog(logId, leader) };
+    };
+    const [busy, quiet] = [open("1-0000000000000001"), open("2-0000000000000002")];
+    const heartbeat = alone(appendEntries("n1", 0));
+    quiet.channel.send("n2", heartbeat);
+    await eventually("the stream is open", () => quiet.follower.messages.length === 1);
+    for (let i = 0; i < 16; i++) busy.channel.send("n2", { ...heartbeat, frames: [value] });
+    const isTold = () => quiet.leader.busy.length > 3 && quiet.follower.busy.length > 3;
+    await eventually("both know that the other one lives", isTold);
+    expect([quiet.leader.streams, quiet.follower.streams]).toEqual([["+n2"], ["+n1"]]);
   });
 
   it("a repair gets a piece of a file", async ({ expect }) => {

@@ -32,7 +32,8 @@ function open({ nodeId, transport }: TestPeer, logId: string) {
   const handler = new RecordingHandler(identityOf(nodeId));
   const channel = transport.openLog(logId, handler);
   const got = (count: number) => handler.until(() => handler.messages.length >= count);
-  const saw = (...events: string[]) => handler.until(() => `${handler.streams}` === `${events}`);
+  const saw = (...events: string[]) =>
+    handler.until(() => handler.streams.join() === events.join());
   return { handler, channel, got, saw };
 }
 
@@ -154,11 +155,11 @@ describe("named logs over gRPC", () => {
 
   it("are refused by a node that knows only the default log", async () => {
     await using peers = new TestPeers("n1", "n2");
-    const served = vi.fn();
+    const served = vi.fn<() => void>();
     const old = Object.entries(raftService()).filter(([name]) => !name.includes("Log"));
     const server = new Server();
     server.addService(Object.fromEntries(old), Object.fromEntries(old.map(([n]) => [n, served])));
-    const port = await new Promise((resolve) =>
+    const port = await new Promise<number>((resolve) =>
       server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (_, at) => resolve(at)),
     );
     peers.addresses.set("n2", `127.0.0.1:${port}`);

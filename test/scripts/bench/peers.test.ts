@@ -76,9 +76,17 @@ describe("other systems beside Balsa", () => {
     expect(parseBenchOptions(["--peers", "--only", "delivery"]).peerTable).toBe(false);
   });
 
-  it("are measured on all paths unless other figures are named", () => {
+  it("are measured on all paths and with many logs unless other figures are named", () => {
     expect(parseBenchOptions(["--peers"]).names).toEqual(
-      new Set(["cold-append", "delivery", "linearizable-get", "read-process-append"]),
+      new Set([
+        "cold-append",
+        "delivery",
+        "linearizable-get",
+        "read-process-append",
+        "logs-idle",
+        "logs-failover",
+        "logs-appends",
+      ]),
     );
     expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(
       new Set(["single-append"]),

@@ -17,10 +17,9 @@ import {
   explainAdvertised,
   leaderOf,
 } from "./cluster-client.ts";
-import { askLogs } from "./cluster-logs.ts";
+import { askEveryLog } from "./cluster-logs.ts";
 import { resolveEndpoints } from "./endpoints.ts";
 import { EXIT, Failure, invalidValue } from "./failure.ts";
-import { counted } from "./numbers.ts";
 
 const POLL_MS = 100;
 
@@ -38,11 +37,7 @@ export async function logsToCopy(access: BackupAccess): Promise<readonly LogToCo
   const { args, client } = access;
   // A client waits for an election, and a single call does not.
   await client.offsets();
-  const { hidden, logs } = await askLogs(args, "linearizable");
-  if (hidden > 0)
-    throw new LogError("PERMISSION_DENIED", `you have no right to ${counted(hidden, "log")}`, {
-      hint: "a backup holds every log: make it with the right `admin`",
-    });
+  const logs = await askEveryLog(args);
   const all: LogToCopy[] = [];
   for (const { id, name } of logs) {
     const named = id === "" ? undefined : { id, name };

@@ -88,6 +88,18 @@ export async function askLogs(
   }
 }
 
+/**
+ * For a command that may skip no log.
+ * @throws LogError PERMISSION_DENIED when the caller does not see all
+ */
+export async function askEveryLog(args: ClusterArguments): Promise<ListLogsResponse["logs"]> {
+  const { hidden, logs } = await askLogs(args, "linearizable");
+  if (hidden === 0) return logs;
+  throw new LogError("PERMISSION_DENIED", `you have no right to ${hidden} of the logs`, {
+    hint: "this command concerns all of them: run it with the right `admin`",
+  });
+}
+
 /** Commands that show what is wrong must work without a majority, too. */
 const MAJORITY_PATIENCE_MS = 1500;
 

@@ -4,6 +4,7 @@ import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { listCompacted, listSegments } from "../storage/recovery/list.ts";
 import type { WireSegmentOutlook } from "../wire/admin-messages.ts";
 import { type LogCommandArguments, withLog } from "./cluster-logs.ts";
+import { pathOfLog } from "./directory-logs.ts";
 import { stateIn } from "./directory-state.ts";
 import { untilText } from "./numbers.ts";
 
@@ -37,16 +38,20 @@ export async function findSegments(
 ): Promise<FoundSegments> {
   const { where } = args;
   if (where !== undefined && isPath(where)) {
-    const compacted = await listCompacted(nodeFileSystem, where);
-    const segments = await listSegments(nodeFileSystem, where);
-    const views = compacted.map((segment) => ({ ...segment, state: "compacted" }));
-    const all = [...views, ...segments.map(withRecords)];
-    return { where, segments: await withKeys(where, all), live: undefined };
+    const path = await pathOfLog(where, args);
+    return { where: path, segments: await segmentsIn(path), live: undefined };
   }
   return withLog(args, async ({ admin }) => {
     const { nodeId, segments, ...live } = await admin.segments({ member: where });
     return { where: nodeId, segments: segments.map(withRecords), live };
   });
+}
+
+export async function segmentsIn(path: string): Promise<readonly SegmentView[]> {
+  const compacted = await listCompacted(nodeFileSystem, path);
+  const segments = await listSegments(nodeFileSystem, path);
+  const views = compacted.map((segment) => ({ ...segment, state: "compacted" }));
+  return withKeys(path, [...views, ...segments.map(withRecords)]);
 }
 
 /** Adds the keys of each segment. */

@@ -4,7 +4,7 @@ import { isLogId, type LogId, sequenceOf } from "../common/log-id.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { FileSystem } from "./disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "./disk/hard-state.ts";
-import { IDENTITY_FORMAT, openIdentity } from "./disk/identity.ts";
+import { IDENTITY_FORMAT, misplacedLog, openIdentity } from "./disk/identity.ts";
 import { join, LOG_DIRECTORY, LOGS_DIRECTORY, namedLogPath } from "./disk/layout.ts";
 import {
   EMPTY_LOG_LIST,
@@ -185,7 +185,10 @@ export class NamedDirectories {
   async #isOurs(id: LogId): Promise<boolean> {
     const path = namedLogPath(this.#path, id);
     const found = winnerOf(await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT));
-    return found !== undefined && this.#misplaced(id, found.value) === undefined;
+    return (
+      found !== undefined &&
+      misplacedLog(id, found.value, this.#root.identity.current) === undefined
+    );
   }
 
   async #openIdentity(
@@ -197,7 +200,7 @@ export class NamedDirectories {
     const { nodeId, diskId } = this.#root.identity.current;
     const pair = await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT);
     const found = winnerOf(pair)?.value;
-    const problem = found && this.#misplaced(id, found);
+    const problem = found && misplacedLog(id, found, this.#root.identity.current);
     if (problem !== undefined)
       throw new FatalError("config", `${path} ${problem}: move it out of ${this.#path}`);
     const isNew = founding !== undefined && !(await this.#wasUsed(id));
@@ -207,16 +210,6 @@ export class NamedDirectories {
     const identity = record.current;
     assert(identity.log !== undefined, "the directory of a named log says which it is");
     return { identity, log: identity.log };
-  }
-
-  /** Why a directory with this identity cannot be this node's replica of the log `id`. */
-  #misplaced(id: LogId, { nodeId, cluster, log }: DiskIdentity): string | undefined {
-    const ours = this.#root.identity.current;
-    if (log?.id !== id) return "holds another log";
-    if (nodeId !== ours.nodeId) return `belongs to ${nodeId}, not ${ours.nodeId}`;
-    return cluster?.clusterId === ours.cluster?.clusterId
-      ? undefined
-      : "belongs to another cluster";
   }
 }
 

@@ -2,6 +2,7 @@ import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 
 import { open } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
+import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import type { Method } from "../../wire/method.ts";
 import { allSegments } from "../../wire/segment-pages.ts";
@@ -11,6 +12,7 @@ import {
   type ClusterArguments,
   clusterFlags,
 } from "../cluster-client.ts";
+import { askLogs } from "../cluster-logs.ts";
 import { requireReachable } from "../reachability.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
@@ -23,8 +25,8 @@ import { askTraces, traceFile } from "./trace.ts";
 
 export const bundle = defineCommand({
   details:
-    "Asks every node for its status, settings, segments, metrics, trace events and\n" +
-    "configuration. Of data directories on this machine it adds the sizes of the files and the\n" +
+    "Asks every node for status, settings, segments and trace events of each log, its metrics and\n" +
+    "its configuration. Of data directories on this machine it adds the sizes of the files and the\n" +
     "end of the nodes' logs; they may belong to stopped nodes.\n\n" +
     "It has no records, keys, tokens and variables, but names and addresses of nodes, and\n" +
     "paths of files: look through it before you send it.",
@@ -120,41 +122,57 @@ class BundleFiles {
 }
 
 /** Adds what the nodes answer. Returns the reason when none does. */
-async function addCluster(files: BundleFiles, args: ClusterArguments): Promise<Error | undefined> {
-  const { timeout } = args;
+function addCluster(files: BundleFiles, args: ClusterArguments): Promise<Error | undefined> {
+  return files.collect("the cluster", async () => {
+    await requireReachable(resolveEndpoints(args.endpoints));
+    await addLog(files, args, undefined);
+    await files.collect("the other logs", async () => {
+      const { hidden, logs } = await askLogs(args, "local");
+      if (hidden > 0) files.missing.push(`${hidden} of the logs: you have no right to them`);
+      for (const named of logs.filter(({ id }) => id !== ""))
+        await files.collect(`the log ${named.name}`, () => addLog(files, args, named));
+    });
+  });
+}
+
+async function addLog(
+  files: BundleFiles,
+  { endpoints, timeout }: ClusterArguments,
+  named: NamedLog | undefined,
+): Promise<void> {
   const { callNode } = await import("../../wire/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
-  return files.collect("the cluster", async () => {
-    const endpoints = resolveEndpoints(args.endpoints);
-    await requireReachable(endpoints);
-    const nodes = await askFullStatus(endpoints, timeout);
-    files.add("status.json", nodes);
-    const access = await clusterAccess();
-    const up = nodes.filter(({ role }) => role !== "down");
-    for (const { clientAddress, nodeId } of up) {
-      const ask = <Answer>(method: Method<object, Answer>) =>
-        callNode(clientAddress, method, {}, timeout, access);
-      const { Diagnostics, GetSettings, Members, Segments, Snapshots } = adminService();
+  const { Diagnostics, GetSettings, Members, Segments, Snapshots } = adminService();
+  // A name may be too long for a path in the archive; `log.json` has it.
+  const folder = named === undefined ? "" : `logs/${sequenceOf(named.id)}/`;
+  if (named !== undefined) files.add(`${folder}log.json`, { id: named.id, name: named.name });
+  const nodes = await askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
+  files.add(`${folder}status.json`, nodes);
+  const access = { ...(await clusterAccess()), logId: named?.id };
+  const up = nodes.filter(({ role }) => role !== "down");
+  for (const { clientAddress, nodeId } of up) {
+    const ask = <Answer>(method: Method<object, Answer>) =>
+      callNode(clientAddress, method, {}, timeout, access);
+    if (named === undefined)
       await files.collect(`metrics and configuration of ${nodeId}`, async () => {
         const { configuration, metrics } = await ask(Diagnostics);
         files.add(`${nodeId}/metrics.txt`, metrics);
         files.add(`${nodeId}/configuration.json`, configuration);
       });
-      const answers: Readonly<Record<string, () => Promise<object>>> = {
-        settings: () => ask(GetSettings),
-        members: () => ask(Members),
-        segments: () =>
-          allSegments((page) => callNode(clientAddress, Segments, page, timeout, access)),
-        snapshots: () => ask(Snapshots),
-      };
-      for (const [name, answer] of Object.entries(answers))
-        await files.collect(`${name} of ${nodeId}`, async () =>
-          files.add(`${nodeId}/${name}.json`, await answer()),
-        );
-    }
-    const addresses = up.map(({ clientAddress }) => clientAddress);
-    files.add("trace.ndjson", traceFile(await askTraces(addresses, timeout, access)));
-  });
+    const answers: Readonly<Record<string, () => Promise<object>>> = {
+      settings: () => ask(GetSettings),
+      members: () => ask(Members),
+      segments: () =>
+        allSegments((page) => callNode(clientAddress, Segments, page, timeout, access)),
+      snapshots: () => ask(Snapshots),
+    };
+    for (const [name, answer] of Object.entries(answers))
+      await files.collect(`${name} of ${folder}${nodeId}`, async () =>
+        files.add(`${folder}${nodeId}/${name}.json`, await answer()),
+      );
+  }
+  const addresses = up.map(({ clientAddress }) => clientAddress);
+  files.add(`${folder}trace.ndjson`, traceFile(await askTraces(addresses, timeout, access)));
 }
 
 /** The data directories of the cluster that was started here, if it is the one to look at. */

@@ -1,5 +1,6 @@
 import { COMPACTED_FLAG, ENCRYPTED_FLAG, type FrameHeader, keyIdIn } from "../../common/frame.ts";
 import type { Manifest } from "../../storage/compaction/manifest.ts";
+import type { PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import {
   dumpCompacted,
@@ -12,9 +13,11 @@ import { describedFiles, type SnapshotFile } from "../../storage/recovery/list.t
 import type { Checkpoint } from "../../storage/types.ts";
 import { decodeRecordBatch } from "../../wire/record-batch.ts";
 import { defineCommand, integer } from "../command.ts";
+import { logIdAt, pathOfLog } from "../directory-logs.ts";
 import { corruptionFound } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../hexdump.ts";
 import { GatheredOutput } from "../gathered-output.ts";
+import { logFlag } from "../log-flag.ts";
 import type { OutputFormat } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
 import { printable, printableLines } from "../../common/printable.ts";
@@ -44,11 +47,13 @@ export const dump = defineCommand({
       describe: "Print every byte, with the names and values of the fields",
     },
     "encryption-key-file": { describe: "Keys for --records, as in encryption.key.file" },
+    ...logFlag,
     from: { read: integer(), default: "0", describe: "Only entries from this index on" },
     to: { read: integer(), describe: "Only entries up to this index" },
   },
   examples: [
-    ["dump data/n1", "every frame of a node"],
+    ["dump data/n1", "every frame of a node's default log"],
+    ["dump data/n1 --log orders", "of another log"],
     ["dump data/n1/log/00000000000000000000.log", "one segment"],
     ["dump data/n1/snapshots/00000000000000000027.checkpoint", "where a log begins, its state"],
     ["dump data/n1 --hexdump --from 3 --to 3", "every byte of entry 3"],
@@ -56,8 +61,13 @@ export const dump = defineCommand({
     ["dump data/n1 -w ndjson", "for scripts"],
   ],
   async run({ path: paths, hexdump, from, to = Number.POSITIVE_INFINITY, writeOut, ...args }) {
-    const records = args.records ? await recordReader(args.encryptionKeyFile) : undefined;
-    const itemsOf = hexdump ? hexdumpOf : (path: string) => itemsIn(path, writeOut, records);
+    const cipher = args.records ? await cipherIn(args.encryptionKeyFile) : undefined;
+    const itemsOf = async function* (given: string): AsyncIterable<DumpItem> {
+      const path = await pathOfLog(given, args);
+      const ofLog = cipher?.forLog(await logIdAt(path));
+      const records = args.records ? recordReader(ofLog) : undefined;
+      yield* hexdump ? hexdumpOf(path) : itemsIn(path, writeOut, records);
+    };
     const isWholeLog = from === 0 && to === Number.POSITIVE_INFINITY;
     const output = new GatheredOutput();
     let heading = "";
@@ -233,9 +243,12 @@ interface DumpedRecord {
 /** The records of a frame; absent if their key is not there. */
 type RecordReader = (frame: DumpedFrame) => readonly DumpedRecord[] | undefined;
 
-async function recordReader(keyFile: string | undefined): Promise<RecordReader> {
+async function cipherIn(keyFile: string | undefined): Promise<PayloadCipher | undefined> {
   const { readEncryptionKeys } = await import("../../runtime/config/encryption-keys.ts");
-  const cipher = keyFile === undefined ? undefined : await readEncryptionKeys({ file: keyFile });
+  return keyFile === undefined ? undefined : readEncryptionKeys({ file: keyFile });
+}
+
+function recordReader(cipher: PayloadCipher | undefined): RecordReader {
   return (frame) => {
     const { bytes, header, payload } = frame;
     if (header?.type !== "data" || payload === undefined || bytes === undefined) return [];

@@ -4,13 +4,15 @@ import {
   type RepairFinding,
   type RepairKind,
 } from "../../storage/recovery/repair.ts";
+import { storedIdentity } from "../../storage/recovery/stored-logs.ts";
 import { defineCommand } from "../command.ts";
+import { logsIn, onlyLogFlag } from "../directory-logs.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";
 import { printObject, printRows, writeText } from "../output.ts";
 
 export const repair = defineCommand({
   details:
-    "Lists everything that is wrong, and what can repair it. Changes nothing without --apply.\n\n" +
+    "Lists what is wrong in any log, and what can repair it. Changes nothing without --apply.\n\n" +
     "mend   this disk: a record from its second copy, index entries and footers from the frames\n" +
     "start  the next start of the node; nothing is lost until then\n" +
     "peers  the other nodes: the entry keeps its identity, the node fetches its bytes\n" +
@@ -22,19 +24,21 @@ export const repair = defineCommand({
   },
   flags: {
     apply: { type: "boolean", describe: "Repair what this disk can repair" },
+    ...onlyLogFlag,
   },
   examples: [
     ["repair data/n1", "what would be done"],
     ["repair data/n1 --apply", "do it"],
   ],
-  async run({ dir, apply, writeOut }) {
+  async run({ dir, apply, log, writeOut }) {
     await requireDataDirectory(dir);
+    const only = log === undefined ? undefined : (await logsIn(dir, log))[0]?.path;
     const findings = apply
-      ? await repairDataDirectory(nodeFileSystem, dir, { apply })
-      : await findOnly(dir);
+      ? await repairDataDirectory(nodeFileSystem, dir, { apply, only })
+      : await findOnly(dir, only);
     // The next start finishes an interrupted write: that is no corruption.
     const remaining = findings.filter(
-      ({ kind }) => kind !== "start" && !(apply && kind === "mend"),
+      ({ kind }) => kind !== "start" && kind !== "unused" && !(apply && kind === "mend"),
     );
     if (writeOut === "json") {
       const object = { path: dir, applied: apply, remaining: remaining.length, findings };
@@ -62,6 +66,7 @@ const STEPS: Readonly<Record<RepairKind, readonly [planned: string, done: string
   start: ["the next start repairs it", "the next start repairs it"],
   peers: ["the other nodes have to provide it", "the other nodes have to provide it"],
   stuck: ["cannot be repaired", "cannot be repaired"],
+  unused: ["not used", "not used"],
 };
 
 const OWN_NAMES = /^(?:identity\.[01]|hard-state\.[01]|log)$/;
@@ -69,6 +74,14 @@ const OWN_NAMES = /^(?:identity\.[01]|hard-state\.[01]|log)$/;
 /** Without this check a mistyped path would look like a directory that has lost everything. */
 export async function requireDataDirectory(path: string): Promise<void> {
   const names = await nodeFileSystem.list(path);
+  const { log } = (await storedIdentity(nodeFileSystem, path)) ?? {};
+  // The lock of a node is in its data directory.
+  if (log !== undefined)
+    throw invalidValue(
+      "<dir>",
+      `${path} holds only the log ${log.name}`,
+      "name the data directory, which is two levels above",
+    );
   if (names === undefined || names.some((name) => OWN_NAMES.test(name))) return;
   throw invalidValue(
     "<dir>",
@@ -78,12 +91,12 @@ export async function requireDataDirectory(path: string): Promise<void> {
 }
 
 /** Holds the lock: half-written groups of a running node would look like corruption. */
-async function findOnly(path: string): Promise<readonly RepairFinding[]> {
+async function findOnly(path: string, only: string | undefined): Promise<readonly RepairFinding[]> {
   const names = await nodeFileSystem.list(path);
   // A missing directory is reported by the repair.
   const lock = names === undefined ? undefined : await nodeFileSystem.lock(path);
   try {
-    return await repairDataDirectory(nodeFileSystem, path, { apply: false });
+    return await repairDataDirectory(nodeFileSystem, path, { apply: false, only });
   } finally {
     await lock?.release();
   }
@@ -95,6 +108,7 @@ function summaryOf(findings: readonly RepairFinding[], apply: boolean): string {
     ["start", "left to the next start"],
     ["peers", "left to the other nodes"],
     ["stuck", "that cannot be repaired"],
+    ["unused", "not used"],
   ].flatMap(([wanted, text]) => {
     const { length } = findings.filter(({ kind }) => kind === wanted);
     return length === 0 ? [] : [`${length} ${text}`];

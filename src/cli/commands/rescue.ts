@@ -1,8 +1,9 @@
 import { timeText } from "../../common/event-text.ts";
 import { systemRandom } from "../../common/system-ports.ts";
-import { Rescue, type RescuePlan } from "../../runtime/rescue/rescue.ts";
+import type { LogChoice } from "../../runtime/rescue/log-rescue.ts";
+import { type NamedLogPlan, Rescue, type RescuePlan } from "../../runtime/rescue/rescue.ts";
 import type { Survivor } from "../../runtime/rescue/survivors.ts";
-import type { RescuedLog } from "../../runtime/rescue/renew-log.ts";
+import { namedLogPath } from "../../storage/disk/layout.ts";
 import type { FaultyEntry } from "../../storage/types.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
@@ -19,8 +20,8 @@ export const rescue = defineCommand({
   details:
     "For a cluster that can elect no leader any more: most of its disks are lost, or came back\n" +
     "from old copies. Stop all nodes, and name the directories that are left, moved to one\n" +
-    "machine. The command shows what each has, chooses the best log, and asks before it changes\n" +
-    "anything. That directory becomes a new cluster of one node, with all records and settings.\n" +
+    "machine. The command shows what each has, chooses the best copy of each log, and asks\n" +
+    "before it changes anything. One directory gets them, and becomes a new cluster of one node.\n" +
     "No node starts in the others any more; nothing is deleted. Then add nodes with empty\n" +
     "directories (`balsa members add`). What only the lost disks had is lost.\n" +
     "If it is interrupted, run it again. Exit code 6 while a node runs in a directory, 8 if no\n" +
@@ -51,13 +52,30 @@ export const rescue = defineCommand({
       const isText = writeOut !== "json" && writeOut !== "ndjson";
       if (isText) await writeText(`cluster ${clusterId}\n${tableOf(survivors)}\n`);
       const plan = await found.preview();
-      if (isText) await writeText(planText(found, plan));
+      for (const { name, survivors: copies } of isText ? plan.logs : [])
+        await writeText(`log ${name}\n${tableOf(copies)}\n`);
+      if (isText) await writeText(planText(survivors, plan));
       if (!dryRun) await confirmCluster(clusterId, cluster, paths);
       const newClusterId = dryRun ? undefined : await found.run();
-      const { best, why, log } = plan;
+      const { best, why, log, lost, deleted } = plan;
+      const logs = plan.logs.map(({ survivors: all, best: own, ...one }) => ({
+        ...one,
+        best: own.path,
+        directories: all,
+      }));
       await printObject(
         writeOut,
-        { clusterId, directories: survivors, best: best.path, why, log, newClusterId },
+        {
+          clusterId,
+          directories: survivors,
+          best: best.path,
+          why,
+          log,
+          logs,
+          lost,
+          deleted,
+          newClusterId,
+        },
         newClusterId === undefined
           ? `nothing was changed; to do it: balsa rescue ${paths.join(" ")}`
           : nextSteps(best, newClusterId),
@@ -93,7 +111,11 @@ function tableOf(survivors: readonly Survivor[]): string {
 }
 
 /** What would be done, and what would be lost. */
-function planText({ majority, survivors }: Rescue, { best, log, why }: RescuePlan): string {
+function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
+  const { best, log, logs, majority, why } = plan;
+  const all = [plan, ...logs];
+  const isCut = all.some((one) => one.log.cutAt !== undefined);
+  const hasLogs = logs.length + plan.lost.length > 0;
   const { log: found, nodeId, path } = best;
   const others = survivors.filter((one) => one !== best).map((one) => one.path);
   const newest = found.newestRecordMs;
@@ -102,36 +124,60 @@ function planText({ majority, survivors }: Rescue, { best, log, why }: RescuePla
     majority === undefined
       ? `The voters are ${voters}. Name the directories of all that can still be read. If a ` +
         "majority can still run, start it instead: then nothing is lost."
-      : log.cutAt === undefined
+      : !isCut
         ? `STOP: no rescue seems to be needed. The voters are ${voters}, and a majority is here: ` +
           `start ${majority.join(", ")}.`
         : `The voters are ${voters}. A majority is here, but a corrupt entry stops its log. ` +
           "Name the directory of every node: one of them may have the entry.",
     "",
-    `Best log: ${path} (${why}).`,
+    `Best ${hasLogs ? "default " : ""}log: ${path} (${why}).`,
+    ...logs.map((one) => `Best log ${one.name}: ${one.best.path} (${one.why}).`),
     "If you go on:",
     `- ${nodeId} becomes the only member of a new cluster, with all records before offset ` +
       `${grouped(log.nextOffset)}.`,
     ...(newest === undefined
       ? []
       : [`- The newest record was written ${elapsedText(Date.now() - newest)} ago.`]),
-    majority === undefined || log.unreadable.length > 0
+    majority === undefined || all.some((one) => one.log.unreadable.length > 0)
       ? "- Records that were acknowledged, and are in none of these directories, are lost."
       : "- No acknowledged record is lost: a majority has each of them.",
-    ...corruptionLines(log, found.nextOffset - log.nextOffset),
-    ...found.corruptFiles.map((file) => `- CORRUPT: ${file}. Its records cannot be read.`),
+    ...corruptionLines(plan),
+    ...logs.flatMap((one) => namedLines(one, path)),
+    ...plan.lost.map(
+      ({ name, why: reason }) =>
+        `- LOST: the log ${name}: ${reason}. The new cluster does not have it.`,
+    ),
+    ...plan.deleted.map(
+      ({ name, why: reason }) => `- The log ${name} does not come back: ${reason}.`,
+    ),
+    ...plan.stopped.map((text) => `- STOPPED: ${text}.`),
     ...(others.length === 0 ? [] : [`- No node starts in ${others.join(" or ")} any more.`]),
-    log.cutAt === undefined
+    !isCut
       ? "- Nothing is deleted."
       : `- COPY ${path} first: what is lost is also removed from it.`,
   ];
   return `${lines.join("\n")}\n\n`;
 }
 
-function corruptionLines(
-  { cutAt, nextOffset, repaired, unreadable }: RescuedLog,
-  lostRecords: number,
-): readonly string[] {
+function namedLines(one: NamedLogPlan, directory: string): readonly string[] {
+  const { best, formerName, id, isAdopted, log, name } = one;
+  const own = namedLogPath(directory, id);
+  const facts = [
+    `- The log ${name} goes on with all records before offset ${grouped(log.nextOffset)}.`,
+    ...(best.path === own
+      ? []
+      : [`It is copied to ${own}; what is there now is renamed and kept.`]),
+    ...(isAdopted ? ["The best default log does not know it yet: it is added."] : []),
+    ...(formerName === undefined
+      ? []
+      : [`RENAMED: it was ${formerName}, which a newer log is now.`]),
+  ];
+  return [facts.join(" "), ...corruptionLines(one).map((line) => `  ${line}`)];
+}
+
+function corruptionLines({ best, log }: LogChoice): readonly string[] {
+  const { cutAt, nextOffset, repaired, unreadable } = log;
+  const lostRecords = best.log.nextOffset - nextOffset;
   const [first] = unreadable;
   const place = ({ file, index, position }: FaultyEntry) =>
     `entry ${index} (${file}, byte ${position}) is corrupt in every directory`;
@@ -145,6 +191,8 @@ function corruptionLines(
       `- LOST: ${counted(lostRecords, "record")} from offset ${grouped(nextOffset)} on, because ` +
         `${place(cutAt)}.`,
     );
+  for (const file of best.log.corruptFiles)
+    lines.push(`- CORRUPT: ${file}. Its records cannot be read.`);
   return lines;
 }
 

@@ -2,6 +2,7 @@ import { logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
+import { neededKeys } from "../needed-keys.ts";
 import { counted, grouped } from "../numbers.ts";
 import { type Column, printObject, printRows } from "../output.ts";
 import {
@@ -18,13 +19,22 @@ export const list = defineCommand({
     "A node reports why it keeps each segment, and when it will delete it. A directory does not\n" +
     "show that; it is read without taking its lock, and needs no running node.",
   positionals: { where: whereFlag },
-  flags: logFlags,
+  flags: {
+    keys: { type: "boolean", describe: "Show only which encryption keys are needed, by all logs" },
+    ...logFlags,
+  },
   examples: [
     ["segments list", "of the leader"],
     ["segments list n3", "of a node"],
     ["segments list data/n3", "of a directory"],
+    ["segments list n3 --keys", "before an old key is removed"],
   ],
   async run(args) {
+    if (args.keys)
+      return printRows(args.writeOut, await neededKeys(args, args.where), [
+        { header: "KEY", value: ({ keyId }) => keyId },
+        { header: "LOGS", value: ({ logs }) => logs.join(",") },
+      ]);
     const found = await findSegments(args);
     const isCompressed = found.segments.some(({ storedBytes }) => storedBytes !== undefined);
     const hasKeys = found.segments.some(({ keyIds = [] }) => keyIds.length > 0);

@@ -7,8 +7,10 @@ import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts
 import type { Checkpoint } from "../../storage/types.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
+import { logsIn, onlyLogFlag, pathOfLog } from "../directory-logs.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
+import { logFlag } from "../log-flag.ts";
 import { counted, grouped, transferText } from "../numbers.ts";
 import { printObject, printRows, printVerdicts } from "../output.ts";
 import { isPath, whereFlag } from "../segment-view.ts";
@@ -43,7 +45,9 @@ export const list = defineCommand({
   async run(args) {
     const { where, writeOut } = args;
     const isDirectory = where !== undefined && isPath(where);
-    const { rows, lines } = isDirectory ? await filesIn(where) : await filesOf(where, args);
+    const { rows, lines } = isDirectory
+      ? await filesIn(await pathOfLog(where, args))
+      : await filesOf(where, args);
     await printRows(writeOut, rows, [
       { header: "UP TO", align: "right", value: ({ index }) => index ?? "-" },
       { header: "KIND", value: ({ kind }) => kind },
@@ -119,11 +123,13 @@ export const info = defineCommand({
       describe: "A .checkpoint or .manifest file, or a data directory: its newest checkpoint",
     },
   },
+  flags: logFlag,
   examples: [
     ["snapshot info data/n1", "position, settings, log start, voters"],
     ["snapshot info data/n1/snapshots/00000000000000000042.manifest", "what was compacted"],
   ],
-  async run({ path, writeOut }) {
+  async run({ path: given, writeOut, ...args }) {
+    const path = await pathOfLog(given, args);
     const files = await snapshotFiles(nodeFileSystem, path);
     const isFile = /\.(?:checkpoint|manifest)$/.test(path);
     const found = isFile ? files[0] : files.findLast(({ kind }) => kind === "checkpoint");
@@ -208,8 +214,11 @@ export const verify = defineCommand({
       describe: "Data directories, or .checkpoint and .manifest files",
     },
   },
+  flags: onlyLogFlag,
   examples: [["snapshot verify data/n1 data/n2 data/n3", "the whole local cluster"]],
-  async run({ path: paths, writeOut }) {
+  async run({ path: given, log, writeOut }) {
+    const paths: string[] = [];
+    for (const one of given) paths.push(...(await logsIn(one, log)).map(({ path }) => path));
     const check = async (path: string) =>
       verdictOn(path, await snapshotFiles(nodeFileSystem, path, true));
     const all = await printVerdicts(writeOut, paths, check, textOf);

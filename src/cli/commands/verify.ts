@@ -4,6 +4,7 @@ import { systemScheduler } from "../../common/system-ports.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { openRemoteStore } from "../../storage/node-remote-store.ts";
 import { holdsSnapshots, summarizeSegments } from "../../storage/recovery/dump.ts";
+import { unfinishedLog } from "../../storage/recovery/finding.ts";
 import {
   findGap,
   onlyRemote,
@@ -11,15 +12,17 @@ import {
   RemoteScan,
 } from "../../storage/recovery/remote-scan.ts";
 import { startOf } from "../../storage/recovery/segment-scan.ts";
+import { isDeletedSince } from "../../storage/recovery/stored-logs.ts";
 import {
   isCorruption,
   noCounts,
   type VerifyCounts,
-  verifyDataDirectory,
   type VerifyFinding,
+  verifyPath,
 } from "../../storage/recovery/verify.ts";
 import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import { defineCommand } from "../command.ts";
+import { type LogPlace, logsIn, onlyLogFlag } from "../directory-logs.ts";
 import { stateIn } from "../directory-state.ts";
 import { corruptionFound } from "../failure.ts";
 import { counted } from "../numbers.ts";
@@ -27,8 +30,8 @@ import { printVerdicts } from "../output.ts";
 
 export const verify = defineCommand({
   details:
-    "Checks every checksum, chain, index entry and footer of data directories, or of single\n" +
-    ".log files, without a running node and without the lock.\n" +
+    "Checks every checksum, chain, index entry and footer of all logs in data directories,\n" +
+    "or of single .log files, without a running node and without the lock.\n" +
     "Exit code 8 when anything is corrupt; the message names file and byte.\n\n" +
     "The older part of the log may be in the remote storage. It is read, too, if you say where\n" +
     "that is: every byte of every object that the log names.",
@@ -36,6 +39,7 @@ export const verify = defineCommand({
     path: { many: true, required: true, describe: "Directories or .log files" },
   },
   flags: {
+    ...onlyLogFlag,
     "remote-storage-location": {
       describe: "Read the remote storage, too: the nodes' remote.storage.location",
     },
@@ -45,13 +49,17 @@ export const verify = defineCommand({
     ["verify data/n1 --remote-storage-location /mnt/share/balsa", "a node's whole log"],
     ["verify data/n1/log/00000000000000000000.log", "one segment"],
   ],
-  async run({ path: paths, remoteStorageLocation: location, writeOut }) {
+  async run({ path: paths, remoteStorageLocation: location, log, writeOut }) {
     const store = location === undefined ? undefined : await openRemoteStore(location);
     const remote = store && new RemoteScan(withDeadlines(store, systemScheduler));
-    const check = (path: string) => verifyPath(path, remote);
+    const checks = new Map<string, () => Promise<Verdict>>();
+    for (const path of paths)
+      for (const one of await logsIn(path, log))
+        checks.set(one.path, () => verifyLog(one, path, remote));
+    const check = (path: string) => checks.get(path)?.() as Promise<Verdict>;
     const all = await printVerdicts(
       writeOut,
-      paths,
+      [...checks.keys()],
       check,
       (verdict) => textOf(verdict) + remoteText(verdict, remote !== undefined),
     );
@@ -71,6 +79,8 @@ interface RemotePart {
 
 interface Verdict {
   readonly path: string;
+  /** The name of a log other than the default one. */
+  readonly log?: string;
   readonly ok: boolean;
   readonly counts: VerifyCounts;
   readonly findings: readonly VerifyFinding[];
@@ -78,11 +88,34 @@ interface Verdict {
   readonly remote?: RemotePart;
 }
 
-async function verifyPath(path: string, scan: RemoteScan | undefined): Promise<Verdict> {
+/** A log of a data directory. A running node may delete it meanwhile: that is no corruption. */
+async function verifyLog(
+  { name, path }: LogPlace,
+  dataDirectory: string,
+  scan: RemoteScan | undefined,
+): Promise<Verdict> {
+  const isGone = async () =>
+    path !== dataDirectory && (await isDeletedSince(nodeFileSystem, dataDirectory, path));
+  const log = path === dataDirectory ? {} : { log: name };
+  try {
+    const verdict = await verdictOn(path, scan);
+    if (verdict.ok || !(await isGone())) return { ...verdict, ...log };
+  } catch (thrown) {
+    if (!(await isGone())) throw thrown;
+  }
+  return {
+    path,
+    ...log,
+    ok: true,
+    counts: noCounts(),
+    findings: [unfinishedLog(path, "deleting")],
+  };
+}
+
+async function verdictOn(path: string, scan: RemoteScan | undefined): Promise<Verdict> {
   const counts = noCounts();
   const findings: VerifyFinding[] = [];
-  for await (const finding of verifyDataDirectory(nodeFileSystem, path, counts))
-    findings.push(finding);
+  for await (const finding of verifyPath(nodeFileSystem, path, counts)) findings.push(finding);
   // A corrupt log may name objects that later entries gave up.
   const found = findings.some(isCorruption) ? undefined : await remoteReferences(path);
   if (found === undefined) return { path, ok: !findings.some(isCorruption), counts, findings };
@@ -126,7 +159,7 @@ async function readObjects(
   return findings.filter(({ file }) => segments.some(({ object }) => file.endsWith(object)));
 }
 
-function textOf({ path, ok, counts, findings }: Verdict): string {
+function textOf({ path, log, ok, counts, findings }: Verdict): string {
   const { segments, sealedSegments, frames, records, bytes } = counts;
   const { checkpoints, compactedFiles, compactedRecords } = counts;
   const seen = [
@@ -144,7 +177,8 @@ function textOf({ path, ok, counts, findings }: Verdict): string {
     `  ${finding.means}`,
     `  next: ${finding.next}`,
   ]);
-  const verdict = `${path}: ${ok ? "ok" : "CORRUPT"}: ${[...seen, megabytes(bytes)].join(", ")}`;
+  const place = log === undefined ? path : `${path} (${log})`;
+  const verdict = `${place}: ${ok ? "ok" : "CORRUPT"}: ${[...seen, megabytes(bytes)].join(", ")}`;
   return `${[...lines, verdict].join("\n")}\n`;
 }
 

@@ -2,7 +2,7 @@ import { FatalError } from "../../common/errors.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
 import { IDENTITY_FORMAT, initialChain } from "../../storage/disk/identity.ts";
 import { PairedRecord, readRecordPair, winnerOf } from "../../storage/disk/paired-record.ts";
-import type { ClusterIdentity, DiskIdentity } from "../../storage/types.ts";
+import type { ClusterIdentity, DiskIdentity, Voter } from "../../storage/types.ts";
 
 export type JoinedIdentity = DiskIdentity & { readonly cluster: ClusterIdentity };
 
@@ -32,16 +32,15 @@ export function factOf(retired: string): string {
   return retired.split("; next: ", 1).join("");
 }
 
-/** The founders stay as they are, for the first checkpoints tell of them. */
-export function withNewCluster(
-  { nodeId, diskId, cluster }: DiskIdentity,
+/** The founders stay as they are, for the first checkpoints tell of them; `node` is one now. */
+export function newCluster(
+  cluster: ClusterIdentity,
   clusterId: string,
-): DiskIdentity {
-  if (cluster === undefined) throw new FatalError("config", `${nodeId} belongs to no cluster`);
+  { nodeId, diskId }: Voter,
+): ClusterIdentity & { readonly firstChain: number } {
   const founders = cluster.voters.filter((voter) => voter.nodeId !== nodeId);
   const voters = [...founders, { nodeId, diskId }];
-  const firstChain = initialChain(cluster);
-  return { nodeId, diskId, cluster: { ...cluster, clusterId, voters, formed: true, firstChain } };
+  return { ...cluster, clusterId, voters, formed: true, firstChain: initialChain(cluster) };
 }
 
 export async function retire(fileSystem: FileSystem, path: string, retired: string): Promise<void> {

@@ -1,41 +1,66 @@
-import type { NodeId } from "../../common/brand.ts";
 import type { FatalError } from "../../common/errors.ts";
 import type { Random } from "../../common/ports.ts";
-import { type DataDirectory, openDataDirectory } from "../../storage/data-directory.ts";
+import { openDataDirectory } from "../../storage/data-directory.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
+import { HARD_STATE_FORMAT } from "../../storage/disk/hard-state.ts";
+import { overlayOf } from "../../storage/disk/overlay.ts";
+import { readRecordPair } from "../../storage/disk/paired-record.ts";
+import { DEFAULT_SPACE_MARKS, DirectorySpace } from "../../storage/disk/reserve.ts";
+import { type LogDirectory, openLogDirectory } from "../../storage/log-directory.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { LogListener } from "../../storage/types.ts";
 import { originOf, restoreState } from "../replica/maintenance/checkpoints.ts";
+import type { JoinedIdentity } from "./identities.ts";
 
 export interface RescuePorts {
   readonly fileSystem: FileSystem;
   readonly random: Random;
 }
 
+/** The directory of a log: a data directory, or one in its `logs`. */
+export interface LogPlace {
+  readonly path: string;
+  /** As it was found. */
+  readonly identity: JoinedIdentity;
+}
+
 /** A log that is open although no node runs. */
 export interface OpenedLog {
-  data: DataDirectory;
+  data: LogDirectory;
   log: WriteAheadLog;
   events: LogFailure;
   /** To open it again. */
-  readonly place: RescuePorts & { readonly path: string; readonly nodeId: NodeId };
+  readonly ports: RescuePorts;
+  readonly place: LogPlace;
 }
 
-export async function openLog(
-  fileSystem: FileSystem,
-  random: Random,
-  path: string,
-  nodeId: NodeId,
-): Promise<OpenedLog> {
-  const data = await openDataDirectory(fileSystem, path, { nodeId, random, forRescue: true });
+export async function openLog(ports: RescuePorts, place: LogPlace): Promise<OpenedLog> {
+  const data = await openDirectory(ports, place);
   const events = new LogFailure();
   try {
-    const place = { fileSystem, random, path, nodeId };
-    return { data, events, log: await data.openLog(events), place };
+    return { data, events, log: await data.openLog(events), ports, place };
   } catch (thrown) {
     await data.close();
     throw thrown;
   }
+}
+
+/** Opens a log so that every change stays in memory. */
+export function openOnOverlay(ports: RescuePorts, place: LogPlace): Promise<OpenedLog> {
+  return openLog({ ...ports, fileSystem: overlayOf(ports.fileSystem) }, place);
+}
+
+async function openDirectory(
+  { fileSystem, random }: RescuePorts,
+  { identity, path }: LogPlace,
+): Promise<LogDirectory> {
+  const { log, nodeId } = identity;
+  if (log === undefined)
+    return openDataDirectory(fileSystem, path, { nodeId, random, forRescue: true });
+  const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
+  const space = new DirectorySpace(fileSystem, path, DEFAULT_SPACE_MARKS);
+  const found = { identity: { current: identity }, hardStatePair, unused: false, space, notes: [] };
+  return openLogDirectory(fileSystem, path, found, {});
 }
 
 class LogFailure implements LogListener {
@@ -57,6 +82,5 @@ export async function stateAtEnd({ data, log }: Pick<OpenedLog, "data" | "log">)
   const origin = originOf(data.identity.current);
   const { changes, committed, state } = await restoreState(log, data.checkpoints, origin);
   for (const change of changes) state.apply(change);
-  const { clusterVersion, configuration } = state;
-  return { clusterVersion, configuration, committed: committed?.index ?? 0 };
+  return { state, committed: committed?.index ?? 0 };
 }

@@ -1,15 +1,15 @@
 import type { NodeId, Offset, Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
-import { encodeControl } from "../../statemachine/control.ts";
-import { encodeMembers } from "../../statemachine/members.ts";
+import type { Control } from "../../statemachine/control.ts";
+import type { LogState } from "../../statemachine/log-state.ts";
 import { withFile } from "../../storage/disk/file-system.ts";
 import { join, LOG_DIRECTORY } from "../../storage/disk/layout.ts";
 import { stampBlock } from "../../storage/log/log-tail.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { FaultyEntry, StampInput } from "../../storage/types.ts";
+import { controlEntry, membersEntry } from "../offline-entries.ts";
 import { type OpenedLog, openLog, stateAtEnd } from "./opened-log.ts";
-import type { UsableSurvivor } from "./survivors.ts";
 
 /** What becomes of the log with which the cluster goes on. */
 export interface RescuedLog {
@@ -22,16 +22,24 @@ export interface RescuedLog {
   readonly cutAt: FaultyEntry | undefined;
 }
 
-/** Repairs the log from the others, and ends it with an entry that names `nodeId` alone. */
-export async function renew(
+/** A log that is whole, as far as the survivors can make it so. */
+export interface MendedLog {
+  readonly result: RescuedLog;
+  /** After its last entry. */
+  readonly state: LogState;
+  /** Ends it with `controls`, and with an entry that names `nodeId` alone. */
+  end(term: Term, nodeId: NodeId, controls: readonly Control[]): void;
+}
+
+/** Repairs the `corrupt` entries of the log from the others, and cuts it where it must end. */
+export async function mend(
   opened: OpenedLog,
-  { log: found, nodeId }: UsableSurvivor,
+  corrupt: readonly FaultyEntry[],
   others: readonly WriteAheadLog[],
-  term: Term,
-): Promise<RescuedLog> {
+): Promise<MendedLog> {
   const repaired: FaultyEntry[] = [];
   const unreadable: FaultyEntry[] = [];
-  for (const entry of found.corrupt) {
+  for (const entry of corrupt) {
     const isRepaired = await repairFrom(others, opened.log, entry);
     (isRepaired ? repaired : unreadable).push(entry);
   }
@@ -39,13 +47,17 @@ export async function renew(
   const wasSealed = cutAt !== undefined && (await unsealBefore(opened, cutAt, unreadable));
   const { log } = opened;
   if (cutAt !== undefined) log.truncateSuffix(cutAt.index);
-  const { nextOffset } = log.tail;
+  const { state } = await stateAtEnd(opened);
   // A segment that was sealed keeps its end.
   const rolling = { segmentBytes: wasSealed ? 1 : Number.MAX_SAFE_INTEGER, segmentMs: undefined };
-  const entries = await soleMember(opened, nodeId);
-  // The clock of this machine may be wrong; the log's last time is not.
-  log.append(stampBlock(log.tail, rolling, term, 0, entries));
-  return { nextOffset, repaired, unreadable, cutAt };
+  return {
+    result: { nextOffset: log.tail.nextOffset, repaired, unreadable, cutAt },
+    state,
+    end(term, nodeId, controls) {
+      // The clock of this machine may be wrong; the log's last time is not.
+      log.append(stampBlock(log.tail, rolling, term, 0, lastEntries(state, nodeId, controls)));
+    },
+  };
 }
 
 /**
@@ -68,7 +80,7 @@ async function unsealBefore(
   entry: FaultyEntry,
   unreadable: readonly FaultyEntry[],
 ): Promise<boolean> {
-  const { data, log, place } = opened;
+  const { data, log, place, ports } = opened;
   const sealed = log.segments().findLast(({ state }) => state === "sealed");
   if (sealed === undefined || entry.index > sealed.lastIndex + 1) return false;
   const { file, lastIndex, storedBytes } = sealed;
@@ -82,12 +94,12 @@ async function unsealBefore(
     );
   await data.checkpoints.prune((index) => index !== lastIndex);
   await data.close();
-  const { fileSystem, nodeId, path, random } = place;
-  await withFile(fileSystem, join(join(path, LOG_DIRECTORY), file), "write", async (segment) => {
+  const path = join(join(place.path, LOG_DIRECTORY), file);
+  await withFile(ports.fileSystem, path, "write", async (segment) => {
     await segment.truncate(last.position + last.length);
     await segment.sync();
   });
-  Object.assign(opened, await openLog(fileSystem, random, path, nodeId));
+  Object.assign(opened, await openLog(ports, place));
   return true;
 }
 
@@ -112,23 +124,16 @@ function unlessCorrupt(thrown: unknown): void {
   if (!(thrown instanceof LogError)) throw thrown;
 }
 
-/** The entry names no address: the node may start on another machine, and its options say where. */
-async function soleMember(
-  { data, log }: OpenedLog,
+/** The last one names no address: the node may start on another machine, and its options say where. */
+function lastEntries(
+  { clusterVersion }: LogState,
   nodeId: NodeId,
-): Promise<readonly StampInput[]> {
-  const { clusterVersion } = await stateAtEnd({ data, log });
-  const version = SINCE_VERSION.members;
-  const entry = (type: "config" | "control", payload: Uint8Array): StampInput => ({
-    type,
-    payload,
-    recordCount: 0,
-    producer: undefined,
-  });
+  controls: readonly Control[],
+): readonly StampInput[] {
+  const version = controls.length > 0 ? SINCE_VERSION.logs : SINCE_VERSION.members;
   return [
-    ...(clusterVersion < version
-      ? [entry("control", encodeControl({ control: "version", version }))]
-      : []),
-    entry("config", encodeMembers({ voters: [nodeId] })),
+    ...(clusterVersion < version ? [controlEntry({ control: "version", version })] : []),
+    ...controls.map(controlEntry),
+    membersEntry({ voters: [nodeId] }),
   ];
 }

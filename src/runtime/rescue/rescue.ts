@@ -1,40 +1,56 @@
-import { type NodeId, Term } from "../../common/brand.ts";
+import type { NodeId } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
-import { hasMajority } from "../../common/membership.ts";
 import { randomHex } from "../../common/ports.ts";
+import { applyCatalogue, type CatalogueControl, hasDeleted } from "../../statemachine/catalogue.ts";
+import type { Control } from "../../statemachine/control.ts";
+import { stopsOfGroups } from "../../statemachine/cursors.ts";
 import { altered, type DirectoryLock, type FileSystem } from "../../storage/disk/file-system.ts";
-import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
-import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
+import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
+import { namedLogPath } from "../../storage/disk/layout.ts";
+import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
+import { readRecordPair, winnerOf, writeRecord } from "../../storage/disk/paired-record.ts";
+import type { Voter } from "../../storage/types.ts";
+import { foundingOf } from "../logs/log-founding.ts";
+import { stoppedText } from "../offline-entries.ts";
+import { clusterOfAll, identityIn, type JoinedIdentity, newCluster, retire } from "./identities.ts";
+import { type LogChoice, LogRescue } from "./log-rescue.ts";
 import {
-  clusterOfAll,
-  identityIn,
-  type JoinedIdentity,
-  retire,
-  withNewCluster,
-} from "./identities.ts";
-import { type OpenedLog, openLog, type RescuePorts } from "./opened-log.ts";
-import { renew, type RescuedLog } from "./renew-log.ts";
-import {
-  compare,
-  isUsable,
-  type Survivor,
-  type Trial,
-  tryStart,
-  type UsableSurvivor,
-  whyBetter,
-} from "./survivors.ts";
+  descriptorOf,
+  findNamedCopies,
+  type KeptLog,
+  type LeftOutLog,
+  type NamedCopies,
+  type NamedPlan,
+  planNamedLogs,
+} from "./named-copies.ts";
+import type { RescuePorts } from "./opened-log.ts";
+import { placeCopy } from "./place-copy.ts";
+import { type Survivor, type Trial, tryStart } from "./survivors.ts";
 
-export interface RescuePlan {
-  readonly best: UsableSurvivor;
-  /** Why its log is the best one. */
-  readonly why: string;
-  readonly log: RescuedLog;
+/** What becomes of a named log that goes on. */
+export type NamedLogPlan = LogChoice & Pick<KeptLog, "formerName" | "id" | "isAdopted" | "name">;
+
+/** Its own fields are those of the default log, whose best directory becomes the new cluster. */
+export interface RescuePlan extends LogChoice {
+  /** Voters that could elect leaders for all logs, so that no rescue is needed; absent: too few. */
+  readonly majority: readonly NodeId[] | undefined;
+  readonly logs: readonly NamedLogPlan[];
+  /** No directory has them: they are deleted from the catalogue. */
+  readonly lost: readonly LeftOutLog[];
+  /** A directory has them, but the catalogue has deleted them. */
+  readonly deleted: readonly LeftOutLog[];
+  /** One sentence for each log with groups that are stopped. */
+  readonly stopped: readonly string[];
+}
+
+interface Decided extends NamedPlan {
+  readonly main: LogRescue;
 }
 
 /**
- * Makes a new cluster of one node from what is left of one that lost its majority for good. The log
- * goes on, with the same records and settings; its last entry names the node as the only member.
- * The cluster has another id, so that no node of the old one can talk to it.
+ * Makes a new cluster of one node from what is left of one that lost its majority for good. Each
+ * log goes on from its best copy, with the same records and settings; its last entry names the node
+ * as the only member. The cluster has another id, so that no node of the old one can talk to it.
  *
  * All directories are locked and first read without a change. They are marked as retired before
  * anything else is written, and the chosen one gets its new identity last. So a rescue that was
@@ -42,21 +58,26 @@ export interface RescuePlan {
  */
 export class Rescue {
   readonly clusterId: string;
+  /** The data directories, with their default logs. */
   readonly survivors: readonly Survivor[];
   readonly #ports: RescuePorts;
   readonly #locks: readonly DirectoryLock[];
   readonly #trials: readonly Trial[];
+  readonly #copies: NamedCopies;
+  #decided: Promise<Decided> | undefined;
 
   private constructor(
     ports: RescuePorts,
     clusterId: string,
     locks: readonly DirectoryLock[],
     trials: readonly Trial[],
+    copies: NamedCopies,
   ) {
-    this.#ports = ports;
+    this.#ports = { ...ports, fileSystem: unlocked(ports.fileSystem) };
     this.clusterId = clusterId;
     this.#locks = locks;
     this.#trials = trials;
+    this.#copies = copies;
     this.survivors = trials.map(({ survivor }) => survivor);
   }
 
@@ -73,87 +94,121 @@ export class Rescue {
       for (const path of paths) identities.set(path, await identityIn(ports.fileSystem, path));
       const clusterId = clusterOfAll(identities);
       const trials: Trial[] = [];
-      for (const [path, identity] of identities) trials.push(await tryStart(ports, path, identity));
-      return new Rescue(ports, clusterId, locks, trials);
+      for (const [path, identity] of identities)
+        trials.push(await tryStart(ports, { path, identity }));
+      return new Rescue(ports, clusterId, locks, trials, await findNamedCopies(ports, trials));
     } catch (thrown) {
       for (const lock of locks) await lock.release();
       throw thrown;
     }
   }
 
-  /** Voters that could elect a leader, so that no rescue is needed; absent: there are too few. */
-  get majority(): readonly NodeId[] | undefined {
-    const { members } = this.#choose().best.log;
-    const able = this.survivors.filter(({ log, note }) => log !== undefined && note === undefined);
-    const names = new Set(able.map(({ nodeId }) => nodeId));
-    if (!hasMajority(members, (voter) => names.has(voter))) return undefined;
-    return [...names].filter((nodeId) => members.voters.includes(nodeId));
-  }
-
   /**
    * What `run` does. Writes nothing.
-   * @throws FatalError("corruption") when no log can be used
+   * @throws FatalError("corruption") when no copy of the default log can be used
    */
   async preview(): Promise<RescuePlan> {
-    const { best, opened, why } = this.#choose();
-    return { best, why, log: await renew(opened, best, this.#logsBeside(best), this.#nextTerm()) };
+    const decided = await this.#decide();
+    const { deleted, kept, lost, main } = decided;
+    const hasMajorities = lost.length === 0 && kept.every(({ rescue }) => rescue.majority);
+    const stopped = [{ name: undefined, rescue: main }, ...kept].flatMap(({ name, rescue }) => {
+      const { length } = stopsOf(rescue, decided);
+      return length === 0 ? [] : [stoppedText(name, length)];
+    });
+    const logs = kept.map(({ rescue, ...log }) => ({ ...log, ...rescue.choice }));
+    const majority = hasMajorities ? main.majority : undefined;
+    return { ...main.choice, majority, logs, lost, deleted, stopped };
   }
 
   /** @returns the id of the new cluster */
   async run(): Promise<string> {
     const { fileSystem, random } = this.#ports;
-    const { best } = this.#choose();
-    const { nodeId, path } = best;
+    const decided = await this.#decide();
+    const { main } = decided;
+    const { best } = main.choice;
+    const { path } = best;
     const clusterId = randomHex(random, CLUSTER_ID_BYTES);
     for (const other of this.survivors)
       if (other !== best)
         await retire(fileSystem, other.path, goneOnWithout(other, best, clusterId));
     await retire(fileSystem, path, "its rescue was interrupted; next: run `balsa rescue` again");
-    const opened = await openLog(unlocked(fileSystem), random, path, nodeId);
-    try {
-      const term = this.#nextTerm();
-      await renew(opened, best, this.#logsBeside(best), term);
-      const { data, events, log } = opened;
-      await log.close();
-      if (events.failure !== undefined) throw events.failure;
-      await data.hardState.beginCluster(term);
-      const { clusterVersion } = data.disks.current;
-      await data.disks.save({ clusterVersion, marks: new Map(), before: new Map() });
-      await data.identity.save(withNewCluster(data.identity.current, clusterId));
-      return clusterId;
-    } finally {
-      await opened.data.close();
-    }
+    let hasLogs: true | undefined;
+    const { nodeId, diskId } = await main.renew(main.place, async (node) => {
+      const changes = await this.#renewNamed(decided, node, clusterId);
+      hasLogs = await this.#writeList(decided, changes);
+      return [...changes, ...stopsOf(main, decided)];
+    });
+    const cluster = newCluster(main.place.identity.cluster, clusterId, { nodeId, diskId });
+    await writeRecord(fileSystem, path, IDENTITY_FORMAT, { nodeId, diskId, cluster, hasLogs });
+    return clusterId;
   }
 
   /** Releases the directories. */
   async close(): Promise<void> {
-    for (const { opened } of this.#trials) await opened?.data.close();
     for (const lock of this.#locks) await lock.release();
   }
 
-  /** The log that would win an election; of equal ones, that with less corruption. */
-  #choose(): { readonly best: UsableSurvivor; readonly opened: OpenedLog; readonly why: string } {
-    const usable = this.#trials.flatMap(({ opened, survivor }) =>
-      opened !== undefined && isUsable(survivor) ? [{ opened, best: survivor }] : [],
-    );
-    usable.sort((one, other) => compare(other.best.log, one.best.log));
-    const [first, next] = usable;
-    if (first !== undefined) return { ...first, why: whyBetter(first.best, next?.best) };
-    const notes = this.survivors.map(({ path, note }) => `${path}: ${note}`);
-    throw new FatalError("corruption", `no log can be used: ${notes.join("; ")}`);
+  #decide(): Promise<Decided> {
+    this.#decided ??= (async () => {
+      const main = await LogRescue.plan(this.#ports, this.#trials);
+      if (main === undefined) {
+        const notes = this.survivors.map(({ path, note }) => `${path}: ${note}`);
+        throw new FatalError("corruption", `no log can be used: ${notes.join("; ")}`);
+      }
+      return { main, ...(await planNamedLogs(this.#ports, main, this.#copies)) };
+    })();
+    return this.#decided;
   }
 
-  #logsBeside(best: Survivor): readonly WriteAheadLog[] {
-    return this.#trials.flatMap(({ opened, survivor }) =>
-      survivor === best || opened === undefined ? [] : opened.log,
-    );
+  /** @returns the entries that make the catalogue say the same, in the order of the sequences */
+  async #renewNamed(
+    decided: Decided,
+    node: Voter,
+    clusterId: string,
+  ): Promise<readonly CatalogueControl[]> {
+    const { fileSystem } = this.#ports;
+    const { kept, lost, main } = decided;
+    const changes: CatalogueControl[] = lost.map(({ id }) => ({ control: "deleteLog", id }));
+    for (const log of kept) {
+      const { id, rescue } = log;
+      const place = await placeCopy(fileSystem, rescue, namedLogPath(main.place.path, id), node);
+      await rescue.renew(place, async () => stopsOf(rescue, decided));
+      const descriptor = descriptorOf(log, node);
+      const identity = { ...node, ...foundingOf(descriptor, clusterId) };
+      await writeRecord(fileSystem, place.path, IDENTITY_FORMAT, identity);
+      changes.push({ control: "createLog", log: descriptor });
+    }
+    return changes;
   }
 
-  #nextTerm(): Term {
-    const terms = this.survivors.map(({ log }) => log?.currentTerm ?? 0);
-    return Term(Math.max(...terms) + SKIPPED_TERMS);
+  /**
+   * What is left of a lost log is not listed, and so the node keeps it.
+   * @returns whether the cluster has ever had a named log
+   */
+  async #writeList(
+    { main }: Decided,
+    changes: readonly CatalogueControl[],
+  ): Promise<true | undefined> {
+    const { fileSystem } = this.#ports;
+    const { path } = main.place;
+    const { catalogue } = main.state;
+    const { created, logs } = changes.reduce(applyCatalogue, catalogue);
+    const before = winnerOf(await readRecordPair(fileSystem, path, LOG_LIST_FORMAT))?.value;
+    if (created === 0 && before === undefined) return undefined;
+    const going = [...(before?.logs.keys() ?? [])].filter((id) => hasDeleted(catalogue, id));
+    const listed = [
+      ...going.map((id) => [id, "deleting"] as const),
+      ...readyList(created, logs).logs,
+    ];
+    await writeRecord(fileSystem, path, LOG_LIST_FORMAT, { created, logs: new Map(listed) });
+    return true;
   }
+}
+
+function stopsOf({ state }: LogRescue, { kept, main }: Decided): readonly Control[] {
+  const endOf = (source: string) =>
+    (source === "" ? main : kept.find(({ id }) => id === source)?.rescue)?.choice.log.nextOffset;
+  return stopsOfGroups(state.cursors, endOf);
 }
 
 const CLUSTER_ID_BYTES = 16;

@@ -4,13 +4,18 @@ import type { Membership } from "../../common/membership.ts";
 import type { EntryId } from "../../raft/types.ts";
 import { type FileSystem, withFile } from "../../storage/disk/file-system.ts";
 import { join, LOG_DIRECTORY } from "../../storage/disk/layout.ts";
-import { overlayOf } from "../../storage/disk/overlay.ts";
 import { scanIndexEntries } from "../../storage/log/index-scan.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
 import type { FaultyEntry } from "../../storage/types.ts";
-import { factOf, type JoinedIdentity } from "./identities.ts";
-import { type OpenedLog, openLog, type RescuePorts, stateAtEnd } from "./opened-log.ts";
+import { factOf } from "./identities.ts";
+import {
+  type LogPlace,
+  type OpenedLog,
+  openOnOverlay,
+  type RescuePorts,
+  stateAtEnd,
+} from "./opened-log.ts";
 
 /** What the log in a directory holds, as the next start of its node would find it. */
 export interface SurvivingLog {
@@ -28,7 +33,7 @@ export interface SurvivingLog {
   readonly members: Membership;
 }
 
-/** A data directory that is left of a cluster. */
+/** A data directory that is left of a cluster, or the directory of a named log in it. */
 export interface Survivor {
   readonly path: string;
   readonly nodeId: NodeId;
@@ -39,30 +44,31 @@ export interface Survivor {
 
 export type UsableSurvivor = Survivor & { readonly log: SurvivingLog };
 
-/** A start that leaves the disk as it is; `opened` is absent where it failed. */
+/** A survivor, and what it takes to open its log. */
 export interface Trial {
   readonly survivor: Survivor;
-  readonly opened: OpenedLog | undefined;
+  readonly place: LogPlace;
 }
 
-export async function tryStart(
-  { fileSystem, random }: RescuePorts,
-  path: string,
-  { nodeId, retired }: JoinedIdentity,
-): Promise<Trial> {
-  const overlay = overlayOf(fileSystem);
+/** A start that leaves the disk as it is. `note` is what is known against its data directory. */
+export async function tryStart(ports: RescuePorts, place: LogPlace, note?: string): Promise<Trial> {
+  const { path, identity } = place;
+  const { nodeId, retired } = identity;
   let opened: OpenedLog | undefined;
   try {
-    opened = await openLog(overlay, random, path, nodeId);
-    const log = await describe(overlay, path, opened);
+    opened = await openOnOverlay(ports, place);
+    const log = await describe(opened.ports.fileSystem, path, opened);
     const { forgot } = opened.data.identity.current;
-    const note = retired === undefined ? forgot : factOf(retired);
-    return { survivor: { path, nodeId, log, note }, opened };
+    const own = retired === undefined ? forgot : factOf(retired);
+    const unsure = identity.log !== undefined && !opened.data.hardState.trusted;
+    const said = note ?? own ?? (unsure ? "its hard state was lost" : undefined);
+    return { survivor: { path, nodeId, log, note: said }, place };
   } catch (thrown) {
-    await opened?.data.close();
     const isCorrupt = thrown instanceof LogError || thrown instanceof FatalError;
     if (!isCorrupt || (thrown instanceof FatalError && thrown.kind !== "corruption")) throw thrown;
-    return { survivor: { path, nodeId, log: undefined, note: thrown.message }, opened: undefined };
+    return { survivor: { path, nodeId, log: undefined, note: thrown.message }, place };
+  } finally {
+    await opened?.data.close();
   }
 }
 
@@ -76,7 +82,7 @@ async function describe(
   // Sealed segments are not read at a start.
   for (let isRead = false; !isRead; ) isRead = (await log.scrub(SCRUB_BYTES)).roundEnded;
   const { last, nextOffset } = log.tail;
-  const { committed, configuration } = await stateAtEnd({ data, log });
+  const { committed, state } = await stateAtEnd({ data, log });
   const voters = data.identity.current.cluster?.voters ?? [];
   const compacted = await snapshotFiles(fileSystem, path, true);
   const isCorrupt = ({ damage, kind }: SnapshotFile) =>
@@ -89,7 +95,7 @@ async function describe(
     corrupt: log.faulty,
     corruptFiles: compacted.filter(isCorrupt).map((file) => file.path),
     currentTerm: Term(Math.max(data.hardState.current.currentTerm, last.term)),
-    members: configuration?.membership ?? { voters: voters.map(({ nodeId }) => nodeId) },
+    members: state.configuration?.membership ?? { voters: voters.map(({ nodeId }) => nodeId) },
   };
 }
 

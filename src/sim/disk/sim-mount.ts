@@ -83,7 +83,8 @@ export class SimMount implements FileSystem {
       detail: () => `to ${nameOf(to)}`,
       begin: (record) => {
         const directory = this.#parent(from);
-        const node = this.#inode(from, "rename");
+        const node = directory.get(nameOf(from));
+        if (node === undefined) throw ioError("rename", from, "ENOENT");
         const added = { name: nameOf(to), node };
         directory.change({ operation: record, removed: nameOf(from), added });
       },

@@ -99,6 +99,18 @@ function lost({ directory, paths, files }: RecordPair<DiskIdentity>): FatalError
   );
 }
 
+/** Why a directory with the identity `found` cannot hold the log `id` of the disk `root`. */
+export function misplacedLog(
+  id: string,
+  found: DiskIdentity,
+  root: DiskIdentity,
+): string | undefined {
+  if (found.log?.id !== id) return "holds another log";
+  if (found.nodeId !== root.nodeId) return `belongs to ${found.nodeId}, not ${root.nodeId}`;
+  const isOurs = found.cluster?.clusterId === root.cluster?.clusterId;
+  return isOurs ? undefined : "belongs to another cluster";
+}
+
 /**
  * The chain value before entry 1. It is computed from cluster id and voters when the cluster is
  * founded, so that the logs of two clusters never match, and kept when either changes later.

@@ -234,6 +234,30 @@ export function foreignFile(file: string): VerifyFinding {
   return finding("foreign", { file, what: "not a file of this log" }, means, "move it away");
 }
 
+export function absentLog(file: string): VerifyFinding {
+  const what = "absent or empty; the list of logs names it";
+  const means = "the node has lost a log: after its next start it votes in none";
+  const next = "start the node, which gets the log back, and run `balsa members replace` for it";
+  return finding("absent", { file, what }, means, next);
+}
+
+export function unlistedDirectory(file: string): VerifyFinding {
+  const what = "the list of logs does not name it";
+  const next = "move it away, or delete it if nobody needs it";
+  return finding("foreign", { file, what }, "the node keeps it, and does not use it", next);
+}
+
+export function unfinishedLog(file: string, state: "creating" | "deleting"): VerifyFinding {
+  const what = `a log that is being ${state === "creating" ? "created" : "deleted"}`;
+  return finding("torn", { file, what }, "that is under way, or was interrupted", AT_START);
+}
+
+/** The directory of a log that is not the one which its place says. */
+export function misplacedDirectory(file: string, what: string): VerifyFinding {
+  const next = "move it out of the data directory, and put the right one back if there is one";
+  return finding("damaged", { file, what: `it ${what}` }, "the node does not start", next);
+}
+
 export function corruptManifest(seen: Seen): VerifyFinding {
   const means = "it is unknown which files the compacted log consists of";
   return finding("damaged", seen, means, FILE_FROM_PEERS);
@@ -316,8 +340,9 @@ export function isCorruptHead({ means }: VerifyFinding): boolean {
  * - `start`: the next start of the node; nothing is lost meanwhile.
  * - `peers`: the other nodes, from which the node fetches the entry or file.
  * - `stuck`: nothing; the node does not start, or not as a voter.
+ * - `unused`: it needs no repair; the node leaves it alone.
  */
-export type RepairKind = "mend" | "start" | "peers" | "stuck";
+export type RepairKind = "mend" | "start" | "peers" | "stuck" | "unused";
 
 /** One thing that is wrong, and what can repair it. */
 export interface RepairFinding {

@@ -20,6 +20,7 @@ import {
 import { checkCheckpoints, checkJournal, checkPair, manifestOfFiles } from "./records-scan.ts";
 import { repairCompressed, repairLog } from "./repair-log.ts";
 import type { LogManifest } from "./segment-rules.ts";
+import { storedLogs, type StoredLogs, WITHOUT_LOG_LIST } from "./stored-logs.ts";
 
 export type { RepairFinding, RepairKind } from "./finding.ts";
 
@@ -27,22 +28,41 @@ export type { RepairFinding, RepairKind } from "./finding.ts";
  * Repairs a data directory of a stopped node as far as its own bytes allow: record pairs from each
  * other, index entries and footers from frames, files that interrupted work left. It never cuts off
  * what was acknowledged or is corrupt. Without `apply` it writes nothing and says what it would do.
+ * `only` is the directory of the one log to repair, which may be `path`; absent: all logs.
  * @returns what is not as it should be, and who can put it right; nothing where all is well.
  * @throws FatalError("io") where the path cannot be read, or with `apply` while a node runs on it.
  */
 export async function repairDataDirectory(
   fileSystem: FileSystem,
   path: string,
-  { apply }: { readonly apply: boolean },
+  { apply, only }: { readonly apply: boolean; readonly only?: string | undefined },
 ): Promise<readonly RepairFinding[]> {
   if ((await fileSystem.list(path)) === undefined) throw ioError("repair", path, "ENOENT");
   const lock = apply ? await fileSystem.lock(path) : undefined;
   try {
     const repair = new OfflineRepair(fileSystem, apply);
-    await repairAll(repair, path);
+    const logs = await storedLogs(fileSystem, path);
+    if (only === undefined) await repairList(repair, logs);
+    const all = [path, ...logs.ready.map((log) => log.path)];
+    for (const directory of only === undefined ? all : [only]) await repairAll(repair, directory);
     return repair.found;
   } finally {
     await lock?.release();
+  }
+}
+
+/** What repairs a finding on the directory of a named log. */
+const REPAIRED_BY = {
+  absent: "peers",
+  damaged: "stuck",
+  foreign: "unused",
+  torn: "start",
+} as const;
+
+async function repairList(repair: OfflineRepair, { findings, list }: StoredLogs): Promise<void> {
+  if (list !== undefined) await repairRecord(repair, list, WITHOUT_LOG_LIST);
+  for (const { kind, file, what, means, next } of findings) {
+    repair.report(REPAIRED_BY[kind], file, `${what}; ${means}; next: ${next}`);
   }
 }
 

@@ -14,6 +14,7 @@ import {
   pairOf,
   SNAPSHOT_DIRECTORY,
 } from "../disk/layout.ts";
+import { LOG_LIST_FORMAT } from "../disk/log-list.ts";
 import { lookAtPair, readRecordFile, type RecordPair, winnerOf } from "../disk/paired-record.ts";
 import type { SegmentStart } from "../log/index-entry.ts";
 import { lookAtJournal, lostGroup } from "../log/journal.ts";
@@ -41,20 +42,32 @@ export {
   type VerifyCounts,
   type VerifyFinding,
 } from "./finding.ts";
+import { storedLogs, WITHOUT_LOG_LIST } from "./stored-logs.ts";
 
-/**
- * Checks a data directory, its `log/`, or one file of them, from the bytes alone: every checksum,
- * the chain from the first entry to the last, index entries against frames, footers byte by byte,
- * hard state and identity, checkpoints, and the compacted log with its manifest. Takes no lock,
- * changes nothing, and may look at the directory of a running node. `counts` grows while findings
- * are read; a clean directory gives none.
- * @throws FatalError("io") where the path cannot be read, FatalError("config") where it is nothing
- *   that a node wrote.
- */
+/** As {@link verifyPath}, and for a data directory all its named logs, too. */
 export async function* verifyDataDirectory(
   fileSystem: FileSystem,
   path: string,
   counts: VerifyCounts = noCounts(),
+): AsyncIterable<VerifyFinding> {
+  yield* verifyPath(fileSystem, path, counts);
+  for (const log of (await storedLogs(fileSystem, path)).ready)
+    yield* verifyPath(fileSystem, log.path, counts);
+}
+
+/**
+ * Checks the directory of one log, its `log/`, or one file of them, from the bytes alone: every checksum,
+ * the chain from the first entry to the last, index entries against frames, footers byte by byte,
+ * hard state and identity, checkpoints, the compacted log with its manifest, and the list of the
+ * other logs. Takes no lock, changes nothing, and may look at the directory of a running node.
+ * `counts` grows while findings are read; a clean directory gives none.
+ * @throws FatalError("io") where the path cannot be read, FatalError("config") where it is nothing
+ *   that a node wrote.
+ */
+export async function* verifyPath(
+  fileSystem: FileSystem,
+  path: string,
+  counts: VerifyCounts,
 ): AsyncIterable<VerifyFinding> {
   for await (const finding of findings(fileSystem, path, counts)) {
     counts.findings++;
@@ -74,6 +87,8 @@ async function* findings(
       return yield* checkFile(await readRecordFile(fileSystem, path, IDENTITY_FORMAT), path);
     if (pairOf(HARD_STATE_FORMAT.name).includes(name))
       return yield* checkFile(await readRecordFile(fileSystem, path, HARD_STATE_FORMAT), path);
+    if (pairOf(LOG_LIST_FORMAT.name).includes(name))
+      return yield* checkFile(await readRecordFile(fileSystem, path, LOG_LIST_FORMAT), path);
     return yield* checkFile(await readRecordFile(fileSystem, path, KNOWN_DISKS_FORMAT), path);
   }
   const isSegment = parseSegmentFileName(name) !== undefined;
@@ -100,7 +115,7 @@ async function* findings(
 }
 
 function isRecordFile(name: string): boolean {
-  return [IDENTITY_FORMAT, HARD_STATE_FORMAT, KNOWN_DISKS_FORMAT].some((format) =>
+  return [IDENTITY_FORMAT, HARD_STATE_FORMAT, KNOWN_DISKS_FORMAT, LOG_LIST_FORMAT].some((format) =>
     pairOf(format.name).includes(name),
   );
 }
@@ -151,6 +166,9 @@ async function* checkDirectory(
   const disks = await lookAtPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   if (disks.files.some((file) => file.kind !== "absent"))
     yield* checkRecord(disks, WITHOUT_KNOWN_DISKS, counts);
+  const logs = await storedLogs(fileSystem, path);
+  if (logs.list !== undefined) yield* checkRecord(logs.list, WITHOUT_LOG_LIST, counts);
+  yield* logs.findings;
   if (journal !== undefined) {
     counts.files++;
     yield* journal;

@@ -4,30 +4,14 @@ import type { Membership } from "../../../src/common/membership.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
-import { ALL_LOST, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
+import { ALL_LOST, everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../src/sim/host.ts";
 import { openDataDirectory } from "../../../src/storage/data-directory.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { Heard } from "../../storage/log/support/log-bench.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
-
-/** The data directories of stopped nodes, copied to one machine. */
-function gathered(hosts: readonly SimHost[]): SimDisk {
-  const disk = new SimDisk();
-  for (const host of hosts)
-    for (const path of host.disk.files())
-      disk.put(path.replace("data/", `${host.nodeId}/`), host.disk.readDurable(path));
-  return disk;
-}
-
-/** Copies a directory back to the machine of its node. */
-function putBack(disk: SimDisk, host: SimHost): void {
-  host.disk.wipe();
-  for (const path of disk.files())
-    if (path.startsWith(`${host.nodeId}/`))
-      host.disk.put(path.replace(`${host.nodeId}/`, "data/"), disk.readFile(path));
-}
+import { gathered, putBack } from "./many-logs-cluster.ts";
 
 const rescueOf = (disk: SimDisk, paths: readonly string[], seed = 1) =>
   Rescue.open({ fileSystem: disk.mount(), random: seededRandom(seed) }, paths);

@@ -1,0 +1,132 @@
+import { FIRST_CLUSTER_VERSION } from "../../common/cluster-version.ts";
+import { FatalError } from "../../common/errors.ts";
+import { MAX_LOG_NAME_LENGTH } from "../../common/limits.ts";
+import { type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import { hasDeleted, type LogDescriptor } from "../../statemachine/catalogue.ts";
+import { settingsOf } from "../../statemachine/settings.ts";
+import { LOG_DIRECTORY, join, namedLogPath, nameOf } from "../../storage/disk/layout.ts";
+import { type StoredLog, storedLogs } from "../../storage/recovery/stored-logs.ts";
+import type { Voter } from "../../storage/types.ts";
+import { newCluster } from "./identities.ts";
+import { LogRescue } from "./log-rescue.ts";
+import type { RescuePorts } from "./opened-log.ts";
+import { type Trial, tryStart } from "./survivors.ts";
+
+/** The copies of each named log that a data directory has, or lists. */
+export type NamedCopies = ReadonlyMap<LogId, readonly Trial[]>;
+
+export interface KeptLog extends NamedLog {
+  /** Its name before the rescue, if a newer log has that one, too. */
+  readonly formerName: string | undefined;
+  /** The rescued catalogue lacks it. */
+  readonly isAdopted: boolean;
+  readonly rescue: LogRescue;
+}
+
+export interface LeftOutLog extends NamedLog {
+  readonly why: string;
+}
+
+/** Each list is in the order of the sequences. */
+export interface NamedPlan {
+  readonly kept: readonly KeptLog[];
+  readonly lost: readonly LeftOutLog[];
+  readonly deleted: readonly LeftOutLog[];
+}
+
+/**
+ * Reads every directory in `logs` that holds a log of the cluster, listed or not: the list may be
+ * lost, and an interrupted rescue may have moved a copy aside.
+ */
+export async function findNamedCopies(
+  ports: RescuePorts,
+  directories: readonly Trial[],
+): Promise<NamedCopies> {
+  const copies = new Map<LogId, readonly Trial[]>();
+  for (const directory of directories)
+    for (const stored of (await storedLogs(ports.fileSystem, directory.place.path)).all) {
+      const trial = await tryCopy(ports, directory, stored);
+      const listed = stored.state === "ready" ? nameOf(stored.path) : undefined;
+      const id = trial?.place.identity.log?.id ?? listed;
+      if (id !== undefined) copies.set(id, [...(copies.get(id) ?? []), ...(trial ? [trial] : [])]);
+    }
+  return copies;
+}
+
+async function tryCopy(
+  ports: RescuePorts,
+  { place: root, survivor }: Trial,
+  { identity, path, state }: StoredLog,
+): Promise<Trial | undefined> {
+  const { cluster, log } = identity ?? {};
+  if (identity === undefined || cluster === undefined || log === undefined) return undefined;
+  // An interrupted rescue has given some logs the id of a cluster that never came to be.
+  const isOurs = cluster.clusterId === root.identity.cluster.clusterId || root.identity.retired;
+  const hasBegun = (await ports.fileSystem.list(join(path, LOG_DIRECTORY))) !== undefined;
+  if (!isOurs || !hasBegun || state === "deleting") return undefined;
+  const note = survivor.log === undefined ? "its default log cannot be used" : survivor.note;
+  return tryStart(ports, { path, identity: { ...identity, cluster } }, note);
+}
+
+/** Decides on every log that the catalogue of `main` names, or that a directory has. */
+export async function planNamedLogs(
+  ports: RescuePorts,
+  main: LogRescue,
+  copies: NamedCopies,
+): Promise<NamedPlan> {
+  const { catalogue } = main.state;
+  const ids = new Set([...catalogue.logs.map(({ id }) => id), ...copies.keys()]);
+  const kept: KeptLog[] = [];
+  const lost: LeftOutLog[] = [];
+  const deleted: LeftOutLog[] = [];
+  for (const id of [...ids].sort((one, other) => sequenceOf(one) - sequenceOf(other))) {
+    const trials = copies.get(id) ?? [];
+    const known = catalogue.logs.find((log) => log.id === id);
+    const name = known?.name ?? trials[0]?.place.identity.log?.name ?? id;
+    // Of two logs with one sequence, only one can be in a catalogue.
+    const last = kept.at(-1)?.id;
+    if (hasDeleted(catalogue, id) || (last !== undefined && sequenceOf(last) === sequenceOf(id))) {
+      deleted.push({ id, name, why: "the best default log has deleted it" });
+      continue;
+    }
+    // A copy without entries says nothing about the log. Of equal ones, none has to be copied.
+    const isOwn = ({ place }: Trial) => Number(place.path === namedLogPath(main.place.path, id));
+    const begun = trials.filter(({ survivor }) => survivor.log?.last.index !== 0);
+    const rescue = await LogRescue.plan(
+      ports,
+      begun.toSorted((a, b) => isOwn(b) - isOwn(a)),
+    );
+    if (rescue === undefined) lost.push({ id, name, why: whyLost(begun) });
+    else kept.push({ id, name, formerName: undefined, isAdopted: known === undefined, rescue });
+  }
+  return { kept: withOwnNames(kept), lost, deleted };
+}
+
+function whyLost(trials: readonly Trial[]): string {
+  const notes = trials.map(({ survivor }) => `${survivor.path}: ${survivor.note}`);
+  return notes.length === 0 ? "no directory has it" : `no copy can be used (${notes.join("; ")})`;
+}
+
+/**
+ * Two logs have one name if the deletion of the older one was lost. Programs mean the newer one, so
+ * the older one gets its id into its name.
+ */
+function withOwnNames(logs: readonly KeptLog[]): readonly KeptLog[] {
+  return logs.map((log) => {
+    const { id, name } = log;
+    if (logs.findLast((one) => one.name === name) === log) return log;
+    const renamed = `${name.slice(0, MAX_LOG_NAME_LENGTH - id.length - 1)}.${id}`;
+    return { ...log, name: renamed, formerName: name };
+  });
+}
+
+/** The log as the new catalogue has it: `node` is among its founders. */
+export function descriptorOf({ id, name, rescue }: KeptLog, node: Voter): LogDescriptor {
+  const { identity, path } = rescue.place;
+  const settings = settingsOf(identity.log?.settings ?? {});
+  if (typeof settings === "string")
+    throw new FatalError("corruption", `${path} does not say how its log began`);
+  const { firstChain, initialVersion, voters } = newCluster(identity.cluster, "", node);
+  const clusterVersion = initialVersion ?? FIRST_CLUSTER_VERSION;
+  return { id, name, voters, preferred: [], settings, clusterVersion, firstChain };
+}

@@ -1,0 +1,155 @@
+import { describe, expect, it } from "vitest";
+import type { NamedLog } from "../../../src/common/log-id.ts";
+import { seededRandom } from "../../../src/common/ports.ts";
+import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
+import { ALL_LOST, everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
+import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { isCorruption } from "../../../src/storage/recovery/verify.ts";
+import { lines, verify } from "../../storage/support/written-disk.ts";
+import { gathered, ManyLogsCluster, putBack } from "./many-logs-cluster.ts";
+
+async function rescue(fileSystem: FileSystem, paths: readonly string[], seed = 1) {
+  const opened = await Rescue.open({ fileSystem, random: seededRandom(seed) }, paths);
+  const plan = await opened.preview();
+  await opened.run();
+  await opened.close();
+  return plan;
+}
+
+/** Rescues from n1 and n2, and starts the node that goes on. */
+async function rescued(cluster: ManyLogsCluster, disk: SimDisk) {
+  const plan = await rescue(disk.mount(), ["n1", "n2"]);
+  putBack(disk, cluster.host(plan.best.nodeId));
+  await cluster.restarted(cluster.host(plan.best.nodeId));
+  return plan;
+}
+
+const stopped = (cluster: ManyLogsCluster) => (cluster.stop(), gathered(cluster.simulation.hosts));
+
+/** Puts back what `from` has of the paths that match, and nothing else of them. */
+function setBack(disk: SimDisk, from: SimDisk, paths: RegExp): void {
+  for (const path of disk.files()) if (paths.test(path)) disk.remove(path);
+  for (const path of from.files()) if (paths.test(path)) disk.put(path, from.readFile(path));
+}
+
+const DEFAULT_LOGS = /^n\d\/(log\/|snapshots\/|hard-state|journal)/;
+
+/** n1 has the best default log, and n2 the best `orders`, with two records more. */
+async function twoDisks(seed: number, records: number) {
+  const cluster = await new ManyLogsCluster(seed, {}).start();
+  const orders = await cluster.create("orders");
+  await cluster.on(orders).fill(records);
+  await cluster.counts(orders);
+  const early = gathered(cluster.simulation.hosts);
+  await cluster.on(orders).fill(2);
+  await cluster.fill(1);
+  await cluster.simulation.runFor(1000);
+  const disk = stopped(cluster);
+  setBack(disk, early, /^n1\/logs\/|^n2\/(log\/|snapshots\/|hard-state|journal)/);
+  return { cluster, orders, disk };
+}
+
+function segmentWith(disk: SimDisk, log: string, text: string): [string, number] {
+  const at = (path: string) => Buffer.from(disk.readFile(path)).indexOf(text);
+  const segments = disk.files().filter((path) => path.startsWith(log) && path.endsWith(".log"));
+  const path = segments.find((one) => at(one) >= 0) ?? "";
+  return [path, at(path)];
+}
+
+describe("a rescue of many logs", () => {
+  it("takes each log from its best disk, deletes nothing, and gives all to new nodes", async () => {
+    const { cluster, orders, disk } = await twoDisks(1, 25);
+    // Only the copy that is replaced has this entry.
+    disk.flip(...segmentWith(disk, "n2/logs/", "3|xx"));
+    const { best, logs, lost } = await rescued(cluster, disk);
+    expect([best.path, lost]).toEqual(["n1", []]);
+    expect(logs).toMatchObject([
+      { ...orders, best: { nodeId: "n2" }, log: { nextOffset: 27, repaired: [{}] } },
+    ]);
+    expect(await verify(disk, "n1")).toMatchObject([
+      { kind: "foreign", file: `n1/logs/${orders.id}.replaced-1` },
+    ]);
+    await cluster.on(orders).fill(1);
+    await cluster.join("n2");
+    await cluster.join("n3");
+    expect(await cluster.counts(orders)).toEqual([28, 28, 28]);
+    cluster.simulation.kill(cluster.host("n1"));
+    await cluster.on(orders).fill(1);
+    expect(await cluster.counts(await cluster.create("next"))).toEqual([0, 0]);
+  });
+
+  it("adopts logs that the catalogue lacks, and renames the older of two with one name", async () => {
+    const cluster = await new ManyLogsCluster(2, {}).start();
+    const older = await cluster.create("orders");
+    await cluster.on(older).fill(3);
+    await cluster.counts(older);
+    await cluster.simulation.runFor(1000);
+    const early = gathered(cluster.simulation.hosts);
+    await cluster.delete(older);
+    const [newer, bills] = [await cluster.create("orders"), await cluster.create("bills")];
+    await cluster.on(newer).fill(2);
+    await cluster.on(bills).fill(1);
+    await cluster.simulation.runFor(1000);
+    const disk = stopped(cluster);
+    setBack(disk, early, DEFAULT_LOGS);
+    setBack(disk, early, /^n1\//);
+    const { logs } = await rescued(cluster, disk);
+    expect(logs.map(({ formerName, isAdopted }) => [formerName, isAdopted])).toEqual([
+      ["orders", false],
+      [undefined, true],
+      [undefined, true],
+    ]);
+    const renamed = { id: older.id, name: `orders.${older.id}` };
+    expect(await cluster.logs()).toEqual([renamed, newer, bills]);
+    await cluster.join("n3");
+    const counts: (readonly number[])[] = [];
+    for (const log of [renamed, newer, bills]) counts.push(await cluster.counts(log));
+    expect(counts.flat()).toEqual([3, 3, 2, 2, 1, 1]);
+  });
+
+  it("reports a log that no directory has, and stops a group beyond its source", async () => {
+    const cluster = await new ManyLogsCluster(3, {}).start();
+    const made: NamedLog[] = [];
+    for (const name of ["orders", "bills", "notes"]) made.push(await cluster.create(name));
+    const [orders, bills, notes] = made as [NamedLog, NamedLog, NamedLog];
+    await cluster.simulation.runFor(2000);
+    const early = gathered(cluster.simulation.hosts);
+    await cluster.on(orders).fill(2);
+    await cluster.seek(bills, orders, 2);
+    await cluster.simulation.runFor(1000);
+    const disk = stopped(cluster);
+    setBack(disk, early, new RegExp(orders.id));
+    for (const path of disk.files()) if (path.includes(notes.id)) disk.remove(path);
+    const plan = await rescued(cluster, disk);
+    expect(plan).toMatchObject({
+      majority: undefined,
+      lost: [{ ...notes, why: "no directory has it" }],
+    });
+    expect(plan.stopped).toEqual([expect.stringContaining("--log bills")]);
+    expect(await cluster.logs()).toEqual([orders, bills]);
+    expect(await cluster.groupsOf(bills)).toMatchObject([{ stopped: true }]);
+    expect((await cluster.leader()).status().voter).toBe(true);
+  });
+
+  it("can be repeated wherever it was interrupted", async () => {
+    const { disk } = await twoDisks(4, 1);
+    for (const path of disk.files()) if (path.startsWith("n3/")) disk.remove(path);
+    const run = async (fileSystem: FileSystem) => void (await rescue(fileSystem, ["n1", "n2"]));
+    let repeated = 0;
+    for await (const { disk: left, label, side } of everyBoundary(() => undefined, run, disk)) {
+      if (side === "before" || !/sync|rename/.test(label)) continue;
+      left.crash(ALL_LOST);
+      const plan = await rescue(left.mount(), ["n1", "n2"], 2).catch((error: Error) => error);
+      if (plan instanceof Error) expect(plan.message, label).toContain("of several clusters");
+      else {
+        repeated++;
+        expect(plan, label).toMatchObject({
+          best: { path: "n1" },
+          logs: [{ log: { nextOffset: 3 } }],
+        });
+      }
+      expect(lines((await verify(left, "n1")).filter(isCorruption)), label).toEqual([]);
+    }
+    expect(repeated).toBeGreaterThan(20);
+  });
+});

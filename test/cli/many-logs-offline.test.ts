@@ -1,4 +1,4 @@
-import { renameSync } from "node:fs";
+import { appendFileSync, existsSync, renameSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
@@ -6,6 +6,9 @@ let cluster: TemporaryCluster;
 
 beforeAll(async () => {
   cluster = await TemporaryCluster.create();
+  writeFileSync(cluster.path("keys"), `${"ab".repeat(32)}\n`);
+  for (const node of ["n1", "n2", "n3"])
+    appendFileSync(cluster.path("cluster", `${node}.yaml`), "encryption.key.file: keys\n");
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 
@@ -40,6 +43,28 @@ describe("the commands for the files of a cluster with many logs", () => {
     await whileUp(async () => {
       await succeed("append --log orders plum");
       expect(await succeed("tail --log orders -o start -e")).toMatch(/apple.*pear.*plum/s);
+      expect(await succeed("segments list --keys")).toMatch(/^[0-9a-f]{16} +orders$/m);
     });
+  });
+
+  it("show each log of a data directory, or say which ones they leave out", async () => {
+    expect(await succeed("verify old/n1")).toMatch(/n1: ok.*\(orders\): ok.*\(bills\): ok/s);
+    expect(await succeed("repair old/n1")).toContain("nothing to repair");
+    expect(await succeed("segments list old/n1")).toContain("--log chooses another: orders, bills");
+    expect(await succeed("dump old/n1 --log orders -r --encryption-key-file keys")).toContain(
+      "pear",
+    );
+    const typo = await run("verify old/n1 --log order");
+    expect([typo.code, typo.stderr]).toEqual([
+      3,
+      expect.stringContaining("default, orders, bills"),
+    ]);
+  });
+
+  it("show the choice for each log before a rescue, and wipe all", async () => {
+    const plan = await succeed("rescue old/n1 old/n2 --dry-run");
+    expect(plan).toMatch(/^Best log orders: old\/n\d\/logs\/1-.*^- The log orders .* offset 2\./ms);
+    await succeed("cluster wipe --yes");
+    expect(existsSync(cluster.path("data", "n1"))).toBe(false);
   });
 });

@@ -36,7 +36,7 @@ export async function logsIn(path: string, only?: string): Promise<readonly LogP
   throw invalidValue("--log", `${path} has no log ${only}`, hint);
 }
 
-/** For commands that show one log: the path of the chosen one. Without a choice, names the others. */
+/** The path of the log that a command shows. Without a choice it names the others. */
 export async function pathOfLog(path: string, args: LogArguments): Promise<string> {
   const identity = await storedIdentity(nodeFileSystem, path);
   const isDataDirectory = identity !== undefined && identity.log === undefined;

@@ -25,9 +25,9 @@ import { askTraces, traceFile } from "./trace.ts";
 
 export const bundle = defineCommand({
   details:
-    "Asks every node for status, settings, segments and trace events of each log, its metrics and\n" +
-    "its configuration. Of data directories on this machine it adds the sizes of the files and the\n" +
-    "end of the nodes' logs; they may belong to stopped nodes.\n\n" +
+    "Asks every node for its metrics and configuration, and for the status, settings, segments\n" +
+    "and trace events of each log. Of data directories on this machine it adds the sizes of the\n" +
+    "files and the end of the nodes' logs; they may belong to stopped nodes.\n\n" +
     "It has no records, keys, tokens and variables, but names and addresses of nodes, and\n" +
     "paths of files: look through it before you send it.",
   positionals: {

@@ -20,7 +20,7 @@ export const rescue = defineCommand({
   details:
     "For a cluster that can elect no leader any more: most of its disks are lost, or came back\n" +
     "from old copies. Stop all nodes, and name the directories that are left, moved to one\n" +
-    "machine. The command shows what each has, chooses the best copy of each log, and asks\n" +
+    "machine. The command shows what each has, takes each log's best copy, and asks\n" +
     "before it changes anything. One directory gets them, and becomes a new cluster of one node.\n" +
     "No node starts in the others any more; nothing is deleted. Then add nodes with empty\n" +
     "directories (`balsa members add`). What only the lost disks had is lost.\n" +

@@ -124,7 +124,7 @@ function unlessCorrupt(thrown: unknown): void {
   if (!(thrown instanceof LogError)) throw thrown;
 }
 
-/** The last one names no address: the node may start on another machine, and its options say where. */
+/** The last one names no address: the node may start on another machine. */
 function lastEntries(
   { clusterVersion }: LogState,
   nodeId: NodeId,

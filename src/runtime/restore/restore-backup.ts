@@ -60,7 +60,8 @@ export interface Restored {
 /**
  * Makes the data directories of a new cluster that begins with the logs of a backup. All entries
  * keep index, offset, term and time, and all logs their ids and first chain values. The cluster has
- * a new id and new disk ids, so that no node of the old one can join it (docs/internals/formats.md).
+ * a new id and new disk ids, so that no node of the old one can join it
+ * (docs/internals/formats.md).
  *
  * A directory gets its identity last: a node refuses to start in one that is not complete.
  * @throws FatalError("corruption") naming a corrupt file of the backup, FatalError("config") when a

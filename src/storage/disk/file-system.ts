@@ -15,7 +15,7 @@ export interface FileSystem {
   list(path: string): Promise<readonly string[] | undefined>;
   /** Creates the directory and its parents, and syncs each parent that got a new name. */
   makeDirectory(path: string): Promise<void>;
-  /** Replaces the file `to` if it exists; a directory needs a free name. Durable after `syncDirectory`. */
+  /** Replaces `to` if that is a file. `from` may be a directory. Durable after `syncDirectory`. */
   rename(from: string, to: string): Promise<void>;
   /** Durable after `syncDirectory`. */
   unlink(path: string): Promise<void>;

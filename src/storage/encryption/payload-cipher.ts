@@ -55,7 +55,7 @@ function nonceOf(offset: number): Uint8Array {
   return nonce;
 }
 
-/** The keys of a cluster, as one node has them. It encrypts and decrypts the payloads of one log. */
+/** The keys of a cluster, as one node has them. It encrypts and decrypts for one log. */
 export class PayloadCipher {
   /** Ids of the keys, oldest first. */
   readonly keyIds: readonly string[];

@@ -78,7 +78,7 @@ describe("a rescue of many logs", () => {
     expect(await cluster.counts(await cluster.create("next"))).toEqual([0, 0]);
   });
 
-  it("adopts logs that the catalogue lacks, and renames the older of two with one name", async () => {
+  it("adopts logs that the catalogue lacks, and settles a clash of names", async () => {
     const cluster = await new ManyLogsCluster(2, {}).start();
     const older = await cluster.create("orders");
     await cluster.on(older).fill(3);

@@ -1,6 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
-import { isLogId, type LogId, sequenceOf } from "../../common/log-id.ts";
+import { isLogId, type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import {
   type Catalogue,
   EMPTY_CATALOGUE,
@@ -183,7 +183,7 @@ export class NamedLogs {
     const { members, options } = this.#defaultLog.context;
     let channel: LogChannel | undefined;
     const log = new LocalLog(this.#host, {
-      named: { id, name },
+      named: this.#namedOf(id, name),
       directory,
       registry: new NodeMetrics(),
       options: { ...options, dataDirectory: directory.path, settings, voterAddresses: undefined },
@@ -204,6 +204,20 @@ export class NamedLogs {
     if (this.#isDiskLow) replica?.diskSpaceChanged(true);
     if (preferred[0] === log.nodeId) leadFirst(log, FIRST_ELECTION_MS_MIN);
     log.changed();
+  }
+
+  /**
+   * A rescue may add the id to a name. A node that joins afterwards may begin the log before it has
+   * the entry that says so.
+   */
+  #namedOf(id: LogId, first: string): NamedLog {
+    const now = () => this.#catalogue.logs.find((log) => log.id === id)?.name ?? first;
+    return {
+      id,
+      get name() {
+        return first.endsWith(id) ? first : now();
+      },
+    };
   }
 
   #keyId(): string | undefined {

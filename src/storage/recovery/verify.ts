@@ -56,11 +56,11 @@ export async function* verifyDataDirectory(
 }
 
 /**
- * Checks the directory of one log, its `log/`, or one file of them, from the bytes alone: every checksum,
- * the chain from the first entry to the last, index entries against frames, footers byte by byte,
- * hard state and identity, checkpoints, the compacted log with its manifest, and the list of the
- * other logs. Takes no lock, changes nothing, and may look at the directory of a running node.
- * `counts` grows while findings are read; a clean directory gives none.
+ * Checks the directory of one log, its `log/`, or one file of them, from the bytes alone: every
+ * checksum, the chain from the first entry to the last, index entries against frames, footers byte
+ * by byte, hard state and identity, checkpoints, the compacted log with its manifest, and the list
+ * of the other logs. Takes no lock, changes nothing, and may look at the directory of a running
+ * node. `counts` grows while findings are read; a clean directory gives none.
  * @throws FatalError("io") where the path cannot be read, FatalError("config") where it is nothing
  *   that a node wrote.
  */

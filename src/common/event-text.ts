@@ -85,6 +85,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "peer.forgot": ({ peer, matchIndex }) =>
     `${text(peer)} lost entries that it acknowledged, up to index ${text(matchIndex)}: it does ` +
     "not count until it has them again",
+  "disk.forgot": ({ reason }) => `does not vote any more: ${text(reason)}`,
   "disk.low": ({ freeBytes }) =>
     `the disk is almost full (${megabytes(Number(freeBytes))} free): appends are refused`,
   "disk.recovered": ({ freeBytes }) =>
@@ -97,8 +98,8 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     `${text(lacking)} has not shown the key ${text(keyId)}`,
   "key.changed": ({ from, keyId }) =>
     `records from offset ${text(from)} on are encrypted with the key ${text(keyId)}`,
-  "log.created": () => "is created",
-  "log.deleted": () => "is deleted",
+  "log.created": () => "has a new copy of this log",
+  "log.deleted": () => "deleted its copy of this log",
   "log.unknown": ({ path }) =>
     `keeps ${text(path)}, which is in no list of its logs; move it away if nobody needs it`,
   "log.opened": ({ note }) => (note === undefined ? "" : text(note)),

@@ -218,7 +218,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await page.locator(".log-choice select").selectOption("orders");
     await until(`viewer.history.at("n1", viewer.nowMs)?.highWatermark === 2`);
     await student.click("Records");
-    await student.details.getByText("second").click();
+    await student.details.getByRole("button", { name: "1", exact: true }).click();
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
     await run("log delete orders --yes");

@@ -119,7 +119,7 @@ function chartOf({ name, help, kind }: ServedMetric): Chart {
     const rate = `sum by (le, instance) (rate(${name}_bucket${OF_NODES}${RATE}))`;
     const queries = [0.5, 0.99].map((share) => ({
       expr: quantile(share, rate),
-      legendFormat: `{{instance}} ${share * 100} %`,
+      legendFormat: `{{instance}} {{log}} ${share * 100} %`,
     }));
     return { title, description: help, unit, queries };
   }

@@ -1,9 +1,10 @@
 # Alerts for Prometheus; add this file to rule_files. The nodes are the targets of the job "balsa".
+# An alert about a named log has its name as the label "log".
 groups:
   - name: balsa
     rules:
       - alert: BalsaNoLeader
-        expr: max(balsa_raft_has_leader) == 0 or absent(balsa_raft_has_leader)
+        expr: max by (log) (balsa_raft_has_leader) == 0 or absent(balsa_raft_has_leader)
         for: 15s
         labels: { severity: critical }
         annotations:
@@ -17,14 +18,14 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           fix: Start it, or replace it with `balsa members replace`
       - alert: BalsaOneFailureLeft
-        expr: sum(balsa_raft_voter) <= floor(count(up{job="balsa"}) / 2) + 1 and count(up{job="balsa"}) > 2
+        expr: min(sum by (log) (balsa_raft_voter)) <= floor(count(up{job="balsa"}) / 2) + 1 and count(up{job="balsa"}) > 2
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: If one more node fails, the log stops
+          summary: If one more node fails, a log stops
           fix: Start the nodes that are down; `balsa check` names them
       - alert: BalsaPeerUnreachable
-        expr: balsa_peer_stream_up == 0 and on(instance) balsa_raft_is_leader == 1
+        expr: balsa_peer_stream_up == 0 and on(instance, log) balsa_raft_is_leader == 1
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -43,7 +44,7 @@ groups:
           summary: "{{ $labels.peer }} lacks more than 1000 entries for ten minutes"
           fix: Its disk or its network is too slow for the load
       - alert: BalsaSnapshotInstallLoop
-        expr: sum(increase(balsa_snapshot_install_sent_total{result="done"}[30m])) > 5
+        expr: sum by (log) (increase(balsa_snapshot_install_sent_total{result="done"}[30m])) > 5
         labels: { severity: warning }
         annotations:
           summary: A follower receives one snapshot after the other
@@ -108,7 +109,7 @@ groups:
           summary: Appends wait more than half a second for a majority
           fix: Compare the syncs and the round trips of the nodes
       - alert: BalsaProposalsFail
-        expr: sum(increase(balsa_proposals_failed_total[15m])) > 5
+        expr: sum by (log) (increase(balsa_proposals_failed_total[15m])) > 5
         labels: { severity: warning }
         annotations:
           summary: Appends fail after the leader took them

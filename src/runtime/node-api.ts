@@ -75,6 +75,4 @@ export interface CatalogueApi {
   delete(id: LogId): Promise<void>;
   /** Without the default log. */
   list(consistency: CatalogueConsistency): Promise<readonly NamedLog[]>;
-  /** Absent for the default log. @throws LogError LOG_NOT_FOUND, INVALID_ARGUMENT */
-  resolve(name: string, consistency: CatalogueConsistency): Promise<NamedLog | undefined>;
 }

@@ -16,7 +16,7 @@ import { type LogSettings, settingsProblem } from "../../statemachine/settings.t
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi, CatalogueConsistency } from "../node-api.ts";
 import type { Replica } from "../replica/replica.ts";
-import { deletedLog, unknownLog } from "../../common/log-errors.ts";
+import { deletedLog } from "../../common/log-errors.ts";
 import { leaderInTurn } from "./log-founding.ts";
 
 /** Reads and changes the catalogue, through the default log. */
@@ -66,13 +66,6 @@ export class CatalogueChanges implements CatalogueApi {
     const { reader, state } = this.#defaultLog.log();
     if (consistency === "linearizable") await reader.gate.pass();
     return state.catalogue.logs.map(namedOf);
-  }
-
-  async resolve(name: string, consistency: CatalogueConsistency): Promise<NamedLog | undefined> {
-    if (checkLogName(name) === DEFAULT_LOG_NAME) return undefined;
-    const found = (await this.list(consistency)).find((log) => log.name === name);
-    if (found === undefined) throw unknownLog(name);
-    return found;
   }
 
   /** A refusal must be as true as a change: a leader that was replaced may not give one. */

@@ -6,7 +6,7 @@ import type { LookupRecord } from "../common/scene.ts";
 import type { Channel } from "../wire/call-port.ts";
 import { changeSize, findRecord } from "../wire/scene-calls.ts";
 import { ClientProcess } from "./calls/client-process.ts";
-import type { SimHost } from "./host.ts";
+import { isLeader, type SimHost } from "./host.ts";
 import { MAX_NODES } from "./options.ts";
 import { GROUP } from "./scenario.ts";
 import type { Simulation } from "./simulation.ts";
@@ -117,5 +117,5 @@ export class SandboxOperator {
 /** The leader of the highest term. */
 export function leaderOf({ running }: Simulation): SimHost | undefined {
   const termOf = ({ node }: SimHost): number => node?.status().raft?.currentTerm ?? 0;
-  return running.filter(({ leads }) => leads).sort((a, b) => termOf(b) - termOf(a))[0];
+  return running.filter(isLeader).sort((a, b) => termOf(b) - termOf(a))[0];
 }

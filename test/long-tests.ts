@@ -57,6 +57,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cluster/remote-storage.test.ts",
   "test/cluster/rolling-restart.test.ts",
   "test/cluster/rolling-upgrade.test.ts",
+  "test/cluster/shop.test.ts",
   "test/cluster/slow-link.test.ts",
   "test/cluster/tls.test.ts",
   "test/compatibility/data.test.ts",

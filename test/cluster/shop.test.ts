@@ -1,0 +1,181 @@
+import { execFile } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
+import { type Client, codecs, connect, type Log } from "../../src/index.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { CrashingProgram } from "../support/crashing-program.ts";
+import { eventually, PATIENT } from "../support/until.ts";
+
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+const SHOP = "dist/examples/10-shop.js";
+const ORDERS = 100_000;
+const PATIENCE = ["--timeout", "4m"];
+
+let folder: string;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), "balsa-shop-"));
+  await promisify(execFile)("node_modules/.bin/tsc", ["-p", "docs/examples"], { cwd: ROOT });
+});
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+/** The programs of the example: two that write bills, and one that takes orders. */
+class Shop implements AsyncDisposable {
+  readonly billing: readonly CrashingProgram[];
+  readonly #cluster: TestCluster;
+  readonly #bills: Log;
+  #checkout: CrashingProgram | undefined;
+
+  constructor(cluster: TestCluster, client: Client) {
+    this.#cluster = cluster;
+    this.#bills = client.log("bills");
+    this.billing = [1, 2].map(() => new CrashingProgram([SHOP, "bill"], cluster.endpoints));
+  }
+
+  /** Kills the program that takes orders, and starts one that goes on up to `total`. */
+  async takeOrders(total: number): Promise<void> {
+    await this.#checkout?.[Symbol.asyncDispose]();
+    this.#checkout = new CrashingProgram([SHOP, "order", `${total}`], this.#cluster.endpoints);
+  }
+
+  async billed(count: number): Promise<void> {
+    await eventually(`${count} bills`, async () => {
+      for (const program of [...this.billing, this.#checkout]) program?.revive();
+      return (await this.#bills.offsets()).highWatermark >= count;
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const program of [...this.billing, this.#checkout]) await program?.[Symbol.asyncDispose]();
+  }
+}
+
+/** The log has the numbers from 0 up to `ORDERS`, each once, in order, and with this amount. */
+async function expectEachOnce(log: Log, cents: number): Promise<void> {
+  const codec = codecs.json<{ number: number; cents: number }>();
+  let count = 0;
+  for await (const records of log.tail({ to: "end", codec }).batches())
+    for (const { value } of records) {
+      if (value?.number !== count || value.cents !== cents)
+        expect(value).toEqual({ number: count, cents });
+      count++;
+    }
+  expect(count).toBe(ORDERS);
+}
+
+async function expectBooksInOrder(client: Client): Promise<void> {
+  await expectEachOnce(client.log("orders"), 1000);
+  await expectEachOnce(client.log("bills"), 1200);
+  const { groups } = await client.log("bills").admin.names();
+  expect(groups).toMatchObject([{ source: "orders", nextOffset: ORDERS, lag: 0 }]);
+  const map = client.log("settings").view({ codec: codecs.text });
+  expect(await map.get("tax-percent")).toBe("20");
+}
+
+/** Sets the tax so often that compaction has something to remove, and waits for that. */
+async function setTax(client: Client): Promise<void> {
+  const settings = await client.logs.create("settings", { cleanupPolicy: "compact" });
+  const map = settings.view({ codec: codecs.text });
+  for (let percent = 0; percent <= 20; percent++) await map.put("tax-percent", `${percent}`);
+  await settings.admin.triggerSnapshot();
+  await eventually("the map is compacted", async () => {
+    for await (const { value } of settings.tail({ codec: codecs.text })) return value === "20";
+    return false;
+  });
+}
+
+async function restored(name: string, ...flags: readonly string[]): Promise<TestCluster> {
+  const directory = join(folder, name);
+  await runBalsa("restore", join(folder, "backups"), "--data-dir", directory, ...flags);
+  return TestCluster.run(await LocalCluster.create({ directory }));
+}
+
+describe("The shop", () => {
+  it("bills each order once, through kills and the replacement of a member", async () => {
+    await using cluster = await TestCluster.start("1MiB");
+    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await setTax(client);
+    for (const name of ["orders", "bills"]) await client.logs.create(name);
+    await using shop = new Shop(cluster, client);
+
+    const killLeaderOf = (name: string) => async (goesOn: () => Promise<void>) => {
+      const leaderOf = async () => (await client.logs.describe(name)).leader ?? undefined;
+      const leader = await eventually(`a leader of ${name}`, leaderOf);
+      await cluster.killHard(leader);
+      await goesOn();
+      cluster.start(leader);
+    };
+    const faults: readonly ((goesOn: () => Promise<void>) => Promise<unknown>)[] = [
+      () => Promise.all(shop.billing.map((program) => program.crash())),
+      killLeaderOf("bills"),
+      killLeaderOf("orders"),
+      // A paused member keeps its connection. The other one takes over, and fences it.
+      ...shop.billing.map((program) => async (goesOn: () => Promise<void>) => {
+        program.pause();
+        await goesOn();
+        program.resume();
+      }),
+      async () => {
+        await cluster.balsa(
+          "members",
+          "replace",
+          "n3",
+          "n4",
+          await cluster.startNew("n4"),
+          ...PATIENCE,
+        );
+        expect(await cluster.removed("n3")).toBe(0);
+      },
+      killLeaderOf("default"),
+      () => cluster.balsa("backup", "create", join(folder, "backups")),
+    ];
+    // Each fault strikes when the first of 10 000 further orders are billed.
+    for (const [at, fault] of faults.entries()) {
+      const total = 10_000 * (at + 1);
+      await shop.takeOrders(total);
+      await shop.billed(total - 10_000 + 1);
+      await fault(() => shop.billed(total));
+    }
+    await shop.takeOrders(ORDERS);
+    await shop.billed(ORDERS);
+    await expectBooksInOrder(client);
+    expect(cluster.casualties()).toEqual([]);
+  });
+
+  it("goes on from a backup that was made at work", async () => {
+    await using cluster = await restored("whole");
+    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    expect((await client.log("bills").offsets()).highWatermark).toBeGreaterThan(70_000);
+    await using shop = new Shop(cluster, client);
+    await shop.takeOrders(ORDERS);
+    await shop.billed(ORDERS);
+    await expectBooksInOrder(client);
+  });
+
+  it("stops billing when a restore loses billed orders, until someone seeks", async () => {
+    await using cluster = await restored("cut", "--log", "orders", "--to", "1000");
+    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    const bills = client.log("bills");
+    // The source is longer than the position again before a member comes.
+    const again = Array.from({ length: 50_000 }, () => "new");
+    for (const batch of [again, again]) await client.log("orders").producer().appendBatch(batch);
+    const firstOffset = async () => {
+      await using billing = bills.group("billing", { source: "orders" });
+      for await (const { offset } of billing) return offset;
+      return undefined;
+    };
+    await expect(firstOffset()).rejects.toMatchObject({
+      code: "OFFSET_BEYOND_END",
+      hint: expect.stringContaining("balsa group seek"),
+    });
+    expect(await cluster.balsa("group", "list", "--log", "bills")).toMatch(/billing .*stopped/);
+    await cluster.balsa("group", "seek", "billing", "--log", "bills", "--to", "1000");
+    expect(await firstOffset()).toBe(1000);
+  });
+});

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Client } from "../client/index.ts";
+import type { Client, Log } from "../client/index.ts";
 import { Scope } from "../client/scope.ts";
 import { LogError } from "../common/errors.ts";
 import type { LogId, NamedLog } from "../common/log-id.ts";
@@ -41,12 +41,12 @@ export async function logsToCopy(access: BackupAccess): Promise<readonly LogToCo
   const all: LogToCopy[] = [];
   for (const { id, name } of logs) {
     const named = id === "" ? undefined : { id, name };
-    const { admin } = named === undefined ? client : client.log(name, { id });
+    const handle = named === undefined ? client : client.log(name, { id });
     const sources = async () => {
-      const { firstIndex } = await admin.roll({ withoutRecords: true });
+      const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
       return findSources(access, named, firstIndex);
     };
-    const read = logs.length === 1 ? [] : await sourcesOfGroups(admin);
+    const read = logs.length === 1 ? [] : await sourcesOfGroups(handle);
     const reads = logs.filter((log) => read.includes(log.name)).map((log) => log.id);
     all.push({ named, reads, sources });
   }
@@ -54,9 +54,11 @@ export async function logsToCopy(access: BackupAccess): Promise<readonly LogToCo
 }
 
 /** The names of the other logs that the groups of a log read; none if it is deleted. */
-async function sourcesOfGroups(admin: Client["admin"]): Promise<readonly string[]> {
+async function sourcesOfGroups(log: Log): Promise<readonly string[]> {
   try {
-    return (await admin.names()).groups.flatMap(({ source }) => source ?? []);
+    // This waits for an election, and the next call does not.
+    await log.offsets();
+    return (await log.admin.names()).groups.flatMap(({ source }) => source ?? []);
   } catch (thrown) {
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") return [];
     throw thrown;

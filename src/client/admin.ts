@@ -21,9 +21,17 @@ import type {
   WireSegment,
 } from "../wire/log-messages.ts";
 import { allSegments, statusWithSegments } from "../wire/segment-pages.ts";
-import { callCluster, type CallOptions, type ClientContext, logIdOf, openScope } from "./calls.ts";
+import {
+  Backoff,
+  callCluster,
+  type CallOptions,
+  type ClientContext,
+  logIdOf,
+  openScope,
+} from "./calls.ts";
 import { sourceContext, storedSource } from "./group-source.ts";
 import { checkFrom, type From, startOffset } from "./read-options.ts";
+import { sleep } from "./scope.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
 export type SegmentOutlook = WireSegmentOutlook;
@@ -471,15 +479,31 @@ async function atMember<Answer>(
 ): Promise<Answer> {
   using scope = openScope(context, options);
   const signal = scope.signal;
-  const request = { cluster: true, brief: true };
-  const { nodes } = await callCluster(context, "read", "Status", request, { signal });
-  const { leader, members } = clusterStatus(nodes);
+  const { leader, members } = await statusWithLeader(context, signal);
   const address = addressOf(members, member, leader);
   try {
     const channel = await context.binding.channel(address, signal);
     return await ask(channel, signal);
   } catch (thrown) {
     throw context.binding.failed(address, thrown);
+  }
+}
+
+/** A node that has just started lists its first members, among which the leader may not be. */
+async function statusWithLeader(
+  context: ClientContext,
+  signal: AbortSignal,
+): Promise<ClusterStatus> {
+  const { policy, random, scheduler, view } = context;
+  const backoff = new Backoff(policy, random);
+  for (;;) {
+    const request = { cluster: true, brief: true };
+    const { nodes } = await callCluster(context, "read", "Status", request, { signal });
+    const status = clusterStatus(nodes);
+    const isListed = status.members.some(({ id }) => id === status.leader);
+    if (isListed || status.leader === null || !policy.enabled) return status;
+    view.avoid(view.anyMember());
+    await sleep(scheduler, backoff.next(), signal);
   }
 }
 

@@ -32,6 +32,17 @@ describe("settings", () => {
     });
   });
 
+  it("are found although the first node does not list the leader yet", async () => {
+    await using cluster = await startFakeCluster(2);
+    const { addresses } = cluster.node("n2");
+    addresses.delete("n1");
+    await using client = await connect(cluster.addressOf("n2"));
+    const asking = client.admin.settings();
+    expect((await client.admin.status()).members.map(({ id }) => id)).toEqual(["n2"]);
+    addresses.set("n1", cluster.addressOf("n1"));
+    expect(await asking).toMatchObject({ cleanupPolicy: "delete" });
+  });
+
   it("are changed by the leader, which returns all of them", async () => {
     await using cluster = await startFakeCluster(3);
     const follower = cluster.node("n3").maintenance;

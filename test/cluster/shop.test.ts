@@ -14,7 +14,6 @@ import { eventually, PATIENT } from "../support/until.ts";
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const SHOP = "dist/examples/10-shop.js";
 const ORDERS = 100_000;
-const PATIENCE = ["--timeout", "4m"];
 
 let folder: string;
 
@@ -104,44 +103,36 @@ describe("The shop", () => {
     for (const name of ["orders", "bills"]) await client.logs.create(name);
     await using shop = new Shop(cluster, client);
 
-    const killLeaderOf = (name: string) => async (goesOn: () => Promise<void>) => {
+    let total = 0;
+    /** Resolves when the first of 10 000 further orders is billed: the next fault strikes work. */
+    const workGoesOn = async () => {
+      await shop.takeOrders(total + 10_000);
+      await shop.billed(total + 1);
+      total += 10_000;
+    };
+    const killLeaderOf = async (name: string) => {
       const leaderOf = async () => (await client.logs.describe(name)).leader ?? undefined;
       const leader = await eventually(`a leader of ${name}`, leaderOf);
       await cluster.killHard(leader);
-      await goesOn();
+      await workGoesOn();
       cluster.start(leader);
     };
-    const faults: readonly ((goesOn: () => Promise<void>) => Promise<unknown>)[] = [
-      () => Promise.all(shop.billing.map((program) => program.crash())),
-      killLeaderOf("bills"),
-      killLeaderOf("orders"),
-      // A paused member keeps its connection. The other one takes over, and fences it.
-      ...shop.billing.map((program) => async (goesOn: () => Promise<void>) => {
-        program.pause();
-        await goesOn();
-        program.resume();
-      }),
-      async () => {
-        await cluster.balsa(
-          "members",
-          "replace",
-          "n3",
-          "n4",
-          await cluster.startNew("n4"),
-          ...PATIENCE,
-        );
-        expect(await cluster.removed("n3")).toBe(0);
-      },
-      killLeaderOf("default"),
-      () => cluster.balsa("backup", "create", join(folder, "backups")),
-    ];
-    // Each fault strikes when the first of 10 000 further orders are billed.
-    for (const [at, fault] of faults.entries()) {
-      const total = 10_000 * (at + 1);
-      await shop.takeOrders(total);
-      await shop.billed(total - 10_000 + 1);
-      await fault(() => shop.billed(total));
+
+    await workGoesOn();
+    await Promise.all([...shop.billing.map((program) => program.crash()), workGoesOn()]);
+    await killLeaderOf("bills");
+    await killLeaderOf("orders");
+    // A paused member keeps its connection. The other one takes over, and fences it.
+    for (const program of shop.billing) {
+      program.pause();
+      await workGoesOn();
+      program.resume();
     }
+    const address = await cluster.startNew("n4");
+    await Promise.all([cluster.balsa("members", "replace", "n3", "n4", address), workGoesOn()]);
+    expect(await cluster.removed("n3")).toBe(0);
+    await killLeaderOf("default");
+    await Promise.all([cluster.balsa("backup", "create", join(folder, "backups")), workGoesOn()]);
     await shop.takeOrders(ORDERS);
     await shop.billed(ORDERS);
     await expectBooksInOrder(client);

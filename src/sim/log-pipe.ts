@@ -1,6 +1,5 @@
 import type { NodeId } from "../common/brand.ts";
 import type {
-  LogMessage,
   LogStream,
   LogStreamListener,
   OutgoingListener,
@@ -11,13 +10,9 @@ import {
   copyOf,
   type Endpoint,
   type Pipe,
+  type SimItem,
   type SimNetwork,
 } from "./network.ts";
-
-export interface SimItem {
-  readonly message: LogMessage;
-  readonly bytes: number;
-}
 
 /** The stream that the named logs of two nodes share. Production code runs at both ends. */
 export class LogPipe implements Pipe {

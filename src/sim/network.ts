@@ -2,10 +2,10 @@ import type { NodeId } from "../common/brand.ts";
 import type { LogId } from "../common/log-id.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { isAnswer } from "../raft/messages.ts";
+import type { LogMessage } from "../transport/logs/log-stream.ts";
 import type { LogMultiplexer } from "../transport/logs/multiplexer.ts";
 import type { PeerHandler, PeerMessage } from "../transport/peer-transport.ts";
 import type { SimProcess } from "./host.ts";
-import type { SimItem } from "./log-pipe.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** Conditions on every link. The shares are between 0 and 1. */
@@ -27,6 +27,12 @@ const GOOD_CONDITIONS: NetworkConditions = {
   duplication: 0,
   reordering: 0,
 };
+
+/** A message of a named log, ready to be sent. */
+export interface SimItem {
+  readonly message: LogMessage;
+  readonly bytes: number;
+}
 
 /** The transport of one process, attached to the network. */
 export interface Endpoint {
@@ -178,7 +184,7 @@ export class SimNetwork {
     this.#transmit(from, to, { bytes: bytesOf(message), arrived, report });
   }
 
-  /** A batch suffers what a message of the default log does, which is more than on a real stream. */
+  /** A batch suffers what a message of the default log does: more than on a real stream. */
   sendBatch(pipe: Pipe, from: Endpoint, to: NodeId, { bytes, received, written }: Batch): void {
     if (!this.#pipes.has(pipe)) return;
     this.rate.sent(from.nodeId, this.time.nowMs);

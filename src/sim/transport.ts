@@ -21,8 +21,8 @@ import type {
 } from "../transport/peer-transport.ts";
 import { SnapshotReceiving, SnapshotSending } from "../transport/snapshot-streams.ts";
 import type { SimProcess } from "./host.ts";
-import { LogPipe, type SimItem } from "./log-pipe.ts";
-import { copyOf, type Endpoint, type Pipe, type SimNetwork } from "./network.ts";
+import { LogPipe } from "./log-pipe.ts";
+import { copyOf, type Endpoint, type Pipe, type SimItem, type SimNetwork } from "./network.ts";
 
 /** So small that logs often wait for their turn. */
 const SIM_LIMITS: LogStreamLimits = { batchBytes: 4096, waitingBytes: 128 << 10 };

@@ -166,7 +166,7 @@ export class RaftService {
     this.endStreams("closing");
   }
 
-  /** Ends the streams of the default log and all snapshots; calls that wait for an answer get none. */
+  /** Ends the default log's streams and all snapshots; calls that wait get no answer. */
   endStreams(reason: string): void {
     this.#votes.clear();
     this.#reads.clear();

@@ -29,7 +29,7 @@ function twoNodes() {
 }
 
 describe("named logs on the simulated network", () => {
-  it("exchange messages, handshakes and snapshots, and nothing reaches the default log", async () => {
+  it("exchange messages, handshakes and snapshots, apart from the default log", async () => {
     const { n1, n2, settle } = twoNodes();
     n2.handler.onReceived = (from) => n2.channel.send(from, alone(appendResult(2)));
     new MemoryStaging().attach(n2.handler);

@@ -6,8 +6,14 @@ import { LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
 import { payloadOf } from "../common/frame.ts";
 import { offsetAt } from "../sim/checkers/final-log.ts";
-import type { AppendOperation, ReadEntry, ReadLog, RunRecord, SealedFile } from "../sim/history.ts";
-import type { KnownMembers } from "../sim/named-logs-record.ts";
+import type {
+  AppendOperation,
+  KnownMembers,
+  ReadEntry,
+  ReadLog,
+  RunRecord,
+  SealedFile,
+} from "../sim/history.ts";
 import { type LogPage, readWholeLog } from "../sim/read-log.ts";
 import { plainBytes } from "../storage/compression/inflating-file-system.ts";
 import { LOG_DIRECTORY } from "../storage/disk/layout.ts";

@@ -1,54 +1,8 @@
 import type { NodeId } from "../common/brand.ts";
-import type { LogId, NamedLog } from "../common/log-id.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { Membership } from "../common/membership.ts";
 import type { TraceEvent, TraceEventName } from "../common/trace.ts";
-import type { AppendOperation, Fault, RunRecord } from "./history.ts";
-
-/** What happened to the named logs of a run. */
-export interface NamedLogsRecord {
-  readonly changes: readonly CatalogueChange[];
-  /** Those that are deleted, too. */
-  readonly logs: readonly NamedLogRecord[];
-  /** What each member has in the end; absent: the cluster did not have to recover. */
-  readonly held: readonly HeldLogs[] | undefined;
-}
-
-/** A request to create or delete a log. */
-export interface CatalogueChange {
-  readonly kind: "create" | "delete";
-  readonly name: string;
-  /** Of a creation: absent until it is acknowledged. */
-  id: LogId | undefined;
-  readonly invokedMs: number;
-  outcome: AppendOperation["outcome"];
-}
-
-export interface NamedLogRecord extends NamedLog {
-  /** When the first node deleted it. */
-  readonly deletedMs: number | undefined;
-  /** The run as if this log were the only one. */
-  readonly record: RunRecord;
-}
-
-/** The named logs on one member after the run. */
-export interface HeldLogs {
-  readonly nodeId: NodeId;
-  /** Those of its catalogue. */
-  readonly listed: readonly LogId[];
-  /** Those with a directory; absent: not known. */
-  readonly stored: readonly LogId[] | undefined;
-  /** Of the default log. */
-  readonly members: KnownMembers;
-  readonly open: readonly { readonly id: LogId; readonly members: KnownMembers }[];
-}
-
-/** The members of a log, as one node knows them. */
-export interface KnownMembers {
-  /** A text that is equal if the same nodes have the same roles. */
-  readonly roles: string;
-  /** Whether this node votes with its present disk. */
-  readonly votes: boolean;
-}
+import type { Fault, HeldLogs } from "./history.ts";
 
 /** Whether the node has created and deleted all that its catalogue says. */
 export function hasFollowedCatalogue({ listed, open, stored = listed }: HeldLogs): boolean {

@@ -1,17 +1,15 @@
 import type { NodeLogApi } from "../runtime/node-api.ts";
 import type { Workload } from "./clients/workload.ts";
-import type { Fault, Recovery } from "./history.ts";
+import type {
+  Fault,
+  HeldLogs,
+  KnownMembers,
+  NamedLogRecord,
+  NamedLogsRecord,
+  Recovery,
+} from "./history.ts";
 import type { SimHost } from "./host.ts";
-import {
-  faultsOfLog,
-  hasFollowedCatalogue,
-  type HeldLogs,
-  type KnownMembers,
-  type NamedLogRecord,
-  type NamedLogsRecord,
-  rolesText,
-  traceOfLog,
-} from "./named-logs-record.ts";
+import { faultsOfLog, hasFollowedCatalogue, rolesText, traceOfLog } from "./named-logs-record.ts";
 import { recoverNamedLog } from "./recovery.ts";
 import { readLogs, sealedFiles } from "./run-record.ts";
 import { LOGS_PATH, type SimLog } from "./sim-log.ts";

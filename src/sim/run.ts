@@ -140,15 +140,24 @@ export async function runSimulation(
     timing: { electionTimeoutMs: ELECTION_TIMEOUT_MS_MAX, electionsPerFault: ELECTIONS_PER_FAULT },
   };
   rareStates.finish(record);
+  return resultOf(options, record, nemesis, rareStates);
+}
+
+function resultOf(
+  options: RunOptions,
+  record: RunRecord,
+  { counts, injections, simulation }: Nemesis,
+  rareStates: RareStates,
+): RunResult {
   return {
     options,
     ...judge(record),
     record,
     unchecked: uncheckedIn(record),
-    faults: nemesis.counts,
-    injections: nemesis.injections,
+    faults: counts,
+    injections,
     rareStates: rareStates.counts,
-    halts: hosts.flatMap(haltOf),
+    halts: simulation.hosts.flatMap(haltOf),
     simulatedMs: simulation.time.nowMs,
     events: simulation.events,
   };

@@ -100,8 +100,8 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/reads/high-watermark-waiters.ts",
-        find: "  if (minHighWatermark === 0) return;\n",
-        replace: "  if (minHighWatermark >= 0) return;\n",
+        find: "if (minHighWatermark === 0 ||",
+        replace: "if (minHighWatermark >= 0 ||",
       },
     ],
   },

@@ -94,8 +94,8 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/members/member-details.ts",
-        find: "      diskId: isVoter\n",
-        replace: "      diskId: isVoter && said === undefined\n",
+        find: "diskId: isVoter ?",
+        replace: "diskId: isVoter && said === undefined ?",
       },
     ],
     simulation: { faults: "lost-hard-state,add-member,promote-member,kill" },
@@ -210,8 +210,8 @@ export const MEMBER_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/cluster-members.ts",
-        find: "    const all = new Set([...this.#peers, ...named]);\n",
-        replace: "    const all = new Set(this.#peers.length > 0 ? this.#peers : named);\n",
+        find: "[...this.#peers, ...named,",
+        replace: "[...(this.#peers.length > 0 ? this.#peers : named),",
       },
     ],
     simulation: MEMBERS,

@@ -1,7 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import { DEFAULT_LOG_NAME, type LogId, type NamedLog } from "../../common/log-id.ts";
-import type { RunRecord } from "../history.ts";
-import type { HeldLogs, NamedLogRecord, NamedLogsRecord } from "../named-logs-record.ts";
+import type { HeldLogs, NamedLogRecord, NamedLogsRecord, RunRecord } from "../history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
 import { MemberLogs, type SeenMembers } from "./members.ts";

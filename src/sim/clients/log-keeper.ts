@@ -1,7 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { randomInteger } from "../../common/ports.ts";
-import type { CatalogueChange } from "../named-logs-record.ts";
+import type { CatalogueChange } from "../history.ts";
 import type { Simulation } from "../simulation.ts";
 import { Program, type Run } from "./program.ts";
 

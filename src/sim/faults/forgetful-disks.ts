@@ -140,7 +140,10 @@ function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefine
   const { simulation, random } = injection;
   const host = pick(random, simulation.running);
   const hasLog = (one: SimHost) => log.named === undefined || log.on(one)?.recoveredLog;
-  if (host === undefined || !canLoseDisk(simulation) || !hasLog(host)) return void injection.skip();
+  if (host === undefined || !canLoseDisk(simulation) || !hasLog(host)) {
+    injection.skip();
+    return undefined;
+  }
   injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
   return host;
 }

@@ -71,8 +71,10 @@ function recreateWithout(injection: FaultInjection): (() => void) | undefined {
   const followers = simulation.running.filter((one) => one !== leader);
   const host = pick(random, followers);
   const catalogue = leader?.node?.catalogue;
-  if (named === undefined || host === undefined || catalogue === undefined)
-    return void injection.skip();
+  if (named === undefined || host === undefined || catalogue === undefined) {
+    injection.skip();
+    return undefined;
+  }
   injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
   const { id, name } = named;
   const create = () => noteChange(simulation, { name }, () => catalogue.create(name, {}));

@@ -4,11 +4,11 @@ import type {
   AppendOperation,
   Fault,
   KeyRead,
+  NamedLogsRecord,
   ReadEntry,
   ReadOperation,
   RunRecord,
 } from "../../../../src/sim/history.ts";
-import type { NamedLogsRecord } from "../../../../src/sim/named-logs-record.ts";
 import { TraceBuilder } from "./trace-builder.ts";
 
 /** A record whose lists a test may break. */

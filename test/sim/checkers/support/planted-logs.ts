@@ -1,5 +1,4 @@
-import type { RunRecord } from "../../../../src/sim/history.ts";
-import type { HeldLogs, NamedLogsRecord } from "../../../../src/sim/named-logs-record.ts";
+import type { HeldLogs, NamedLogsRecord, RunRecord } from "../../../../src/sim/history.ts";
 import { goodRun, LIVE_LOG, OLD_LOG } from "./good-run.ts";
 import { END, type Planted, withTrace } from "./planting.ts";
 import { TraceBuilder } from "./trace-builder.ts";

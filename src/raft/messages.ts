@@ -117,12 +117,3 @@ export type Message =
 
 /** Messages that the core receives. */
 export type ReceivedMessage = Message | InstallSnapshot;
-
-/**
- * Whether the message answers another one. Answers arrive on connections that the receiver opened.
- */
-export function isAnswer({ type }: ReceivedMessage): boolean {
-  return (
-    type === "AppendEntriesResult" || type === "RequestVoteResult" || type === "ReadIndexResult"
-  );
-}

@@ -1,10 +1,9 @@
 import type { NodeId } from "../common/brand.ts";
 import type { LogId } from "../common/log-id.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
-import { isAnswer } from "../raft/messages.ts";
 import type { LogMessage } from "../transport/logs/log-stream.ts";
 import type { LogMultiplexer } from "../transport/logs/multiplexer.ts";
-import type { PeerHandler, PeerMessage } from "../transport/peer-transport.ts";
+import { isAnswer, type PeerHandler, type PeerMessage } from "../transport/peer-transport.ts";
 import type { SimProcess } from "./host.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 

@@ -2,7 +2,7 @@ import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import type { DiskMark } from "../common/disk-mark.ts";
 import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_WINDOW_BYTES } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
-import type { Message } from "../raft/messages.ts";
+import type { Message, ReceivedMessage } from "../raft/messages.ts";
 import type { EntryId } from "../raft/types.ts";
 import type { TracedEntry } from "../wire/raft-messages.ts";
 
@@ -39,6 +39,15 @@ export interface PeerMessage {
   readonly clockMs?: number | undefined;
   /** Entries of the message that are traced. The receiver's stream traces them. */
   readonly traced?: readonly TracedEntry[] | undefined;
+}
+
+/**
+ * Whether the message answers another one. Answers arrive on connections that the receiver opened.
+ */
+export function isAnswer({ type }: ReceivedMessage): boolean {
+  return (
+    type === "AppendEntriesResult" || type === "RequestVoteResult" || type === "ReadIndexResult"
+  );
 }
 
 /**

@@ -3,7 +3,7 @@ import { LogIndex, Term } from "../../src/common/brand.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { MAX_RECEIVED_NUMBER, MAX_UNCONFIRMED_TERMS } from "../../src/common/limits.ts";
 import { type AppendEntries, Raft, type ReceivedMessage } from "../../src/raft/index.ts";
-import { isAnswer } from "../../src/raft/messages.ts";
+import { isAnswer } from "../../src/transport/peer-transport.ts";
 import { raftConfig } from "./support/raft-config.ts";
 import { append, appended, refused, requestVote, snapshot, Solo, vote } from "./support/solo.ts";
 

@@ -1,8 +1,8 @@
 import { unreachable } from "../../common/assert.ts";
 import type { NodeId } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
-import { isAnswer, type Message } from "../../raft/messages.ts";
-import type { LogPeerHandler, PeerMessage } from "../peer-transport.ts";
+import type { Message } from "../../raft/messages.ts";
+import { isAnswer, type LogPeerHandler, type PeerMessage } from "../peer-transport.ts";
 import type { ReplicationSpans } from "../replication-spans.ts";
 import { BatchQueue } from "./batch-queue.ts";
 import {

@@ -2,8 +2,13 @@ import { assert } from "../../common/assert.ts";
 import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
-import { isAnswer } from "../../raft/messages.ts";
-import type { LogChannel, LogPeerHandler, LogTransport, PeerMessage } from "../peer-transport.ts";
+import {
+  isAnswer,
+  type LogChannel,
+  type LogPeerHandler,
+  type LogTransport,
+  type PeerMessage,
+} from "../peer-transport.ts";
 import { IncomingStream } from "./incoming-stream.ts";
 import type {
   LogStream,

@@ -4,8 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { afterCongestion, type Cancel } from "../../common/ports.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
-import { isAnswer } from "../../raft/messages.ts";
-import type { Handshake, PeerMessage } from "../peer-transport.ts";
+import { type Handshake, isAnswer, type PeerMessage } from "../peer-transport.ts";
 import { BatchQueue } from "./batch-queue.ts";
 import {
   type LogStream,

@@ -13,6 +13,8 @@ import { Simulation } from "./simulation.ts";
 const SPARE_HOSTS = 4;
 /** Share of the simulations that have as many features as a cluster can have at once. */
 const ALL_FEATURES_SHARE = 1 / 3;
+/** Share of the others that have named logs, which cost the most: half of all runs have them. */
+const LOGS_SHARE = 1 / 4;
 
 /** The cluster of a run, with the features of its mix and the sizes of its seed. No node runs. */
 export function createSimulation(
@@ -45,5 +47,6 @@ function drawFeatures(random: Random, from: readonly Feature[]): readonly Featur
   const all = random.next() < ALL_FEATURES_SHARE;
   // A log that is compacted by key stays on the nodes.
   const excluded: Feature = random.next() < 0.5 ? "compaction" : "remote storage";
-  return from.filter((feature) => feature !== excluded && (all || random.next() < 0.6));
+  const isDrawn = (feature: Feature) => random.next() < (feature === "logs" ? LOGS_SHARE : 0.6);
+  return from.filter((feature) => feature !== excluded && (all || isDrawn(feature)));
 }

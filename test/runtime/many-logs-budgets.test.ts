@@ -88,7 +88,7 @@ describe("a node with many logs", () => {
   });
 
   it("elects and keeps all leaders on disks that are slow for so many", async () => {
-    const count = 30;
+    const count = 45;
     const { cluster, simulation, append } = await manyLogs({}, { segmentBytes: 1 << 20 }, count);
     for (const { disk } of simulation.hosts)
       disk.fault({ operation: "sync", effect: "slow", delayMs: 80, times: Infinity });
@@ -96,7 +96,7 @@ describe("a node with many logs", () => {
     const led = () =>
       cluster.nodes.flatMap((node) => node.logs().filter((log) => log.log().proposals.open));
     await cluster.until("every log has a leader", () => led().length === count + 1, 15_000);
-    await append(2, 5000);
+    await append(1, 5000);
     expect(simulation.events).not.toContainEqual(
       expect.objectContaining({ event: "disk.stalled" }),
     );

@@ -96,7 +96,7 @@ export async function askEveryLog(args: ClusterArguments): Promise<ListLogsRespo
   const { hidden, logs } = await askLogs(args, "linearizable");
   if (hidden === 0) return logs;
   throw new LogError("PERMISSION_DENIED", `you have no right to ${hidden} of the logs`, {
-    hint: "this command concerns all of them: run it with the right `admin`",
+    hint: "this command concerns all of them: it needs the right `read:*`",
   });
 }
 

@@ -42,17 +42,19 @@ describe("the encryption of a named log", () => {
 
 describe("the remote objects of a named log", () => {
   it("are in a folder of its own, and go with it, late ones included", async () => {
-    let store: SimRemoteStore | undefined;
     let skippedMs = 0;
     const cluster = new ManyLogsCluster(2, REMOTE, {
       nodes: 1,
       ports: (nodeId, ports) => ({
         ...ports,
-        remoteStore: store?.of(nodeId),
+        remoteStore: store.of(nodeId),
         clock: { wallMs: () => ports.clock.wallMs(), nowMs: () => ports.clock.nowMs() + skippedMs },
       }),
     });
-    store = new SimRemoteStore(cluster.simulation.time, cluster.simulation.fork());
+    const store: SimRemoteStore = new SimRemoteStore(
+      cluster.simulation.time,
+      cluster.simulation.fork(),
+    );
     const { objects } = store;
     await cluster.start();
     const [orders, bills] = [await cluster.create("orders"), await cluster.create("bills")];

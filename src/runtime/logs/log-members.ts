@@ -2,6 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
 import type { Cancel } from "../../common/ports.ts";
+import type { LogDescriptor } from "../../statemachine/catalogue.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { NamedLogs } from "./named-logs.ts";
@@ -49,14 +50,13 @@ export class LogMembers {
     if (!isLeaving && !cluster.voters.includes(nodeId)) return [];
     const isDone = isLeaving ? hasLeft : votes;
     const { logs } = this.#defaultLog.log().state.catalogue;
-    const isSelf = nodeId === this.#defaultLog.nodeId;
-    return logs.flatMap(({ id, name }) => {
-      const replica = this.#named.find(id)?.replica;
-      if (replica === undefined) return isLeaving ? [name] : [];
-      // A replica that has got nothing yet knows only that this node is not in the log.
-      const isEmpty = replica.core.status().configuration.membership.voters.length === 0;
-      if (isEmpty) return isLeaving || isSelf ? [name] : [];
-      return isDone(replica, nodeId, cluster) ? [] : [name];
+    return logs.flatMap((log) => {
+      const replica = this.#named.find(log.id)?.replica;
+      const { voters = [] } = replica?.core.status().configuration.membership ?? {};
+      if (replica !== undefined && voters.length > 0)
+        return isDone(replica, nodeId, cluster) ? [] : [log.name];
+      // This node has nothing of the log yet, and knows only its founders.
+      return !isLeaving && hasFounded(log, nodeId, cluster) ? [] : [log.name];
     });
   }
 
@@ -146,6 +146,11 @@ function isSettled({ core, members }: Replica, cluster: Membership): boolean {
 function committedOf({ core }: Replica): Membership | undefined {
   const { commitIndex, configuration } = core.status();
   return configuration.index <= commitIndex ? configuration.membership : undefined;
+}
+
+function hasFounded({ voters }: LogDescriptor, nodeId: NodeId, cluster: Membership): boolean {
+  const founder = voters.find((voter) => voter.nodeId === nodeId);
+  return founder !== undefined && !isReplaced(nodeId, cluster, () => founder.diskId);
 }
 
 function hasLeft(replica: Replica, nodeId: NodeId): boolean {

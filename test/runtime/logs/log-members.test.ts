@@ -35,6 +35,8 @@ describe("the members of the cluster", () => {
     await cluster.simulation.runFor(30_000);
     expect(membersIn(next.node)).toMatchObject({ voters: ["n2"], leaving: ["n1"] });
     expect(next.node?.logsAwaiting("n1")).toEqual(["orders"]);
+    // It has not opened the log, and does not take that for having a vote there.
+    expect(next.node?.logsAwaiting("n2")).toEqual(["orders"]);
     expect(await cluster.appendTo(id, "n1 still leads it")).toBe(1);
 
     cluster.simulation.kill(next);

@@ -93,8 +93,9 @@ export function needKeys(
     compacted,
     encryption,
     log,
+    named,
     remote,
-  }: Pick<ReplicaContext, "compacted" | "encryption" | "log" | "remote">,
+  }: Pick<ReplicaContext, "compacted" | "encryption" | "log" | "named" | "remote">,
   keys: readonly KeyInForce[],
   later: readonly Frame[] = [],
 ): void {
@@ -109,9 +110,10 @@ export function needKeys(
   if (missing === undefined) return;
   const { from, keyId } = missing;
   const has = held.length === 0 ? "no keys" : `only ${held.join(", ")}`;
+  const records = named === undefined ? "records" : `records of the log ${named.name}`;
   throw new FatalError(
     "config",
-    `records from offset ${from} on are encrypted with the key ${keyId}, ` +
+    `${records} from offset ${from} on are encrypted with the key ${keyId}, ` +
       `and this node has ${has}; ` +
       "add the key to the file of encryption.key.file, as the other nodes have it",
   );

@@ -50,3 +50,10 @@ export function checkLogName(name: unknown): string {
       "and begins with a letter or a digit",
   });
 }
+
+/** As much of a catalogue as tells which logs were deleted. */
+export interface CatalogueIds {
+  /** The highest sequence that a log has had. */
+  readonly created: number;
+  readonly logs: readonly Pick<NamedLog, "id">[];
+}

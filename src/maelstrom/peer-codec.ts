@@ -136,7 +136,7 @@ export function identityFromJson(nodeId: NodeId, body: unknown): PeerIdentity {
   return { ...fromJson(identity, body), nodeId };
 }
 
-const handshake = schemaOf<Omit<Handshake, "identity">>({
+const handshake = schemaOf<Omit<Handshake, "catalogue" | "identity">>({
   voters: z.array(z.object({ nodeId: text, diskId: text })),
   formed: flag,
   wallMs: whole.optional(),

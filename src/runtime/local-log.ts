@@ -32,7 +32,8 @@ export interface LogHost {
 }
 
 /** What tells one log of a node from the others. */
-export interface LocalLogParts extends Partial<Pick<ValidationEvents, "removed" | "unreached">> {
+export interface LocalLogParts
+  extends Partial<Pick<ValidationEvents, "catalogueHeard" | "removed" | "unreached">> {
   readonly options: NodeOptions;
   readonly directory: LogDirectory;
   readonly registry: NodeMetrics;
@@ -92,6 +93,7 @@ export class LocalLog implements NodeLogApi {
       diskForgot: (reason) => void host.diskForgot(reason).catch(this.context.fail),
       removed: (leader, term) => parts.removed?.(leader, term),
       unreached: (peer) => parts.unreached?.(peer),
+      catalogueHeard: (catalogue) => parts.catalogueHeard?.(catalogue),
     });
   }
 
@@ -237,7 +239,9 @@ export class LocalLog implements NodeLogApi {
         validation.called(theirs);
         const isRemoved = this.#replica?.hasRemoved(nodeId) === true;
         const standing = isRemoved ? "removed" : validation.standing(theirs.identity);
-        return Promise.resolve({ ...validation.handshake(nodeId), wallMs, standing });
+        const { created = 0, logs = [] } = this.#replica?.state.catalogue ?? {};
+        const ofLogs = created > 0 && { catalogue: { created, logs } };
+        return Promise.resolve({ ...validation.handshake(nodeId), wallMs, standing, ...ofLogs });
       },
       fetch: (from, request) => this.#fetch(from, request),
       piece: async (from, request) => this.log().fileServer.piece(from, request),

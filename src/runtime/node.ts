@@ -91,6 +91,7 @@ export class LogNode implements NodeApi {
       connect: () => transport,
       removed: (leader, term) => this.#removed(leader, term),
       unreached: (peer) => this.#unreached(peer),
+      catalogueHeard: (catalogue) => this.#named.catalogueHeard(catalogue),
     });
     const { context, deleted, validation } = this.#default;
     this.deleted = deleted;

@@ -1,5 +1,12 @@
 import type { NodeId } from "../common/brand.ts";
-import { isLogId, isLogName, type LogId, type NamedLog, sequenceOf } from "../common/log-id.ts";
+import {
+  type CatalogueIds,
+  isLogId,
+  isLogName,
+  type LogId,
+  type NamedLog,
+  sequenceOf,
+} from "../common/log-id.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
 /** All that a node needs to begin its replica of a named log, however late it comes. */
@@ -36,7 +43,7 @@ export type CatalogueControl =
 export const EMPTY_CATALOGUE: Catalogue = { created: 0, logs: [] };
 
 /** True for ever once it is true, so a node may act on it with a catalogue of any age. */
-export function hasDeleted({ created, logs }: Catalogue, id: LogId): boolean {
+export function hasDeleted({ created, logs }: CatalogueIds, id: LogId): boolean {
   return sequenceOf(id) <= created && !logs.some((log) => log.id === id);
 }
 

@@ -106,6 +106,8 @@ export function toWireHandshake(handshake: Handshake): WireMeeting {
     standing: STANDINGS[handshake.standing ?? "none"],
     clientAddress: handshake.clientAddress ?? "",
     isMember: handshake.isMember ?? false,
+    logsCreated: handshake.catalogue?.created ?? 0,
+    logIds: handshake.catalogue?.logs.map(({ id }) => id) ?? [],
   };
 }
 
@@ -144,6 +146,9 @@ export function fromWireHandshake(wire: WireMeeting): Handshake {
     standing: standingOf(wire),
     clientAddress: ADDRESS.test(wire.clientAddress) ? wire.clientAddress : undefined,
     isMember: wire.isMember,
+    ...(wire.logsCreated > 0 && {
+      catalogue: { created: wire.logsCreated, logs: wire.logIds.map((id) => ({ id })) },
+    }),
   };
 }
 

@@ -1,7 +1,7 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import type { DiskMark } from "../common/disk-mark.ts";
 import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_WINDOW_BYTES } from "../common/limits.ts";
-import type { LogId } from "../common/log-id.ts";
+import type { CatalogueIds, LogId } from "../common/log-id.ts";
 import type { Message, ReceivedMessage } from "../raft/messages.ts";
 import type { EntryId } from "../raft/types.ts";
 import type { TracedEntry } from "../wire/raft-messages.ts";
@@ -93,6 +93,8 @@ export interface Handshake {
   readonly clientAddress?: string | undefined;
   /** The sender's own log names its disk. The receiver's may be too old for that. */
   readonly isMember?: boolean | undefined;
+  /** The named logs, as far as the sender has applied the default log. Only answers have it. */
+  readonly catalogue?: CatalogueIds | undefined;
 }
 
 /** An entry that is needed for a repair. Equal chain values mean equal logs up to the entry. */

@@ -80,6 +80,9 @@ export interface WireMeeting {
   readonly isMember: boolean;
   /** Ids of the keys that the sender can decrypt records with. */
   readonly keyIds: readonly string[];
+  /** The sender's catalogue: how many named logs were created, and the ids of those that exist. */
+  readonly logsCreated: number;
+  readonly logIds: readonly string[];
 }
 
 export type WireStanding = "STANDING_UNSPECIFIED" | "STRANGER" | "UNREACHED" | "MEMBER" | "REMOVED";

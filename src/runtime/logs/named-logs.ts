@@ -1,6 +1,12 @@
 import { assert } from "../../common/assert.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
-import { isLogId, type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import {
+  type CatalogueIds,
+  isLogId,
+  type LogId,
+  type NamedLog,
+  sequenceOf,
+} from "../../common/log-id.ts";
 import {
   type Catalogue,
   EMPTY_CATALOGUE,
@@ -36,6 +42,8 @@ export class NamedLogs {
   readonly #open = new Map<LogId, OpenLog>();
   /** The catalogue that the loop last began with. */
   #followed: Catalogue | undefined;
+  /** That of another member, if it has deleted a log which this disk had. */
+  #heard: CatalogueIds = EMPTY_CATALOGUE;
   /** Absent while the loop rests. */
   #working: Promise<void> | undefined;
   #isDiskLow = false;
@@ -83,6 +91,14 @@ export class NamedLogs {
       this.#work(() => this.#follow());
   }
 
+  /** A nearly full disk gets no entries, so it would never learn of the deletion that frees it. */
+  catalogueHeard(catalogue: CatalogueIds): void {
+    if (!this.#isDiskLow || !this.#listed().some((id) => hasDeleted(catalogue, id))) return;
+    this.#heard = catalogue;
+    this.#followed = undefined;
+    this.catalogueChanged();
+  }
+
   diskSpaceChanged(low: boolean): void {
     this.#isDiskLow = low;
     for (const log of this.all()) log.replica?.diskSpaceChanged(low);
@@ -105,6 +121,10 @@ export class NamedLogs {
 
   get #catalogue(): Catalogue {
     return this.#defaultLog.replica?.state.catalogue ?? EMPTY_CATALOGUE;
+  }
+
+  #listed(): readonly LogId[] {
+    return [...this.#directories.list.logs.keys()];
   }
 
   #work(job: () => Promise<void>): void {
@@ -133,7 +153,8 @@ export class NamedLogs {
     const catalogue = this.#catalogue;
     const directories = this.#directories;
     this.#followed = catalogue;
-    await this.#delete([...directories.list.logs.keys()].filter((id) => hasDeleted(catalogue, id)));
+    const isDeleted = (id: LogId) => hasDeleted(catalogue, id) || hasDeleted(this.#heard, id);
+    await this.#delete(this.#listed().filter(isDeleted));
     if (this.#isDiskLow || this.#stopped) return;
     // An old catalogue may name a log that this disk has deleted. It must not come back empty.
     const { created, logs: listed } = directories.list;

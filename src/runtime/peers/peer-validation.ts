@@ -1,5 +1,6 @@
 import type { NodeId, Term } from "../../common/brand.ts";
 import { CLUSTER_VERSION } from "../../common/cluster-version.ts";
+import type { CatalogueIds } from "../../common/log-id.ts";
 import type { Member } from "../../common/membership.ts";
 import { randomHex } from "../../common/ports.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
@@ -19,6 +20,8 @@ export interface ValidationEvents extends MarkEvents {
   readonly removed: (leader: NodeId, term: Term) => void;
   /** `peer` answers, and has not reached this node for a while at its address in the log. */
   readonly unreached: (peer: NodeId) => void;
+  /** A member has this catalogue, as it says at its address. */
+  readonly catalogueHeard: (catalogue: CatalogueIds) => void;
 }
 
 /**
@@ -172,6 +175,7 @@ export class PeerValidation {
     this.heard(peer, true);
     members.introduced(peer.nodeId, theirs.members ?? []);
     if (theirs.standing === "removed") this.#events.removed(peer.nodeId, term);
+    if (theirs.catalogue !== undefined) this.#events.catalogueHeard(theirs.catalogue);
     this.#noteReach(peer.nodeId, theirs.standing);
     return this.marks.compare(theirs);
   }

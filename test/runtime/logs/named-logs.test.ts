@@ -3,6 +3,7 @@ import { MAX_LOGS } from "../../../src/common/limits.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
 import type { SimHost } from "../../../src/sim/host.ts";
+import { lowBytes } from "../../../src/sim/options.ts";
 import { filesOf, logOn, LogsCluster } from "./logs-cluster.ts";
 
 const told = ({ simulation }: LogsCluster, event: string) =>
@@ -163,6 +164,28 @@ describe("a disk that has lost", () => {
     cluster.simulation.kill(await cluster.follower(nodeId));
     await cluster.appendTo(orders, "o2");
     expect(await cluster.valuesOn(nodeId, orders, 2)).toEqual(["o1", "o2"]);
+  });
+});
+
+describe("a follower with a nearly full disk, which gets no entries", () => {
+  it("removes a deleted log, and only that one", async () => {
+    const cluster = await LogsCluster.withLogs(8);
+    const [big, kept] = [await cluster.create("big"), await cluster.create("kept")];
+    const host = await cluster.follower();
+    const { disk, nodeId } = host;
+    for (const id of [big, kept]) await cluster.appendTo(id, "x");
+    for (const id of [big, kept]) await cluster.valuesOn(nodeId, id, 1);
+    disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+    disk.capacityBytes += lowBytes(cluster.simulation.options) - 10_000 - disk.freeBytes;
+    await cluster.until("it is low", () => told(cluster, "disk.low").length > 0);
+    await cluster.simulation.runFor(1000);
+    await cluster.delete(big);
+    await cluster.simulation.runFor(15_000);
+    expect(filesOf(host, big)).toEqual([]);
+
+    disk.capacityBytes = Number.POSITIVE_INFINITY;
+    await cluster.appendTo(kept, "y");
+    expect(await cluster.valuesOn(nodeId, kept, 2)).toEqual(["x", "y"]);
   });
 });
 

@@ -4,6 +4,7 @@ import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
 import type { CatalogueConsistency } from "../runtime/node-api.ts";
 import type { Access } from "../wire/identity.ts";
 import type { ListLogsResponse, WireConsistency } from "../wire/log-messages.ts";
+import { ONE_LOG } from "../wire/log-routing.ts";
 import type { Method } from "../wire/method.ts";
 import {
   clusterAccess,
@@ -79,11 +80,10 @@ export async function askLogs(
   consistency?: CatalogueConsistency,
 ): Promise<ListLogsResponse> {
   const { logService } = await import("../wire/protos.ts");
-  const { ONE_LOG } = await import("../wire/log-routing.ts");
   try {
     return await askCatalogue(args, logService().ListLogs, {}, consistency);
   } catch (thrown) {
-    if (!LogError.from(thrown).message.includes(ONE_LOG)) throw thrown;
+    if (!isOfOldNode(thrown)) throw thrown;
     return { logs: [{ id: "", name: DEFAULT_LOG_NAME, status: null, bytes: 0 }], hidden: 0 };
   }
 }
@@ -134,13 +134,23 @@ function isAnswer(thrown: unknown): boolean {
   return code === "LOG_NOT_FOUND" || code === "INVALID_ARGUMENT" || code === "PERMISSION_DENIED";
 }
 
-/** The first answer, which may be an error; without one, the last failure. */
+function isOfOldNode(thrown: unknown): boolean {
+  return LogError.from(thrown).message.includes(ONE_LOG);
+}
+
+/**
+ * The first answer, which may be an error; without one, the last failure. That a node knows only
+ * one log counts when no other answers: it may be no member of the cluster.
+ */
 function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<Response> {
   return new Promise((resolve, reject) => {
     let open = calls.length;
+    let ofOldNode: unknown;
     for (const call of calls)
       call.then(resolve, (thrown: unknown) => {
-        if (--open === 0 || isAnswer(thrown)) reject(LogError.from(thrown));
+        if (isOfOldNode(thrown)) ofOldNode = thrown;
+        else if (isAnswer(thrown)) reject(LogError.from(thrown));
+        if (--open === 0) reject(LogError.from(ofOldNode ?? thrown));
       });
   });
 }

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Client, credentials, Metadata, type ServiceDefinition } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { askLogs } from "../../src/cli/cluster-logs.ts";
 import { BALSA } from "../../src/cli/command-list.ts";
 import type { CommandGroup } from "../../src/cli/command.ts";
 import { COMMANDS_OF_A_LOG } from "../../src/common/log-hints.ts";
@@ -223,5 +224,13 @@ describe("A stock gRPC client", () => {
         outcome: "failed",
       });
     expect((await client.offsets()).highWatermark).toBe(0);
+    // Such a node speaks only for itself: a backup would leave out the logs that it does not know.
+    const namesAt = async (endpoints: readonly string[]) => {
+      const args = { endpoints: endpoints.join(), timeout: 30_000 };
+      const { logs } = await askLogs(args, "linearizable");
+      return logs.map(({ name }) => name);
+    };
+    expect(await namesAt([...old.endpoints, ...cluster.endpoints])).toContain("stock");
+    expect(await namesAt(old.endpoints)).toEqual(["default"]);
   });
 });

@@ -180,8 +180,7 @@ describe("a follower with a nearly full disk, which gets no entries", () => {
     await cluster.until("it is low", () => told(cluster, "disk.low").length > 0);
     await cluster.simulation.runFor(1000);
     await cluster.delete(big);
-    await cluster.simulation.runFor(15_000);
-    expect(filesOf(host, big)).toEqual([]);
+    await cluster.until("its files are gone", () => filesOf(host, big).length === 0);
 
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await cluster.appendTo(kept, "y");

@@ -1,7 +1,7 @@
 import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
 import type { CompressionType } from "../common/limits.ts";
-import type { LogId, NamedLog } from "../common/log-id.ts";
+import type { NamedLog } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { Effect, RaftEvent, RaftStatus } from "../raft/index.ts";
@@ -76,7 +76,7 @@ interface Surroundings {
    * every step before its effects are carried out, and may throw to halt the node. For checkers:
    * each step costs a status.
    */
-  readonly observe?: ((unstarted: RaftStatus, logId?: LogId) => StepObserver) | undefined;
+  readonly observe?: ((unstarted: RaftStatus, named?: NamedLog) => StepObserver) | undefined;
 }
 
 /** What starts a node. */

@@ -49,7 +49,7 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     encryption: encryption?.forLog(named?.id),
     scheduler: named === undefined ? ports.scheduler : until(closed, ports.scheduler, budgets.tick),
     embedded: named === undefined ? ports.embedded : undefined,
-    observe: observe && ((unstarted) => observe(unstarted, named?.id)),
+    observe: observe && ((unstarted) => observe(unstarted, named)),
     members: new ClusterMembers(options, defaultLog?.members),
     compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
     tracer: new Tracer(nodeId, clock, trace, traceDetails, named),

@@ -100,7 +100,7 @@ export class LogNode implements NodeApi {
       ...logOptions(options, ports, budgets),
       // Of many logs, most may get no records for a long time.
       isJournalLazy: true,
-      diskForgot: host.diskForgot,
+      diskForgot: (reason) => this.#diskForgot(reason),
     });
     this.#named = new NamedLogs(host, this.#default, directories);
     this.#members = new LogMembers(this.#default, this.#named);

@@ -22,8 +22,8 @@ import type {
 import type { ServiceContext } from "./context.ts";
 
 /**
- * The members by the newest configuration of this node's log, committed or not. Those of the default
- * log are those of the cluster: a change has ended when it has ended in every log.
+ * The members by the newest configuration of this node's log, committed or not. Those of the
+ * default log are the cluster's: a change has ended when it has ended in every log.
  */
 export function members({ host, node }: ServiceContext): Promise<MembersResponse> {
   const { clientAddresses, peerAddresses, raft } = node.status();

@@ -1,4 +1,3 @@
-import { assert } from "../common/assert.ts";
 import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
@@ -321,7 +320,13 @@ export class Simulation {
     );
   }
 
-  #logOf({ log: name, logId: id }: TraceEvent): SimLog {
+  #logOf({
+    log: name,
+    logId: id,
+  }: {
+    log?: string | undefined;
+    logId?: string | undefined;
+  }): SimLog {
     if (id === undefined || name === undefined) return this.defaultLog;
     const known = this.namedLogs.get(id);
     if (known !== undefined) return known;
@@ -332,9 +337,8 @@ export class Simulation {
   }
 
   #observerOf(host: SimHost): NonNullable<NodePorts["observe"]> {
-    return (unstarted, logId) => {
-      const log = logId === undefined ? this.defaultLog : this.namedLogs.get(logId);
-      assert(log !== undefined, "a log is traced before its core starts");
+    return (unstarted, named) => {
+      const log = this.#logOf({ log: named?.name, logId: named?.id });
       const invariants = new InvariantChecker(unstarted);
       const watchers = log.watchers.filter((watcher) => "stepped" in watcher);
       return (event, effects, after) => {

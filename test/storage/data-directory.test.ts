@@ -96,11 +96,11 @@ describe("a data directory", () => {
   it("of a newer program is refused, and unchanged", async () => {
     const disk = await usedDisk();
     const value: DiskIdentity = { nodeId: "n1", diskId: "d", cluster: undefined };
-    disk.put(IDENTITY_FILES[0], encodeRecord({ ...IDENTITY_FORMAT, version: 2 }, 9, value));
+    disk.put(IDENTITY_FILES[0], encodeRecord({ ...IDENTITY_FORMAT, versionOf: () => 3 }, 9, value));
     const before = contents(disk);
     await expect(open(disk)).rejects.toMatchObject({
       kind: "config",
-      message: expect.stringContaining("data/n1/identity.0 has format version 2"),
+      message: expect.stringContaining("data/n1/identity.0 has format version 3"),
     });
     expect(contents(disk)).toEqual(before);
   });

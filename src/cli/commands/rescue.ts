@@ -21,7 +21,7 @@ export const rescue = defineCommand({
     "For a cluster that can elect no leader any more: most of its disks are lost, or came back\n" +
     "from old copies. Stop all nodes, and name the directories that are left, moved to one\n" +
     "machine. The command shows what each has, takes each log's best copy, and asks\n" +
-    "before it changes anything. One directory gets them, and becomes a new one-node cluster.\n" +
+    "before it changes anything. One directory gets them, and becomes a one-node cluster.\n" +
     "No node starts in the others any more; nothing is deleted. Then add nodes with empty\n" +
     "directories (`balsa members add`). What only the lost disks had is lost.\n" +
     "If it is interrupted, run it again. Exit code 6 while a node runs in a directory, 8 if no\n" +

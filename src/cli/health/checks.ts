@@ -4,13 +4,17 @@ import { majorityOf } from "../../common/membership.ts";
 import { ageText, bytesText } from "../../runtime/config/quantity.ts";
 import { type ClusterArguments, leaderOf } from "../cluster-client.ts";
 import { grouped } from "../numbers.ts";
-import { critical, type Finding, type NamedFinding, unknown, warning } from "./finding.ts";
+import {
+  type Check,
+  critical,
+  type Finding,
+  type NamedFinding,
+  unknown,
+  warning,
+} from "./finding.ts";
 import { isDown, lagsOf, MAX_LAG_ENTRIES, observe, type Observed, valuesIn } from "./observed.ts";
 import { mayStop } from "./may-stop.ts";
 import { inEveryLog } from "./named-logs.ts";
-
-/** What is well in a sentence, or what is not. Without findings, the check does not apply. */
-export type Check = (cluster: Observed) => string | readonly Finding[];
 
 const MIN_FREE_SHARE = 0.1;
 const DAY_SECONDS = 86_400;

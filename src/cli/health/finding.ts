@@ -1,3 +1,8 @@
+import type { Observed } from "./observed.ts";
+
+/** What is well in a sentence, or what is not. Without findings, the check does not apply. */
+export type Check = (cluster: Observed) => string | readonly Finding[];
+
 type Level = "ok" | "warning" | "critical" | "unknown";
 
 export interface Finding {

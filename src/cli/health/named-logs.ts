@@ -1,7 +1,6 @@
 import { listed } from "../../common/event-text.ts";
 import { namingLog } from "../../common/log-hints.ts";
-import type { Finding } from "./finding.ts";
-import type { Check } from "./checks.ts";
+import type { Check, Finding } from "./finding.ts";
 import type { Observed } from "./observed.ts";
 
 /** More logs with the same finding are only counted. */

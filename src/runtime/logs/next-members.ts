@@ -5,7 +5,7 @@ import { majorityOf, type Member, type Membership, membersOf } from "../../commo
 export interface LeaderView {
   readonly leader: NodeId;
   /** The disk with which this log names a member. */
-  diskOf(nodeId: NodeId): string | undefined;
+  readonly diskOf: (nodeId: NodeId) => string | undefined;
   /** Learners that have nearly all of the log. */
   readonly close: ReadonlySet<NodeId>;
   /** Members that do not answer, or whose disk does not count. */

@@ -79,6 +79,8 @@ export function describeMessage(message: ReceivedMessage): string {
 /** An event in a few words; absent where only its effects are worth a line. */
 export function describeEvent(event: RaftEvent): string {
   switch (event.type) {
+    case "firstElectionDue":
+      return "it should be the first leader";
     case "started":
       return event.firstFaulty === undefined
         ? `starts in term ${event.hardState.currentTerm}`

@@ -26,13 +26,6 @@ export class LogsCluster extends SmallCluster {
     return cluster;
   }
 
-  override async leader() {
-    const leading = () =>
-      this.nodes.find((one) => one.status().raft?.role === "leader" && one.healthy);
-    await this.until("a node leads", () => leading() !== undefined);
-    return leading() as LogNode;
-  }
-
   async create(name: string, settings: Partial<LogSettings> = {}) {
     const { id } = await this.result((await this.leader()).catalogue.create(name, settings));
     return id;

@@ -17,11 +17,8 @@ describe("a named log", () => {
     const map = await cluster.create("map", { cleanupPolicy: "compact" });
     expect(await cluster.appendTo(orders, "o1")).toBe(0);
     expect(await cluster.appendTo(map, "m1")).toBe(0);
-    const firstLeaders = told(cluster, "election.won").filter(({ log }) => log !== undefined);
-    expect(firstLeaders.map(({ log, node }) => `${log} ${node}`).sort()).toEqual([
-      "map n2",
-      "orders n1",
-    ]);
+    expect((await cluster.leaderOf(orders)).nodeId).toBe("n1");
+    expect((await cluster.leaderOf(map)).nodeId).toBe("n2");
     for (const host of cluster.simulation.hosts) cluster.simulation.crash(host, ALL_LOST);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     expect(await cluster.appendTo(orders, "o2")).toBe(1);
@@ -86,7 +83,7 @@ describe("a named log", () => {
 describe("a power loss at each step on disk", () => {
   const policies = [ALL_LOST, ALL_KEPT, randomFates(seededRandom(1))];
 
-  /** Crashes the only node at its `step`th operation after `begin`. @returns false after the last */
+  /** Crashes the only node at the `step`th operation of `begin`. @returns false after the last */
   async function crashAt(cluster: LogsCluster, step: number, begin: () => Promise<unknown>) {
     const host = cluster.host("n1");
     void host.disk.stopAtBoundary(host.disk.operationCount + step, "after");

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { TraceEvent } from "../../../../src/common/trace.ts";
 import type { SimHost } from "../../../../src/sim/host.ts";
+import type { LogNode } from "../../../../src/runtime/node.ts";
 import { SmallCluster } from "./small-cluster.ts";
 
 function logFiles(host: SimHost): ReadonlyMap<string, string> {
@@ -133,8 +134,11 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
       expect(halted).toBeUndefined();
       expect(node?.status()).toMatchObject({ nextOffset: kept, raft: { firstFaulty: undefined } });
       expect(told(cluster, host, "log.truncated")).toEqual([]);
-      if (node !== undefined)
-        expect(await cluster.records(node)).toEqual(await cluster.records(await cluster.leader()));
+      const own = await cluster.records(node as LogNode);
+      // Retention may have moved the start of the log between the two reads.
+      const led = await cluster.records(await cluster.leader());
+      expect(led.length).toBeGreaterThan(10);
+      expect(own.slice(-led.length)).toEqual(led);
     }
   });
 });

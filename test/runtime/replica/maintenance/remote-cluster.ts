@@ -33,7 +33,10 @@ export class RemoteCluster extends SmallCluster {
   /** Every node has deleted what `local.retention.bytes` does not keep. */
   async moved(): Promise<void> {
     await this.until("all nodes keep a small part", () =>
-      this.nodes.every((node) => this.logBytes(node) < 4096 + 2 * 2048),
+      // Segments without records grow to 4 KiB.
+      this.nodes.every(
+        (node) => this.logBytes(node) < 4096 + 2 * 2048 || node.status().segments.length <= 2,
+      ),
     );
   }
 

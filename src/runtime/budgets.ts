@@ -46,6 +46,8 @@ export class NodeBudgets {
   readonly sharedDisk: SharedDisk;
   /** Of named logs. */
   readonly elections = new Semaphore(MAX_ELECTIONS);
+  /** Of named logs to their preferred leaders. */
+  readonly handOvers = new Semaphore(1);
   readonly keys: KeyBudgets = keyBudgets();
   readonly remoteCache: Budget;
   readonly inflight: InflightWindows;

@@ -116,6 +116,8 @@ export interface NodeContext extends Surroundings {
 
 interface DefaultLog {
   readonly members: ClusterMembers;
+  /** Connections show it for all logs: with one of its own, a log would look like a new process. */
+  readonly bootId: string | undefined;
   /** The key that it encrypts with. Every member has it, or cannot run. */
   keyId(): string | undefined;
 }

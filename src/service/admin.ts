@@ -98,9 +98,15 @@ export function snapshots({ node }: ServiceContext): Promise<admin.SnapshotsResp
 }
 
 export async function readFile(
-  { node }: ServiceContext,
+  { host, node }: ServiceContext,
   request: admin.ReadFileRequest,
 ): Promise<admin.ReadFileResponse> {
+  const isUnaware = !request.knowsLogs && node.named === undefined;
+  if (isUnaware && (await host.catalogue.list("local")).length > 0)
+    throw new LogError(
+      "INVALID_ARGUMENT",
+      "the cluster has several logs, and this program would copy only one: use a newer Balsa",
+    );
   const file = fileOf(request);
   const piece = await node.log().fileServer.read(file, request.position);
   return piece === undefined

@@ -1,5 +1,6 @@
 import { Budget } from "../common/budget.ts";
 import { Sequencer } from "../common/promises.ts";
+import { Semaphore } from "../common/semaphore.ts";
 import { FilePool } from "./disk/file-pool.ts";
 import type { FileSystem } from "./disk/file-system.ts";
 
@@ -17,6 +18,8 @@ export class StorageBudgets {
   readonly indexEntries = new Budget(MAX_CACHED_INDEX_BYTES);
   /** A read of a segment's whole index needs much memory, so there is one at a time. */
   readonly surveys = new Sequencer();
+  /** To create a journal syncs a megabyte. Many at once would keep the disk from all else. */
+  readonly newJournals = new Semaphore(1);
 
   constructor(fileSystem: FileSystem) {
     this.segmentFiles = new FilePool(fileSystem);

@@ -98,7 +98,7 @@ export class NamedDirectories {
       await identity.update((current) => ({ ...current, hasLogs: true }));
     }
     await this.#fileSystem.makeDirectory(join(this.#path, LOGS_DIRECTORY));
-    await this.#mark(ids, "creating");
+    await this.#mark(ids, "creating", Math.max(...ids.map(sequenceOf)));
   }
 
   /**
@@ -169,12 +169,12 @@ export class NamedDirectories {
     this.#list = await PairedRecord.open(this.#fileSystem, pair, fresh);
   }
 
-  async #mark(ids: readonly LogId[], state: ListedState): Promise<void> {
+  async #mark(ids: readonly LogId[], state: ListedState, created = 0): Promise<void> {
     if (ids.every((id) => this.list.logs.get(id) === state)) return;
     assert(this.#list !== undefined, "logs are listed before their state changes");
-    await this.#list.update(({ created, logs }) => ({
-      created: state === "creating" ? Math.max(created, ...ids.map(sequenceOf)) : created,
-      logs: new Map([...logs, ...ids.map((id) => [id, state] as const)]),
+    await this.#list.update((list) => ({
+      created: Math.max(list.created, created),
+      logs: new Map([...list.logs, ...ids.map((id) => [id, state] as const)]),
     }));
   }
 

@@ -267,6 +267,11 @@ export interface ReadFileRequest {
   /** Of a compacted segment: the SHA-256 of the file in hex, as the manifest has it. */
   readonly sha256: string;
   readonly position: number;
+  /**
+   * The caller knows that a cluster may have several logs. Without it such a cluster refuses, so
+   * that no older program takes the default log for a whole backup.
+   */
+  readonly knowsLogs: boolean;
 }
 
 export interface ReadFileResponse {

@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -203,6 +204,17 @@ describe("A stock gRPC client", () => {
       expect(new Set(await wrong)).toEqual(new Set([INVALID_ARGUMENT]));
     expect((await client.log("stock").offsets()).highWatermark).toBeGreaterThan(0);
     expect((await client.offsets()).highWatermark).toBe(0);
+  });
+
+  it("is not left out of a backup by a program of an earlier release", async () => {
+    await using single = await TestCluster.start("1MiB", {}, undefined, 1);
+    await single.balsa("append", "x");
+    await single.balsa("log", "create", "orders");
+    const { program } = new PreviousRelease("58ebfe4e");
+    const words = ["backup", "create", join(directory, "old"), "--endpoints"];
+    const { status, stderr } = spawnSync("node", [program, ...words, single.endpoints.join()]);
+    expect(stderr.toString()).toContain("the cluster has several logs");
+    expect(status).not.toBe(0);
   });
 
   it("is refused by a node of an earlier release, as Balsa's client is", async () => {

@@ -59,6 +59,9 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     await using client = await present.connect({ endpoints: [...cluster.endpoints] });
     const versions = async () => (await cluster.statuses()).map((status) => status.clusterVersion);
     expect(await versions()).toEqual([clusterVersion, clusterVersion, clusterVersion]);
+    await expect(client.logs.create("orders")).rejects.toMatchObject({
+      hint: expect.stringContaining("balsa upgrade"),
+    });
     expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
     await eventually("every node has reached the newest version", async () =>
       (await versions()).every((version) => version === CLUSTER_VERSION),
@@ -73,6 +76,13 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
       cluster.casualties().some((told) => /n3 .*a newer version wrote it/s.test(told)),
     );
     await restart("n3");
+
+    // Beside another log, the older client still means the default one.
+    const orders = await client.logs.create("orders");
+    expect(await orders.producer().append({ value: "first" })).toMatchObject({ offset: 0 });
+    await progress(...clients);
+    expect(await seenBy(library, cluster)).toEqual(seen);
+    expect((await orders.offsets()).highWatermark).toBe(1);
 
     expect(await lost(cluster, ...clients)).toEqual([]);
   });

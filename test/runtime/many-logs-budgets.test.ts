@@ -97,6 +97,10 @@ describe("a node with many logs", () => {
       cluster.nodes.flatMap((node) => node.logs().filter((log) => log.log().proposals.open));
     await cluster.until("every log has a leader", () => led().length === count + 1, 15_000);
     await append(1, 5000);
+    // Also when the preferred leaders take over, hardly a vote is lost.
+    await simulation.runFor(20_000);
+    const lost = simulation.events.filter((one) => "event" in one && one.event === "election.lost");
+    expect(lost.length).toBeLessThan(count / 3);
     expect(simulation.events).not.toContainEqual(
       expect.objectContaining({ event: "disk.stalled" }),
     );

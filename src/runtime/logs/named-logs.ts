@@ -202,13 +202,14 @@ export class NamedLogs {
     if (cluster === undefined || typeof settings === "string")
       throw new FatalError("corruption", `${directory.path} does not say how its log began`);
     const { members, options } = this.#defaultLog.context;
+    const { bootId } = this.#defaultLog.validation.ours();
     let channel: LogChannel | undefined;
     const log = new LocalLog(this.#host, {
       named: this.#namedOf(id, name),
       directory,
       registry: new NodeMetrics(),
       options: { ...options, dataDirectory: directory.path, settings, voterAddresses: undefined },
-      defaultLog: { members, keyId: () => this.#keyId() },
+      defaultLog: { members, bootId, keyId: () => this.#keyId() },
       connect(handler) {
         channel = transport.openLog(id, handler);
         return channel;

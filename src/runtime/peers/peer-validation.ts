@@ -59,7 +59,7 @@ export class PeerValidation {
     this.#hardState = directory.hardState;
     this.#disks = directory.disks;
     this.#events = events;
-    this.#bootId = randomHex(context.random, BOOT_ID_BYTES);
+    this.#bootId = context.defaultLog?.bootId ?? randomHex(context.random, BOOT_ID_BYTES);
     this.#reviewed = context.members.peers;
     this.marks = new DiskMarks(context, directory, this.#answering, {
       ...events,

@@ -3,6 +3,8 @@ import type { ReplicaContext } from "./replica-context.ts";
 
 /** A pre-vote writes nothing. After this time it no longer keeps other logs from their turn. */
 const PRE_VOTE_MS = 50;
+/** Each election without a winner gives the next one an election timeout more, up to so many. */
+const MAX_EXTRA_TIMEOUTS = 8;
 
 /**
  * Tells the core of a named log that its deadline has come, with regard for the other logs of the
@@ -16,6 +18,9 @@ export class Timeouts {
   /** Present while this log has a turn: cancels the timer that ends it. */
   #turn: Cancel | undefined;
   #isWaiting = false;
+  /** The latest term that had a leader, or in which this node started. */
+  #ledTerm: number | undefined;
+  #cancelPatience: Cancel | undefined;
   /** Of the shared disk, at the last timeout. */
   #syncsDone = 0;
 
@@ -27,11 +32,17 @@ export class Timeouts {
   }
 
   reached(early: boolean): void {
-    const { budgets, clock, core, leader } = this.#context;
+    const { budgets, clock, core, leader, scheduler } = this.#context;
+    this.#cancelPatience?.();
     this.#reportBusyDisk();
     const isDue = () => clock.nowMs() >= (core.status().electionDeadlineMs ?? Infinity);
     if (leader.role === "leader" || !isDue())
       return core.post({ type: "timedOut", ...(early && { early }) });
+    const patienceMs = this.#patienceMs();
+    if (patienceMs > 0) {
+      this.#cancelPatience = scheduler.after(patienceMs, () => this.reached(false));
+      return;
+    }
     this.#endTurn();
     if (this.#isWaiting) return;
     if (budgets.elections.tryAcquire()) return this.#campaign();
@@ -48,7 +59,16 @@ export class Timeouts {
 
   stop(): void {
     this.#stopping.abort();
+    this.#cancelPatience?.();
     this.#endTurn();
+  }
+
+  /** How much longer to wait. On a busy disk, the votes may take longer than one timeout. */
+  #patienceMs(): number {
+    const { clock, core, leader, options } = this.#context;
+    const lost = leader.term - (this.#ledTerm ?? leader.term) - 1;
+    const extraMs = Math.min(lost, MAX_EXTRA_TIMEOUTS) * options.electionTimeoutMsMin;
+    return lost > 0 ? (core.status().electionDeadlineMs ?? 0) + extraMs - clock.nowMs() : 0;
   }
 
   /** Writes that wait behind those of other logs are no sign of a disk that hangs. */
@@ -69,6 +89,7 @@ export class Timeouts {
   /** An election has its turn until the winner's first entry is committed. */
   #leaderChanged(): void {
     const { budgets, leader, options } = this.#context;
+    if (this.#ledTerm === undefined || leader.leaderId !== undefined) this.#ledTerm = leader.term;
     if (leader.role === "follower" || this.#isReady()) return this.#endTurn();
     if (leader.role === "preCandidate" || this.#stopping.signal.aborted) return;
     // Its pre-vote was slow, or a leader has handed over to it.

@@ -52,7 +52,8 @@ export class LogWriter {
   #current: WriteGroup | undefined;
   /** Entries that only the journal has. */
   #journaled: WriteGroup | undefined;
-  #hasHadRecords = false;
+  /** Or will have, when the work before is done. */
+  #hasJournal = false;
   #cancelSettling: Cancel | undefined;
   #run: Promise<void> | undefined;
 
@@ -79,9 +80,12 @@ export class LogWriter {
     if (typeof newest === "object" && newest.segment === segment) newest.last = last;
     else this.#add({ segment, first, last });
     const journaling = this.#journaling;
-    if (journaling === undefined || this.#hasHadRecords) return;
-    this.#hasHadRecords = hasRecords({ segment, first, last });
-    if (this.#hasHadRecords && !journaling.isStarted) this.#add(() => journaling.start());
+    if (journaling === undefined || this.#hasJournal || journaling.isStarted) return;
+    const { newJournals } = this.#files.budgets;
+    // Without a turn the log goes on without a journal, and asks again with its next records.
+    if (!hasRecords({ segment, first, last }) || !newJournals.tryAcquire()) return;
+    this.#hasJournal = true;
+    this.#add(() => journaling.start().finally(() => newJournals.release()));
   }
 
   cut(cut: SuffixCut): void {

@@ -348,7 +348,12 @@ export class MemberChanges implements MembersApi {
     );
     const next = this.#preference.choose(nowMs, better, connected, commitIndex);
     // If it does not take over, it has to be healthy for as long again.
-    if (next !== undefined) this.#transfer.request(next).catch(() => undefined);
+    if (next === undefined) return;
+    const handOver = () => this.#transfer.request(next).catch(() => undefined);
+    if (this.#context.named === undefined) return void handOver();
+    // After a restart, a third of all logs want this at once. It may wait, and an election may not.
+    const { handOvers, sharedDisk } = this.#context.budgets;
+    void handOvers.run(async () => (sharedDisk.syncs.areWaiting() ? undefined : handOver()));
   }
 }
 

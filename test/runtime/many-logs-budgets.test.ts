@@ -111,6 +111,8 @@ describe("a node with many logs", () => {
     const options = { maxUncommittedBytes, segmentBytes: 1 << 20 };
     const { cluster, simulation, append, reached } = await manyLogs({}, options);
     const full = cluster.host("n3");
+    // Until the journal is empty: the start has no room to move its entries.
+    await simulation.runFor(1000);
     simulation.crash(full, ALL_LOST);
     await append(10, 3000);
     // The others are a majority, so it gets nothing once it has said that its disk is low.

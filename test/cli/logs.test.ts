@@ -213,7 +213,8 @@ describe("A stock gRPC client", () => {
     const { program } = new PreviousRelease("58ebfe4e");
     const words = ["backup", "create", join(directory, "old"), "--endpoints"];
     const { status, stderr } = spawnSync("node", [program, ...words, single.endpoints.join()]);
-    expect(stderr.toString()).toContain("the cluster has several logs");
+    // That program takes every refusal for a missing file.
+    expect(stderr.toString()).toContain("has no segment file any more");
     expect(status).not.toBe(0);
   });
 

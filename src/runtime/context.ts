@@ -118,8 +118,8 @@ interface DefaultLog {
   readonly members: ClusterMembers;
   /** Connections show it for all logs: with one of its own, a log would look like a new process. */
   readonly bootId: string | undefined;
-  /** The key that it encrypts with. Every member has it, or cannot run. */
-  keyId(): string | undefined;
+  /** The keys that it has encrypted with, oldest first. Every member has the last one. */
+  keyIds(): readonly string[];
 }
 
 export function pause(scheduler: Scheduler, delayMs: number): Promise<void> {

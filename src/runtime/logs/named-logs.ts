@@ -209,7 +209,7 @@ export class NamedLogs {
       directory,
       registry: new NodeMetrics(),
       options: { ...options, dataDirectory: directory.path, settings, voterAddresses: undefined },
-      defaultLog: { members, bootId, keyId: () => this.#keyId() },
+      defaultLog: { members, bootId, keyIds: () => this.#keyIds() },
       connect(handler) {
         channel = transport.openLog(id, handler);
         return channel;
@@ -242,8 +242,8 @@ export class NamedLogs {
     };
   }
 
-  #keyId(): string | undefined {
-    return this.#defaultLog.replica?.state.encryptionKeys.at(-1)?.keyId;
+  #keyIds(): readonly string[] {
+    return this.#defaultLog.replica?.state.encryptionKeys.map(({ keyId }) => keyId) ?? [];
   }
 }
 

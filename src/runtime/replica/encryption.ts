@@ -33,11 +33,10 @@ export function nextKey({
   | undefined {
   const own = encryption?.keyIds ?? [];
   const others = [...validation.peerIdentities];
-  // So a log that is created while a member is down need not wait for it.
   const lackingMembers = (id: string) =>
-    id === defaultLog?.keyId()
-      ? []
-      : others.flatMap(([other, peer]) => (peer?.keyIds?.includes(id) === true ? [] : other));
+    others.flatMap(([other, peer]) => (peer?.keyIds?.includes(id) === true ? [] : other));
+  const ofDefault = defaultLog?.keyIds() ?? [];
+  if (ofDefault.length > 0) return keyAfter(state.encryptionKeys, ofDefault, own, nodeId);
   // The first key may be an older one: a new log need not wait until all members have the newest.
   const first =
     state.encryptionKeys.length === 0
@@ -47,8 +46,25 @@ export function nextKey({
   const keyId = first ?? own.at(-1) ?? others.flatMap(([, peer]) => peer?.keyIds?.at(-1) ?? [])[0];
   if (keyId === undefined || state.clusterVersion < SINCE_VERSION.encryption) return undefined;
   if (state.encryptionKeys.some((known) => known.keyId === keyId)) return undefined;
-  const lackedBy = lackingMembers(keyId);
+  const lackedBy = defaultLog === undefined ? lackingMembers(keyId) : ["the default log"];
   return { keyId, lackedBy: own.length === 0 ? [nodeId, ...lackedBy] : lackedBy };
+}
+
+/**
+ * A named log takes the key of the default log. That one has asked all members of the cluster, also
+ * those that are not in this log yet, and so this log need not wait for one that is down.
+ */
+function keyAfter(
+  present: readonly KeyInForce[],
+  ofDefault: readonly string[],
+  own: readonly string[],
+  nodeId: string,
+): ReturnType<typeof nextKey> {
+  const [keyId = "", last] = [ofDefault.at(-1), present.at(-1)?.keyId];
+  // This node's copy of the default log may be the older one.
+  if (last !== undefined && !ofDefault.includes(last)) return undefined;
+  if (present.some((known) => known.keyId === keyId)) return undefined;
+  return { keyId, lackedBy: own.includes(keyId) ? [] : [nodeId] };
 }
 
 /** The key that the records after these entries get; absent if none of the entries says it. */

@@ -102,6 +102,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "log.deleted": () => "deleted its copy of this log",
   "log.unknown": ({ path }) =>
     `keeps ${text(path)}, which is in no list of its logs; move it away if nobody needs it`,
+  "log.listRepaired": ({ note }) => text(note),
   "log.opened": ({ note }) => (note === undefined ? "" : text(note)),
   "log.trimmed": ({ logStartOffset }) => `the log starts at offset ${text(logStartOffset)} now`,
   "snapshot.damaged": ({ file, reason }) => `CORRUPT: ${text(file)}: ${text(reason)}`,

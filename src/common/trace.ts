@@ -70,6 +70,7 @@ export const TRACE_EVENT_NAMES = [
   "log.created",
   "log.deleted",
   "log.unknown",
+  "log.listRepaired",
   "snapshot.sending",
   "snapshot.sent",
   "snapshot.received",

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_300_047,
+    faults: "everything",
+    bug: "a new named log took a key that a learner of the cluster lacked, which then ended",
+  },
+  {
     seed: 9_750_152,
     faults: "one-log",
     nodes: 5,

@@ -145,7 +145,7 @@ export class NamedLogs {
     const { tracer } = this.#defaultLog.context;
     const directories = this.#directories;
     for (const path of await directories.recover()) tracer.trace("log.unknown", { path });
-    for (const note of directories.notes) tracer.trace("log.opened", { note });
+    for (const note of directories.notes) tracer.trace("log.listRepaired", { note });
     await this.#inTurns(directories.idsOf("ready"), (id) => this.#openLog(id));
   }
 

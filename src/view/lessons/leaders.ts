@@ -374,7 +374,7 @@ export const SPLIT_VOTE: Lesson = {
     "(paper, 5.2).",
   balsa:
     "A node that grants a pre-vote holds back for a moment, so splits are rare here. This run " +
-    "was chosen from more than a hundred.",
+    "was chosen from more than a thousand.",
   steps: [
     {
       text: "Play slowly, until two nodes are candidates in the same term.",
@@ -393,7 +393,7 @@ export const SPLIT_VOTE: Lesson = {
     },
   ],
   // Found by trying one seed after the other. Other random numbers in the nodes need another one.
-  scenario: { seed: 138, nodes: 5, actions: [{ atMs: 2600, verb: "kill", node: "leader" }] },
+  scenario: { seed: 1768, nodes: 5, actions: [{ atMs: 2600, verb: "kill", node: "leader" }] },
   startMs: 2500,
   speed: "1/50",
   onRealNodes: false,

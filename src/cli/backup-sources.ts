@@ -69,7 +69,7 @@ async function sourcesOfGroups(log: Log): Promise<readonly string[]> {
  * Waits until a node has sealed every segment before entry `firstIndex`. Followers are preferred,
  * so that the leader has its disk to itself.
  */
-async function findSources(
+export async function findSources(
   { args, connections, wanted }: BackupAccess,
   named: NamedLog | undefined,
   firstIndex: number,

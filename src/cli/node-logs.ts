@@ -27,7 +27,7 @@ export async function askLogsOnNodes(
   const { logService } = await import("../wire/protos.ts");
   const { ONE_LOG } = await import("../wire/log-routing.ts");
   const access = await clusterAccess();
-  const request = { consistency: "CONSISTENCY_LOCAL" } as const;
+  const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
   let unseen: string | undefined;
   const answers = await Promise.all(
     nodes.map(async ({ clientAddress, nodeId, role }) => {

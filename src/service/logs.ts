@@ -82,14 +82,16 @@ export async function resolveLog(
 /** `ListLogs`. Everybody sees the default log, as everybody gets its status. */
 export async function listLogs(
   context: ServiceContext,
-  { consistency }: ListLogsRequest,
+  { brief = false, consistency }: ListLogsRequest,
   _signal: AbortSignal,
   caller: Caller,
 ): Promise<ListLogsResponse> {
   const all = await context.host.catalogue.list(readConsistency(consistency));
   const shown = all.filter(({ name }) => may(caller, "any", name));
   if (consistency === "CONSISTENCY_LINEARIZABLE") await catchUp(context, shown);
-  const logs = [{ id: "", name: DEFAULT_LOG_NAME }, ...shown].map((log) => listed(context, log));
+  const logs = [{ id: "", name: DEFAULT_LOG_NAME }, ...shown].map((log) =>
+    listed(context, log, brief),
+  );
   return { logs, hidden: all.length - shown.length };
 }
 
@@ -109,11 +111,11 @@ async function catchUp(
   cancel();
 }
 
-function listed(context: ServiceContext, { id, name }: NamedLog): WireListedLog {
+function listed(context: ServiceContext, { id, name }: NamedLog, brief: boolean): WireListedLog {
   const node = openHere(context.host, id);
   if (node === undefined) return { id, name, status: null, bytes: 0 };
   const status = node.status();
-  const sizes = status.segments.map(({ bytes, storedBytes = bytes }) => storedBytes);
+  const sizes = (brief ? [] : status.segments).map(({ bytes, storedBytes = bytes }) => storedBytes);
   const bytes = sizes.reduce((sum, size) => sum + size, 0);
   return { id, name, status: ownStatus({ ...context, node }, status, []), bytes };
 }

@@ -81,7 +81,10 @@ export async function readLogs(
   }
   await simulation.runUntil(() => waiting === 0, READ_BACK_MS);
   logs.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
-  return { logs, unread: simulation.remoteStore && unread };
+  // A removed node that has not heard of it may have an old log. Alone it proves no loss.
+  const isOfMember = (read: ReadLog) =>
+    simulation.members.some((one) => one.nodeId === read.nodeId);
+  return { logs: logs.some(isOfMember) ? logs : [], unread: simulation.remoteStore && unread };
 }
 
 /** The named producers and groups that each node knows. */

@@ -623,6 +623,8 @@ export interface ResolveLogResponse {
 
 export interface ListLogsRequest {
   readonly consistency: WireConsistency;
+  /** Leave out the sizes, whose cost grows with the number of segments. */
+  readonly brief?: boolean;
 }
 
 export interface ListLogsResponse {

@@ -76,7 +76,8 @@ describe("a cluster with 30 000 segments", () => {
     const connections = new NodeConnections();
     const args = { endpoints: cluster.addressOf("n1"), timeout: 240_000 } as ClusterArguments;
     const active = SEGMENTS.at(-1)?.firstIndex ?? 0;
-    const { sources } = await findSources(connections, args, undefined, active);
+    const access = { args, connections, wanted: undefined } as Parameters<typeof findSources>[0];
+    const sources = await findSources(access, undefined, active);
     expect(await sources[0].segments()).toHaveLength(COUNT);
     connections.close();
   });

@@ -219,6 +219,12 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(await runSimulation({ ...DEFAULT_RUN, ...options }))).toEqual([]);
   });
 
+  it("ends no node because the footer of a sealed segment has rotted (seed 10400027)", async () => {
+    const result = await run(10_400_027, "everything");
+    expect(violationsOf(result)).toEqual([]);
+    expect(result.halts.filter(({ kind }) => kind === "corruption")).toEqual([]);
+  });
+
   it.each([
     [7, "default"],
     [5, "everything"],

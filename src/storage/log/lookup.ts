@@ -14,7 +14,6 @@ import {
   viewOf,
 } from "../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES } from "../../common/limits.ts";
-import { corruptionAt } from "../disk/corruption.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
 import type { FrameRun, RecordLocation } from "../types.ts";
 import type { FrameReader } from "./frame-reader.ts";
@@ -201,12 +200,30 @@ export class Lookup {
       if (segments.holds(segment)) throw thrown;
     });
     if (!segments.holds(segment)) return [];
-    if (footer === undefined || typeof footer === "string")
-      throw corruptionAt(
-        { file, byte: segment.frameBytes },
-        "the footer does not match its checksum",
-      );
+    if (footer === undefined || typeof footer === "string") return this.#searchNonData(segment);
     return footer.nonData.map(({ index }) => index);
+  }
+
+  /** The footer has become corrupt since the start. The entries say the same, at a higher cost. */
+  async #searchNonData(segment: SealedSegment): Promise<readonly LogIndex[]> {
+    const found: LogIndex[] = [];
+    const add = (index: LogIndex): void => void found.push(index);
+    for (let index = segment.firstIndex; index <= segment.lastIndex; index++) {
+      if (!this.#contents.segments.holds(segment)) return [];
+      const run = await this.#run(index, MAX_APPEND_ENTRIES_BYTES);
+      if (run === undefined) {
+        if ((await this.#headerIfHeld(index))?.type !== "data") add(index);
+        continue;
+      }
+      const bytes = Buffer.concat(run.chunks);
+      const view = viewOf(bytes);
+      for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
+        const { header } = frameAt(bytes, view, at);
+        if (header.type !== "data" && header.index <= segment.lastIndex) add(header.index);
+      }
+      index = run.last.index;
+    }
+    return found;
   }
 
   #floor(

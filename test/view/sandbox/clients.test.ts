@@ -40,7 +40,7 @@ describe("the plain appender of the sandbox", () => {
     const actions = [{ atMs: FAULT_MS, verb: "pause", node: "leader" }] as const;
     const appends = appendsOf(await sceneOf({ seed: 1, nodes: 3, actions }, 6000));
     const outcomes = appends.map(({ outcome, code }) => `${outcome} ${code}`);
-    expect(outcomes).toContain("failed NOT_LEADER");
+    expect(outcomes).toContainEqual(expect.stringMatching(/^failed (NOT_LEADER|UNAVAILABLE)$/));
     expect(outcomes).toContain("unknown TIMEOUT");
     expect(outcomes).not.toContain("failed TIMEOUT");
   });

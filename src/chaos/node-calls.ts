@@ -85,7 +85,11 @@ export class NodeCalls implements Disposable {
   async namedLogs(address: string): Promise<readonly WireListedLog[]> {
     const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
     const request = { consistency: WIRE_CONSISTENCY.local };
-    const { logs } = await this.#channel(address).unary("ListLogs", request, signal);
+    const { logs } = await this.#channel(address).unary(
+      "ListLogs",
+      { ...request, brief: true },
+      signal,
+    );
     return logs.filter(({ id }) => id !== "");
   }
 

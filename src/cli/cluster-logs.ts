@@ -81,7 +81,7 @@ export async function askLogs(
 ): Promise<ListLogsResponse> {
   const { logService } = await import("../wire/protos.ts");
   try {
-    return await askCatalogue(args, logService().ListLogs, {}, consistency);
+    return await askCatalogue(args, logService().ListLogs, { brief: false }, consistency);
   } catch (thrown) {
     if (!isOfOldNode(thrown)) throw thrown;
     return { logs: [{ id: "", name: DEFAULT_LOG_NAME, status: null, bytes: 0 }], hidden: 0 };

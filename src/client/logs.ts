@@ -52,7 +52,7 @@ const TOKEN_BYTES = 8;
 /** @param cluster the context of the default log, whose leader creates and deletes logs */
 export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext) => Log): Logs {
   const list = async (options?: CallOptions): Promise<readonly LogInfo[]> => {
-    const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+    const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: false } as const;
     return (await callCluster(cluster, "read", "ListLogs", request, options)).logs.map(logInfo);
   };
   return {

@@ -82,7 +82,7 @@ export async function resolveLog(
 /** `ListLogs`. Everybody sees the default log, as everybody gets its status. */
 export async function listLogs(
   context: ServiceContext,
-  { brief = false, consistency }: ListLogsRequest,
+  { brief, consistency }: ListLogsRequest,
   _signal: AbortSignal,
   caller: Caller,
 ): Promise<ListLogsResponse> {

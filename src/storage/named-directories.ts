@@ -16,6 +16,9 @@ import { PairedRecord, readRecordPair, repairNotes, winnerOf } from "./disk/pair
 import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity } from "./types.ts";
 
+/** Both files of the identity, the marks and the hard state, and the first segment. */
+const NEW_LOG_BYTES = 20 << 10;
+
 /** What the directory of a new named log begins with. */
 export interface LogFounding {
   readonly log: NamedIdentity;
@@ -86,6 +89,12 @@ export class NamedDirectories {
 
   idsOf(wanted: ListedState): readonly LogId[] {
     return [...this.list.logs].flatMap(([id, state]) => (state === wanted ? [id] : []));
+  }
+
+  /** Whether the records of so many new logs fit, and the list if there is none yet. */
+  hasRoomFor(count: number): Promise<boolean> {
+    const listBytes = this.#list === undefined ? 2 * LOG_LIST_FORMAT.fileBytes : 0;
+    return this.#root.space.hasRoomFor(listBytes + count * NEW_LOG_BYTES);
   }
 
   /** Lists logs that are new to this disk. Their directories are made by {@link open}. */

@@ -624,7 +624,7 @@ export interface ResolveLogResponse {
 export interface ListLogsRequest {
   readonly consistency: WireConsistency;
   /** Leave out the sizes, whose cost grows with the number of segments. */
-  readonly brief?: boolean;
+  readonly brief: boolean;
 }
 
 export interface ListLogsResponse {

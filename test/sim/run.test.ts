@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_500_544,
+    faults: "everything",
+    bug: "a node that started on a full disk began a new log before it had looked at the space",
+  },
+  {
     seed: 10_300_047,
     faults: "everything",
     bug: "a new named log took a key that a learner of the cluster lacked, which then ended",

@@ -7,6 +7,7 @@ import {
   type NamedLog,
   sequenceOf,
 } from "../../common/log-id.ts";
+import type { Cancel } from "../../common/ports.ts";
 import {
   type Catalogue,
   EMPTY_CATALOGUE,
@@ -25,6 +26,7 @@ import { foundingOf } from "./log-founding.ts";
 const OPENED_AT_ONCE = 4;
 
 const FIRST_ELECTION_MS_MIN = 10;
+const NO_ROOM_RETRY_MS = 1000;
 
 interface OpenLog {
   readonly log: LocalLog;
@@ -46,6 +48,7 @@ export class NamedLogs {
   #heard: CatalogueIds = EMPTY_CATALOGUE;
   /** Absent while the loop rests. */
   #working: Promise<void> | undefined;
+  #cancelRetry: Cancel | undefined;
   #isDiskLow = false;
   #started = false;
   #stopped = false;
@@ -109,6 +112,7 @@ export class NamedLogs {
 
   stop(error: LogError): void {
     this.#stopped = true;
+    this.#cancelRetry?.();
     for (const log of this.all()) log.stop(error);
   }
 
@@ -159,9 +163,21 @@ export class NamedLogs {
     // An old catalogue may name a log that this disk has deleted. It must not come back empty.
     const { created, logs: listed } = directories.list;
     const isNew = ({ id }: LogDescriptor): boolean => !listed.has(id) && sequenceOf(id) > created;
-    await directories.add(catalogue.logs.filter(isNew).map(({ id }) => id));
+    const added = catalogue.logs.filter(isNew).map(({ id }) => id);
+    const count = added.length + directories.idsOf("creating").length;
+    // After a start, or just after the disk has filled up, nothing has reported it yet.
+    if (count > 0 && !(await directories.hasRoomFor(count))) return this.#followLater();
+    await directories.add(added);
     const missing = catalogue.logs.filter(({ id }) => directories.list.logs.get(id) === "creating");
     await this.#inTurns(missing, (log) => this.#openLog(log.id, this.#foundingOf(log)));
+  }
+
+  #followLater(): void {
+    this.#cancelRetry?.();
+    this.#cancelRetry = this.#host.ports.scheduler.after(NO_ROOM_RETRY_MS, () => {
+      this.#followed = undefined;
+      this.catalogueChanged();
+    });
   }
 
   async #delete(ids: readonly LogId[]): Promise<void> {

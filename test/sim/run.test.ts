@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_600_011,
+    faults: "everything",
+    bug: "a disk that filled up while a journal was created ended the node",
+  },
+  {
     seed: 10_500_544,
     faults: "everything",
     bug: "a node that started on a full disk began a new log before it had looked at the space",

@@ -1,5 +1,6 @@
 import type { Scheduler } from "../../common/ports.ts";
-import type { FileSystem } from "../disk/file-system.ts";
+import { type FileSystem, isNoRoom } from "../disk/file-system.ts";
+import { removeIfPresent } from "../disk/files.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
 import type { DirectorySpace } from "../disk/reserve.ts";
 import { Journal, JOURNAL_BYTES } from "./journal.ts";
@@ -47,7 +48,11 @@ export class Journaling {
     this.#isStarted = true;
     if (!(await this.#space.hasRoomFor(JOURNAL_BYTES))) return;
     const { fileSystem, journalPath, hardState } = this.#place;
-    const journal = await Journal.create(fileSystem, journalPath);
+    const journal = await Journal.create(fileSystem, journalPath).catch((thrown: unknown) => {
+      if (!isNoRoom(thrown)) throw thrown;
+    });
+    // The room has gone since the look. Nothing relies on this file yet.
+    if (journal === undefined) return removeIfPresent(fileSystem, journalPath);
     await hardState.update({ journal: true });
     this.#journal = journal;
   }

@@ -128,7 +128,8 @@ describe("A named log", () => {
     const { cluster, client } = await started();
     const orders = await client.logs.create("orders");
     const first = await cluster.leader();
-    const other = cluster.nodes.find((node) => node !== first) as string;
+    // Not n1, which a client asks first: isolated, it would hold up the deletion for an election.
+    const other = cluster.nodes.findLast((node) => node !== first) as string;
     await orders.admin.transferLeadership(other);
     expect(await cluster.leader({ log: "orders" })).toBe(other);
     const producer = orders.producer();

@@ -33,7 +33,7 @@ const OLD_BUGS: readonly {
   {
     seed: 10_600_011,
     faults: "everything",
-    bug: "a disk that filled up while a journal was created ended the node",
+    bug: "the fault filled a disk at once while a journal was created, and did not allow a halt",
   },
   {
     seed: 10_500_544,

@@ -1,4 +1,6 @@
 import { randomInteger } from "../../common/ports.ts";
+import { JOURNAL_FILE, nameOf } from "../../storage/disk/layout.ts";
+import { JOURNAL_BYTES } from "../../storage/log/journal.ts";
 import type { Fault as DiskFault } from "../disk/index.ts";
 import { isLeader, type SimHost } from "../host.ts";
 import { lowBytes } from "../options.ts";
@@ -96,13 +98,19 @@ function fullDisk(injection: FaultInjection): void {
   const { random } = injection;
   const atOnce = random.next() < 0.3;
   // A node cannot foresee that all space is used up between two checks: it may halt.
-  const mayHalt = atOnce ? [host.nodeId] : undefined;
+  const mayHalt = atOnce || createsJournal(host) ? [host.nodeId] : undefined;
   const end = injection.begin({ mayHalt, hinders: true }, () => {
     host.disk.capacityBytes = Number.POSITIVE_INFINITY;
   });
   if (atOnce) leaveFree(host, randomInteger(random, 0, 4096));
   else runLow(injection, host);
   injection.after(randomInteger(random, 500, atOnce ? 6000 : 20_000), end);
+}
+
+/** It has just seen room for that, and the write takes all that the fault leaves. */
+function createsJournal({ disk }: SimHost): boolean {
+  const journals = disk.files().filter((path) => nameOf(path) === JOURNAL_FILE);
+  return journals.some((path) => disk.readFile(path).length < JOURNAL_BYTES);
 }
 
 function leaveFree({ disk }: SimHost, freeBytes: number): void {

@@ -5,7 +5,7 @@ import type { DataDirectory } from "./data-directory.ts";
 import type { FileSystem } from "./disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "./disk/hard-state.ts";
 import { IDENTITY_FORMAT, misplacedLog, openIdentity } from "./disk/identity.ts";
-import { join, LOG_DIRECTORY, LOGS_DIRECTORY, namedLogPath } from "./disk/layout.ts";
+import { directoryOf, join, LOG_DIRECTORY, LOGS_DIRECTORY, namedLogPath } from "./disk/layout.ts";
 import {
   EMPTY_LOG_LIST,
   type ListedState,
@@ -120,6 +120,8 @@ export class NamedDirectories {
     const path = namedLogPath(this.#path, id);
     const notes: string[] = [];
     await fileSystem.makeDirectory(path);
+    // A process that was killed may have made the directory without syncing its name.
+    if (founding !== undefined) await fileSystem.syncDirectory(directoryOf(path));
     const { identity, log } = await this.#openIdentity(id, founding, notes);
     const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
     const entries = (await fileSystem.list(join(path, LOG_DIRECTORY))) ?? [];

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_700_221,
+    faults: "everything",
+    bug: "a log was listed as ready whose directory a killed process had made and not synced",
+  },
+  {
     seed: 10_600_011,
     faults: "everything",
     bug: "the fault filled a disk at once while a journal was created, and did not allow a halt",

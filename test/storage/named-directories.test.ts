@@ -1,0 +1,44 @@
+import { describe, expect, it } from "vitest";
+import { seededRandom } from "../../src/common/ports.ts";
+import { ALL_LOST, SimDisk } from "../../src/sim/disk/index.ts";
+import { openDataDirectory } from "../../src/storage/data-directory.ts";
+import { NamedDirectories } from "../../src/storage/named-directories.ts";
+
+const ID = "1-9f2c4be01a7d3355";
+const cluster = { clusterId: "c1", voters: [{ nodeId: "n1", diskId: "d1" }], formed: true };
+const founding = { log: { id: ID, name: "orders", preferred: [], settings: {} }, cluster };
+
+/** A start of the node, up to where the log is ready. */
+async function start(disk, forgot) {
+  const fileSystem = disk.mount();
+  const root = await openDataDirectory(fileSystem, "data", {
+    nodeId: "n1",
+    random: seededRandom(1),
+  });
+  await root.identity.update((identity) => ({ ...identity, cluster }));
+  const directories = new NamedDirectories(fileSystem, "data", root, {
+    diskForgot: async (reason) => void forgot.push(reason),
+  });
+  await directories.recover();
+  if (!directories.list.logs.has(ID)) await directories.add([ID]);
+  await directories.open(ID, directories.idsOf("ready").length === 0 ? founding : undefined);
+}
+
+describe("the directory of a new log", () => {
+  it("survives a power loss, after whichever step of its creation the node was killed", async () => {
+    let step = 1;
+    for (; ; step++) {
+      const disk = new SimDisk();
+      const forgot = [];
+      const stopped = disk.stopAtBoundary(step, "before").then(() => true);
+      const wasKilled = await Promise.race([stopped, start(disk, forgot).then(() => false)]);
+      if (!wasKilled) break;
+      disk.kill();
+      await start(disk, forgot);
+      disk.crash(ALL_LOST);
+      await start(disk, forgot);
+      expect(forgot, `killed before step ${step}`).toEqual([]);
+    }
+    expect(step).toBeGreaterThan(20);
+  });
+});

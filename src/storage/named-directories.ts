@@ -78,8 +78,7 @@ export class NamedDirectories {
     const lost: LogId[] = [];
     for (const id of this.idsOf("ready")) if (!(await this.#wasUsed(id))) lost.push(id);
     if (lost.length > 0) {
-      const paths = lost.map((id) => namedLogPath(this.#path, id)).join(", ");
-      await this.#options.diskForgot(`the files of a log are missing in ${paths}`);
+      await this.#options.diskForgot(missingText(lost));
       await this.#mark(lost, "creating");
     }
     const unknown = names.filter((name) => !this.list.logs.has(name));
@@ -222,6 +221,12 @@ export class NamedDirectories {
     assert(identity.log !== undefined, "the directory of a named log says which it is");
     return { identity, log: identity.log };
   }
+}
+
+/** The identity stores this reason, and has no room for a hundred paths. */
+function missingText([first, ...others]: readonly LogId[]): string {
+  const more = others.length === 0 ? "" : ` and ${others.length} more`;
+  return `the files of a log are missing in ${LOGS_DIRECTORY}/${first}${more}`;
 }
 
 /** A node has one disk id for all its logs: what one of them finds out about it holds for all. */

@@ -1,7 +1,11 @@
 import { describe, expect, it } from "vitest";
+import { MAX_LOGS } from "../../src/common/limits.ts";
+import { newLogId } from "../../src/common/log-id.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { ALL_LOST, SimDisk } from "../../src/sim/disk/index.ts";
-import { openDataDirectory } from "../../src/storage/data-directory.ts";
+import { openDataDirectory, withNewDisk } from "../../src/storage/data-directory.ts";
+import { LOG_LIST_FORMAT, readyList } from "../../src/storage/disk/log-list.ts";
+import { writeRecord } from "../../src/storage/disk/paired-record.ts";
 import { NamedDirectories } from "../../src/storage/named-directories.ts";
 
 const ID = "1-9f2c4be01a7d3355";
@@ -40,5 +44,22 @@ describe("the directory of a new log", () => {
       expect(forgot, `killed before step ${step}`).toEqual([]);
     }
     expect(step).toBeGreaterThan(20);
+  });
+});
+
+describe("the directories of named logs", () => {
+  it("may all be lost at once: the identity has room for the reason", async () => {
+    const [fileSystem, random, path] = [new SimDisk().mount(), seededRandom(1), "var/lib/balsa/n1"];
+    const root = await openDataDirectory(fileSystem, path, { nodeId: "n1", random });
+    await root.identity.update((current) => ({ ...current, hasLogs: true }));
+    const ids = Array.from({ length: MAX_LOGS - 1 }, (_, at) => newLogId(at + 1, random));
+    const logs = ids.map((id) => ({ id }));
+    await writeRecord(fileSystem, path, LOG_LIST_FORMAT, readyList(ids.length, logs));
+    const directories = new NamedDirectories(fileSystem, path, root, {
+      diskForgot: (reason) => root.identity.update((old) => withNewDisk(old, random, reason)),
+    });
+    await directories.recover();
+    expect(root.identity.current.forgot).toContain(`logs/${ids[0]} and 98 more`);
+    expect(directories.idsOf("creating")).toEqual(ids);
   });
 });

@@ -24,7 +24,7 @@ export const LOG_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/named-directories.ts",
-        find: "await this.#options.diskForgot(`the files of a log are missing in ${paths}`);",
+        find: "await this.#options.diskForgot(missingText(lost));",
         replace: "",
       },
     ],

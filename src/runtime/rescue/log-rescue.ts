@@ -3,7 +3,7 @@ import { hasMajority } from "../../common/membership.ts";
 import type { Control } from "../../statemachine/control.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
-import type { Voter } from "../../storage/types.ts";
+import type { FaultyEntry, Voter } from "../../storage/types.ts";
 import {
   type LogPlace,
   type OpenedLog,
@@ -11,7 +11,7 @@ import {
   openOnOverlay,
   type RescuePorts,
 } from "./opened-log.ts";
-import { mend, type MendedLog, type RescuedLog } from "./renew-log.ts";
+import { repairEntries, type RepairedLog, type RescuedLog } from "./renew-log.ts";
 import {
   compare,
   isUsable,
@@ -38,6 +38,8 @@ export class LogRescue {
   readonly place: LogPlace;
   /** After the last entry that stays. */
   readonly state: LogState;
+  /** A corrupt entry that `state` lacks. */
+  readonly unapplied: FaultyEntry | undefined;
   readonly #ports: RescuePorts;
   /** The other usable copies. */
   #others: readonly LogPlace[];
@@ -46,13 +48,14 @@ export class LogRescue {
     ports: RescuePorts,
     choice: LogChoice,
     [place, ...others]: readonly [LogPlace, ...LogPlace[]],
-    state: LogState,
+    { state, unapplied }: RepairedLog,
   ) {
     this.#ports = ports;
     this.choice = choice;
     this.place = place;
     this.#others = others;
     this.state = state;
+    this.unapplied = unapplied;
   }
 
   /**
@@ -71,10 +74,11 @@ export class LogRescue {
     const others = rest.map((one) => one.place);
     const opened = await openOnOverlay(ports, place);
     try {
-      const { result: log, state } = await mendFrom(ports, others, opened, best);
+      const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);
-      const choice = { survivors, best, why: whyBetter(best, rest[0]?.survivor), log };
-      return new LogRescue(ports, choice, [place, ...others], state);
+      const why = whyBetter(best, rest[0]?.survivor);
+      const choice = { survivors, best, why, log: repaired.result };
+      return new LogRescue(ports, choice, [place, ...others], repaired);
     } finally {
       await opened.data.close();
     }
@@ -112,7 +116,8 @@ export class LogRescue {
     try {
       const { nodeId, diskId } = opened.data.identity.current;
       const controls = await controlsFor({ nodeId, diskId });
-      (await mendFrom(this.#ports, this.#others, opened, best)).end(term, nodeId, controls);
+      const repaired = await repairFromCopies(this.#ports, this.#others, opened, best);
+      repaired.end(term, nodeId, controls);
       const { data, events, log } = opened;
       await log.close();
       if (events.failure !== undefined) throw events.failure;
@@ -127,17 +132,17 @@ export class LogRescue {
 }
 
 /** The other copies are open only while they are needed: there may be a hundred logs. */
-async function mendFrom(
+async function repairFromCopies(
   ports: RescuePorts,
   others: readonly LogPlace[],
   opened: OpenedLog,
   { log: { corrupt } }: UsableSurvivor,
-): Promise<MendedLog> {
+): Promise<RepairedLog> {
   const beside: OpenedLog[] = [];
   try {
     if (corrupt.length > 0)
       for (const place of others) beside.push(await openOnOverlay(ports, place));
-    return await mend(
+    return await repairEntries(
       opened,
       corrupt,
       beside.map(({ log }) => log),

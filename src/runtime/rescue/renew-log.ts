@@ -23,20 +23,22 @@ export interface RescuedLog {
 }
 
 /** A log that is whole, as far as the survivors can make it so. */
-export interface MendedLog {
+export interface RepairedLog {
   readonly result: RescuedLog;
   /** After its last entry. */
   readonly state: LogState;
+  /** The first corrupt entry that stays, and that no checkpoint covers: `state` lacks it. */
+  readonly unapplied: FaultyEntry | undefined;
   /** Ends it with `controls`, and with an entry that names `nodeId` alone. */
   end(term: Term, nodeId: NodeId, controls: readonly Control[]): void;
 }
 
 /** Repairs the `corrupt` entries of the log from the others, and cuts it where it must end. */
-export async function mend(
+export async function repairEntries(
   opened: OpenedLog,
   corrupt: readonly FaultyEntry[],
   others: readonly WriteAheadLog[],
-): Promise<MendedLog> {
+): Promise<RepairedLog> {
   const repaired: FaultyEntry[] = [];
   const unreadable: FaultyEntry[] = [];
   for (const entry of corrupt) {
@@ -47,12 +49,14 @@ export async function mend(
   const wasSealed = cutAt !== undefined && (await unsealBefore(opened, cutAt, unreadable));
   const { log } = opened;
   if (cutAt !== undefined) log.truncateSuffix(cutAt.index);
-  const { state } = await stateAtEnd(opened);
+  const { committed, state } = await stateAtEnd(opened);
+  const { index: lastIndex } = log.tail.last;
   // A segment that was sealed keeps its end.
   const rolling = { segmentBytes: wasSealed ? 1 : Number.MAX_SAFE_INTEGER, segmentMs: undefined };
   return {
     result: { nextOffset: log.tail.nextOffset, repaired, unreadable, cutAt },
     state,
+    unapplied: unreadable.find(({ index }) => index > committed && index <= lastIndex),
     end(term, nodeId, controls) {
       // The clock of this machine may be wrong; the log's last time is not.
       log.append(stampBlock(log.tail, rolling, term, 0, lastEntries(state, nodeId, controls)));

@@ -132,6 +132,25 @@ describe("a rescue of many logs", () => {
     expect((await cluster.leader()).status().voter).toBe(true);
   });
 
+  it("does not take a log for deleted whose creation is corrupt", async () => {
+    const cluster = await new ManyLogsCluster(5, {}).start();
+    await cluster.on(await cluster.create("orders")).fill(1);
+    await cluster.create("bills");
+    await cluster.fill(60);
+    await cluster.simulation.runFor(1000);
+    const disk = stopped(cluster);
+    disk.flip(...segmentWith(disk, "n1/log/", '"orders"'));
+    const alone = () => Rescue.open({ fileSystem: disk.mount(), random: seededRandom(1) }, ["n1"]);
+    const covered = await alone();
+    expect(await covered.preview()).toMatchObject({ deleted: [], logs: [{}, {}] });
+    await covered.close();
+    for (const path of disk.files()) if (path.startsWith("n1/snapshots/")) disk.remove(path);
+    const uncovered = await alone();
+    await expect(uncovered.run()).rejects.toThrow("whether the log orders was deleted");
+    await uncovered.close();
+    expect(await rescued(cluster, disk)).toMatchObject({ deleted: [], logs: [{}, {}] });
+  });
+
   it("can be repeated wherever it was interrupted", async () => {
     const { disk } = await twoDisks(4, 1);
     for (const path of disk.files()) if (path.startsWith("n3/")) disk.remove(path);

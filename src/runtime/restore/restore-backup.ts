@@ -201,12 +201,15 @@ class Restore {
     const changes = atEnd.logs.map((log, at) => {
       const renewed = { ...log, voters, preferred: leaderInTurn(at, voters) };
       if (this.#contents.has(log.id)) return { control: "createLog", log: renewed } as const;
-      this.#notes.add(
-        `the log ${log.name} is not restored: it was deleted, or created after the backup began`,
-      );
       return { control: "deleteLog", id: log.id } as const;
     });
     this.#catalogue = changes.reduce(applyCatalogue, atEnd);
+    for (const { id, name } of [...found.logs, ...atEnd.logs])
+      if (!this.#contents.has(id))
+        this.#notes.add(
+          `the log ${name} is not restored: it was created after the backup began, or deleted; ` +
+            "then an older backup may have it",
+        );
     for (const { id, name } of this.#options.backup.logs ?? [])
       if (!this.#has(id))
         this.#notes.add(`the log ${name} is not restored: it was deleted during the backup`);

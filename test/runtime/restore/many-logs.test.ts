@@ -179,6 +179,17 @@ describe("a restore of many logs", () => {
     expect(await cluster.counts(orders)).toEqual([25, 25, 25]);
   });
 
+  it("names a log that existed at that time, and was deleted before the backup", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(10);
+    const timestamp = (await old.leader()).status().segments.at(-1)?.lastTimestamp ?? 0;
+    for (const log of [orders, bills]) {
+      await old.delete(log);
+      const backup = await backUpAll(old, disk);
+      const { notes } = await restore(disk.fork().mount(), backup, { to: { timestamp } });
+      expect(notes).toContainEqual(expect.stringMatching(/orders is not restored.* older backup/));
+    }
+  });
+
   it("ends all logs at a time; one that is younger comes back empty", async () => {
     const { cluster: old, orders, disk } = await shop(8);
     const timestamp = (await old.leader()).status().segments.at(-1)?.lastTimestamp ?? 0;

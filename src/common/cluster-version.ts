@@ -13,6 +13,9 @@
  * - 6: `control: open` with `forgets`: names do not expire.
  * - 7: `control: createLog` and `deleteLog`: named logs, and members that are leaving.
  * - 7: `control: open` with `source`, and `stop`: groups that read another log.
+ *
+ * A named log begins at the version of the default log, and an upgrade raises only the default log.
+ * So version 8 must come with a way to raise the named logs, too.
  */
 export const CLUSTER_VERSION = 7;
 

@@ -99,7 +99,10 @@ export interface ConsumerGroup {
   readonly nextOffset: number;
   /** From there to the high watermark of the log that it reads. */
   readonly lag: number;
-  /** The name of the log that it reads, where that is another one; `null`: it was deleted. */
+  /**
+   * The name of the log that it reads, where that is another one. `null`: it was deleted. `""`: the
+   * caller has no right to it. In both cases `lag` is 0.
+   */
   readonly source?: string | null;
   /** A restore or a rescue has lost records of the source that it had passed: it needs a seek. */
   readonly stopped?: boolean;

@@ -31,10 +31,15 @@ export async function openName(
 }
 
 /** `Names`: what this node knows, and the end of the log, from which a group's lag follows. */
-export async function names({ host, node }: ServiceContext): Promise<NamesResponse> {
+export async function names(
+  { host, node }: ServiceContext,
+  _request: object,
+  _signal: AbortSignal,
+  call: ServerCall,
+): Promise<NamesResponse> {
   const { highWatermark } = node.status();
   const cursors = node.log().cursors.all();
-  const sources = await describeSources(host, cursors);
+  const sources = await describeSources(host, cursors, call);
   const found = cursors.map(({ epoch, id, kind, name, next, usedMs }) => ({
     kind,
     ...(name !== undefined && { name }),

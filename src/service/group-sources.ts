@@ -12,8 +12,8 @@ import { denied } from "./logs.ts";
 
 /**
  * The source that a caller names for a group, as the log stores it: none for the log itself.
- * @throws LogError PERMISSION_DENIED unless the caller may read it; LOG_NOT_FOUND when it is
- *   deleted, or the one that the group has
+ * @throws LogError PERMISSION_DENIED unless the caller may read it, and the one that the group has;
+ *   LOG_NOT_FOUND when either is deleted
  */
 export function checkedSource(
   { host, node }: ServiceContext,
@@ -22,19 +22,23 @@ export function checkedSource(
   { rights = ALL_RIGHTS }: ServerCall,
 ): SourceId | undefined {
   const stored = node.log().cursors.find("group", group)?.source;
-  if (stored !== undefined && sourceLog(host, stored) === undefined) throw deletedSource(group);
-  if (given === undefined || given === (node.named?.id ?? "")) return undefined;
-  const source = sourceLog(host, given);
-  if (source === undefined) throw deletedSource(group);
-  const name = nameOf(source);
-  if (grants(rights, "read", name)) return given;
-  throw denied("read", grants(rights, "any", name) ? name : undefined);
+  const other = given === (node.named?.id ?? "") ? undefined : given;
+  for (const id of new Set([stored, other])) {
+    if (id === undefined) continue;
+    const source = sourceLog(host, id);
+    if (source === undefined) throw deletedSource(group);
+    const name = nameOf(source);
+    if (!grants(rights, "read", name))
+      throw denied("read", isShown(source, rights) ? name : undefined);
+  }
+  return other;
 }
 
 /** The sources of the groups that have one, by the id of the group. */
 export async function describeSources(
   host: NodeApi,
   cursors: readonly CursorStatus[],
+  { rights = ALL_RIGHTS }: ServerCall,
 ): Promise<ReadonlyMap<number, WireGroupSource>> {
   const groups = cursors.flatMap(({ source, ...group }) =>
     source === undefined ? [] : [{ ...group, source }],
@@ -42,10 +46,23 @@ export async function describeSources(
   // The reads of one log share one confirmation.
   const described = groups.map(async ({ id, source, stopped = false }) => {
     const log = sourceLog(host, source);
-    const found = log && { name: nameOf(log), highWatermark: await endOf(log) };
+    const found = log && (await factsOf(log, rights));
     return [id, { id: source, highWatermark: 0, stopped, ...found }] as const;
   });
   return new Map(await Promise.all(described));
+}
+
+async function factsOf(
+  log: NodeLogApi,
+  rights: readonly string[],
+): Promise<Pick<WireGroupSource, "highWatermark" | "name">> {
+  if (!isShown(log, rights)) return { name: "", highWatermark: 0 };
+  return { name: nameOf(log), highWatermark: await endOf(log) };
+}
+
+/** As in a list of the logs. */
+function isShown({ named }: NodeLogApi, rights: readonly string[]): boolean {
+  return named === undefined || grants(rights, "any", named.name);
 }
 
 /** Absent: it is deleted. @throws LogError UNAVAILABLE while it is not open here */

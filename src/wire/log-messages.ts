@@ -237,7 +237,7 @@ export interface WireName {
 export interface WireGroupSource {
   /** Empty: the default log. */
   readonly id: string;
-  /** Unset: it was deleted. */
+  /** Unset: it was deleted. Empty, and without a high watermark: the caller has no right to it. */
   readonly name?: string | undefined;
   readonly highWatermark: number;
   /** A restore or a rescue has lost records that the group had passed. It needs a SeekGroup. */

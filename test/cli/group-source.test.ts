@@ -73,6 +73,17 @@ describe("a group with a source", () => {
     expect(await group("describe", "audit")).toMatch(/source +orders\nnext offset +2\nlag +1\n/);
   });
 
+  it("hides its source from a caller without a right to it", async () => {
+    await using client = await connect({ endpoints: node.address, token: "not-orders" });
+    const [billing] = (await client.log("bills").admin.names()).groups;
+    expect(billing).toMatchObject({ name: "billing", source: "", lag: 0 });
+    const file = join(folder, "token");
+    writeFileSync(file, "not-orders", { mode: 0o600 });
+    expect(await group("list", "--token-file", file)).toMatch(/billing +5 +- .* \(hidden\)\n/);
+    const seek = ["group", "seek", "billing", "--to", "1", "--log", "bills", "--token-file", file];
+    expect((await node.balsa(seek)).stderr).toContain("needs the right read to this log");
+  });
+
   it("has no lag once the source is deleted", async () => {
     await node.balsa(["log", "delete", "orders", "--yes"]);
     expect(await group("list")).toMatch(/billing +5 +- .* \(deleted\)\n/);

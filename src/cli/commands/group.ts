@@ -23,11 +23,12 @@ const COLUMNS: readonly Column<ConsumerGroup>[] = [
 const SOURCE: Column<ConsumerGroup> = { header: "SOURCE", value: sourceText };
 
 function lagText({ lag, source, stopped }: ConsumerGroup): string {
-  if (source === null) return "-";
+  if (source === null || source === "") return "-";
   return stopped === true ? "stopped" : grouped(lag);
 }
 
 function sourceText({ source }: ConsumerGroup): string {
+  if (source === "") return "(hidden)";
   return source === null ? "(deleted)" : (source ?? "-");
 }
 
@@ -60,7 +61,7 @@ export const describe = defineCommand({
       `group        ${printable(args.group)}`,
       ...(source === undefined ? [] : [`source       ${sourceText(found)}`]),
       `next offset  ${nextOffset}`,
-      `lag          ${source === null || stopped === true ? "-" : lag}`,
+      `lag          ${source === null || source === "" || stopped === true ? "-" : lag}`,
       ...(stopped === true ? [`stopped      ${namingLog(why, chosenLog(args))}`] : []),
       `last used    ${new Date(usedTimestamp).toISOString()}`,
       `id           ${id}`,
@@ -115,7 +116,9 @@ async function endOfSource(
   // It waits for a leader, which the next call does not.
   const own = await log.offsets();
   const name = source ?? (await log.admin.names()).groups.find((one) => one.name === group)?.source;
-  return (typeof name === "string" ? await client.log(name).offsets() : own).highWatermark;
+  // The seek itself refuses a source that is deleted or hidden.
+  return (typeof name === "string" && name !== "" ? await client.log(name).offsets() : own)
+    .highWatermark;
 }
 
 export const remove = defineCommand({

@@ -7,6 +7,7 @@ import {
   type NamedLog,
   sequenceOf,
 } from "../common/log-id.ts";
+import { isCount, isPlainObject, isText, type JsonFields } from "../common/json-fields.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
 /** All that a node needs to begin its replica of a named log, however late it comes. */
@@ -76,10 +77,8 @@ function withErasing({ created, logs }: Catalogue, erasing: readonly LogId[]): C
   return { created, ...(erasing.length > 0 && { erasing }), logs };
 }
 
-type Fields = Readonly<Record<string, unknown>>;
-
 /** With sorted keys, as everything in entries and checkpoints. */
-export function descriptorFields(log: LogDescriptor): Fields {
+export function descriptorFields(log: LogDescriptor): JsonFields {
   return {
     clusterVersion: log.clusterVersion,
     firstChain: log.firstChain,
@@ -91,7 +90,7 @@ export function descriptorFields(log: LogDescriptor): Fields {
   };
 }
 
-export function catalogueFields({ created, erasing, logs }: Catalogue): Fields {
+export function catalogueFields({ created, erasing, logs }: Catalogue): JsonFields {
   return { created, ...(erasing && { erasing }), logs: logs.map(descriptorFields) };
 }
 
@@ -100,7 +99,7 @@ export function catalogueControlOf({
   erase,
   id,
   log,
-}: Fields): CatalogueControl | undefined {
+}: JsonFields): CatalogueControl | undefined {
   if (control === "deleteLog" && isLogId(id))
     return { control, id, ...(erase === true && { erase }) };
   if (control === "erasedLog" && isLogId(id)) return { control, id };
@@ -108,7 +107,7 @@ export function catalogueControlOf({
   return descriptor && { control: "createLog", log: descriptor };
 }
 
-export function catalogueOf({ created, erasing = [], logs }: Fields): Catalogue | undefined {
+export function catalogueOf({ created, erasing = [], logs }: JsonFields): Catalogue | undefined {
   if (!isCount(created) || !Array.isArray(logs)) return undefined;
   if (!Array.isArray(erasing) || !erasing.every(isLogId)) return undefined;
   const read = logs.map(descriptorOf);
@@ -117,29 +116,17 @@ export function catalogueOf({ created, erasing = [], logs }: Fields): Catalogue 
 }
 
 function descriptorOf(value: unknown): LogDescriptor | undefined {
-  if (!isFields(value)) return undefined;
+  if (!isPlainObject(value)) return undefined;
   const { clusterVersion, firstChain, id, name, preferred, voters } = value;
   if (!isLogId(id) || !isLogName(name)) return undefined;
   if (!isCount(clusterVersion) || !isCount(firstChain)) return undefined;
   if (!Array.isArray(preferred) || !preferred.every(isText)) return undefined;
   if (!Array.isArray(voters) || voters.length === 0 || !voters.every(isVoter)) return undefined;
-  const settings = isFields(value["settings"]) ? settingsOf(value["settings"]) : undefined;
+  const settings = isPlainObject(value["settings"]) ? settingsOf(value["settings"]) : undefined;
   if (typeof settings !== "object") return undefined;
   return { id, name, voters, preferred, settings, clusterVersion, firstChain };
 }
 
 function isVoter(value: unknown): value is LogDescriptor["voters"][number] {
-  return isFields(value) && isText(value["nodeId"]) && isText(value["diskId"]);
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null;
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === "string" && value !== "";
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && Number(value) >= 0;
+  return isPlainObject(value) && isText(value["nodeId"]) && isText(value["diskId"]);
 }

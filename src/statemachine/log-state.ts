@@ -3,7 +3,7 @@ import { LogIndex, type NodeId, Offset } from "../common/brand.ts";
 import { CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { type Frame, isKeyId, payloadOf } from "../common/frame.ts";
-import { MAX_STORED_NUMBER } from "../common/limits.ts";
+import { isCount } from "../common/json-fields.ts";
 import type { TimePeriod } from "../common/time-period.ts";
 import type { Configuration } from "../raft/types.ts";
 import {
@@ -412,10 +412,6 @@ function parse(bytes: Uint8Array): unknown {
 function fieldsOf(value: unknown): Record<string, unknown> {
   if (typeof value !== "object" || value === null || Array.isArray(value)) throw unreadable();
   return value as Record<string, unknown>;
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isInteger(value) && Number(value) >= 0 && Number(value) <= MAX_STORED_NUMBER;
 }
 
 function unreadable(): LogError {

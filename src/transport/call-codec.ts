@@ -5,6 +5,7 @@ import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
 import type { Message, ReadIndexResult, RequestVote, RequestVoteResult } from "../raft/messages.ts";
+import { LOG_ID_KEY } from "../wire/log-routing.ts";
 import type {
   FetchEntriesRequest,
   FetchEntriesResponse,
@@ -355,8 +356,6 @@ export function readIdentity(metadata: Metadata): PeerIdentity | undefined {
     ...(keys !== undefined && { keyIds: keys.split(",") }),
   };
 }
-
-const LOG_ID_KEY = "balsa-log-id";
 
 /** Names the log of a call; the default log has no id. */
 export function withLogId(metadata: Metadata, logId: LogId | undefined): Metadata {

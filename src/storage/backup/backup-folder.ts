@@ -3,11 +3,11 @@ import { LogIndex, Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { isLogId, isLogName, type NamedLog } from "../../common/log-id.ts";
+import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { readWhole, removeIfPresent, replaceFile } from "../disk/files.ts";
 import { join, LOCK_FILE } from "../disk/layout.ts";
-import { isCount, isPlainObject, isText, type JsonFields } from "../disk/paired-record.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 

@@ -1,14 +1,11 @@
 import { crc32 } from "node:zlib";
 import { FatalError } from "../../common/errors.ts";
 import { isLogId, isLogName } from "../../common/log-id.ts";
+import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity, Voter } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
 import { IDENTITY_FILE } from "./layout.ts";
 import {
-  isCount,
-  isPlainObject,
-  isText,
-  type JsonFields,
   PairedRecord,
   type RecordFormat,
   type RecordPair,

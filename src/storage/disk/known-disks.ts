@@ -1,19 +1,11 @@
 import { type NodeId, Term } from "../../common/brand.ts";
 import { FIRST_CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import type { DiskProgress } from "../../common/disk-mark.ts";
+import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
 import type { DiskIdentity, KnownDisks } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
 import { KNOWN_DISKS_FILE } from "./layout.ts";
-import {
-  isCount,
-  isPlainObject,
-  isText,
-  type JsonFields,
-  PairedRecord,
-  type RecordFormat,
-  type RecordPair,
-  winnerOf,
-} from "./paired-record.ts";
+import { PairedRecord, type RecordFormat, type RecordPair, winnerOf } from "./paired-record.ts";
 
 /**
  * The body: `{clusterVersion, marks: [{nodeId, diskId, term, incarnation, forgot?}],

@@ -1,6 +1,7 @@
 import { isLogId, type LogId } from "../../common/log-id.ts";
+import { isCount, isPlainObject } from "../../common/json-fields.ts";
 import { LOG_LIST_FILE } from "./layout.ts";
-import { isCount, isPlainObject, type RecordFormat } from "./paired-record.ts";
+import type { RecordFormat } from "./paired-record.ts";
 
 const STATES = ["creating", "ready", "deleting"] as const;
 

@@ -2,6 +2,7 @@ import { crc32 } from "node:zlib";
 import { assert } from "../../common/assert.ts";
 import { FatalError } from "../../common/errors.ts";
 import { MAX_STORED_NUMBER } from "../../common/limits.ts";
+import { isPlainObject } from "../../common/json-fields.ts";
 import { type File, type FileSystem, withFile } from "./file-system.ts";
 import { readAt } from "./files.ts";
 import { join, pairOf } from "./layout.ts";
@@ -301,24 +302,6 @@ function parse(text: string): Readonly<Record<string, unknown>> | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** A parsed JSON object whose fields are not checked yet. */
-export type JsonFields = Readonly<Record<string, unknown>>;
-
-export function isPlainObject(value: unknown): value is JsonFields {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-/** Whether it is an integer from 0 on that can still grow. */
-export function isCount(value: unknown): value is number {
-  return (
-    typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= MAX_STORED_NUMBER
-  );
-}
-
-export function isText(value: unknown): value is string {
-  return typeof value === "string" && value !== "";
 }
 
 /** Gives a record this value, whatever its files hold. For a directory that no node has open. */

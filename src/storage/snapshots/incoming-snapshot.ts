@@ -2,18 +2,13 @@ import { createHash, type Hash } from "node:crypto";
 import { assert } from "../../common/assert.ts";
 import { LogIndex, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
+import { isCount, isText } from "../../common/json-fields.ts";
 import type { EntryId } from "../../raft/types.ts";
 import { hashOfFile, readExactly, replaceFile } from "../disk/files.ts";
 import type { StagedFile } from "../compaction/types.ts";
 import { type File, type FileSystem, isNoRoom, withFile } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
-import {
-  encodeRecord,
-  isCount,
-  isText,
-  readRecordFile,
-  type RecordFormat,
-} from "../disk/paired-record.ts";
+import { encodeRecord, readRecordFile, type RecordFormat } from "../disk/paired-record.ts";
 import {
   CONTENTS_HEAD_BYTES,
   decodeContents,

@@ -1,5 +1,5 @@
+import { isCount, isPlainObject } from "../../common/json-fields.ts";
 import { createHash } from "node:crypto";
-import { isCount, isPlainObject } from "../disk/paired-record.ts";
 
 /** One file inside a snapshot's content. */
 interface ContentPart {

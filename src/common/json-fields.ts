@@ -1,0 +1,19 @@
+import { MAX_STORED_NUMBER } from "./limits.ts";
+
+/** A parsed JSON object whose fields are not checked yet. */
+export type JsonFields = Readonly<Record<string, unknown>>;
+
+export function isPlainObject(value: unknown): value is JsonFields {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** Whether it is an integer from 0 on that can still grow. */
+export function isCount(value: unknown): value is number {
+  return (
+    typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= MAX_STORED_NUMBER
+  );
+}
+
+export function isText(value: unknown): value is string {
+  return typeof value === "string" && value !== "";
+}

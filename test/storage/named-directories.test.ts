@@ -29,7 +29,7 @@ async function start(disk, forgot) {
 }
 
 describe("the directory of a new log", () => {
-  it("survives a power loss, after whichever step of its creation the node was killed", async () => {
+  it("survives a power loss after a kill at any step of its creation", async () => {
     let step = 1;
     for (; ; step++) {
       const disk = new SimDisk();

@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { expect, it } from "vitest";
 import { TemporaryCluster } from "./temporary-cluster.ts";
@@ -19,6 +20,17 @@ it("checks, restarts, replaces and removes the members of every log", async () =
   await run("cluster restart --rolling");
   await expect.poll(check, patiently).toMatch(/leader +ok .*the 2 other logs are well too/);
   expect(await run("why entry 3 --log orders")).toMatch(/committed/);
+
+  // Nobody writes into this pipe, so n3 never opens the log.
+  await run("cluster kill n3");
+  const identity = cluster.path("data", "n3", "logs", id, "identity.0");
+  rmSync(identity);
+  execFileSync("mkfifo", [identity]);
+  await run("cluster restart n3");
+  await run("wait --for healthy --log default --timeout 2m");
+  const waited = async () =>
+    (await cluster.balsa(["wait", "--for", "healthy", "--timeout", "2s"])).stderr;
+  await expect.poll(waited, patiently).toMatch(/not healthy in time: log orders: n3 is waiting/);
 
   await run("cluster kill n3");
   rmSync(cluster.path("data", "n3", "logs", id), { recursive: true });

@@ -10,13 +10,15 @@ import { resolveEndpoints } from "../endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { chosenLog } from "../log-flag.ts";
+import { askLogsOnNodes } from "../node-logs.ts";
 import { printObject } from "../output.ts";
 import { noteOn } from "./members.ts";
 
 export const wait = defineCommand({
   details:
     "leader      a leader takes appends\n" +
-    "healthy     a leader takes appends, and every node is up and follows it\n" +
+    "healthy     a leader takes appends, and every node is up and follows it;\n" +
+    "            without --log, in every log that you have a right to\n" +
     "offset=N    the high watermark has reached N: the N records before it are committed\n" +
     "voter=n4    n4 is a member that votes\n" +
     "learner=n4  n4 is a member that does not vote, and has the log\n\n" +
@@ -113,6 +115,9 @@ async function look(
     if (leader === undefined || stopped !== undefined) return stopped ?? "no node leads";
     const unhealthy = condition === "healthy" ? whyUnhealthy(nodes, leader) : undefined;
     if (unhealthy !== undefined) return unhealthy;
+    const isOfAll = condition === "healthy" && chosenLog(args) === undefined;
+    const named = isOfAll ? await whyNamedUnhealthy(nodes, timeoutMs) : undefined;
+    if (named !== undefined) return named;
     const { connect } = await import("../../client/index.ts");
     const retry = { maxElapsedMs: timeoutMs };
     await using client = await connect({
@@ -155,6 +160,19 @@ function whyNot(
 function whyStopped(nodes: readonly WireNodeStatus[]): string | undefined {
   const stopped = nodes.find(({ corruption }) => corruption?.stopsLog === true);
   return stopped && `${stopped.nodeId}: ${stopped.waiting}`;
+}
+
+/** A node that starts serves the default log before it has opened the others. */
+async function whyNamedUnhealthy(
+  ofDefault: readonly WireNodeStatus[],
+  timeoutMs: number,
+): Promise<string | undefined> {
+  for (const { name, nodes } of (await askLogsOnNodes(ofDefault, timeoutMs)).logs) {
+    const leader = leaderOf(nodes);
+    const why = whyStopped(nodes) ?? (leader ? whyUnhealthy(nodes, leader) : "no node leads");
+    if (why !== undefined) return `log ${name}: ${why}`;
+  }
+  return undefined;
 }
 
 function whyUnhealthy(

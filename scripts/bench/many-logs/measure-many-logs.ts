@@ -30,7 +30,7 @@ interface Measured {
   readonly failoverMs: number;
 }
 
-interface ManyLogsOptions extends Pick<BenchOptions, "names" | "directory"> {
+interface ManyLogsOptions extends Pick<BenchOptions, "names" | "directory" | "rounds"> {
   readonly nodeFlags: (name: string) => readonly string[];
 }
 
@@ -116,24 +116,37 @@ const ROWS: readonly Row[] = [
   ),
 ];
 
+/** Of one round: Balsa's clusters, and those of other systems by name. */
+interface Round {
+  readonly balsa: Pair;
+  readonly peers: ReadonlyMap<string, Pair>;
+}
+
 /** Balsa beside itself with one log, and beside each other system with as many logs. */
-function figuresOf(row: Row, balsa: Pair, peers: ReadonlyMap<string, Pair>): readonly Figure[] {
+function figuresOf(row: Row, rounds: readonly Round[]): readonly Figure[] {
   const { name, what, unit, goal, withOne } = row;
-  const value = row.value(balsa) ?? NaN;
+  const valueOf = (pair: Pair | undefined): number => (pair && row.value(pair)) ?? NaN;
   const figure = { name, what, unit, better: unit === "/s" ? "higher" : "lower" } as const;
-  const own = withOne
-    ? { against: "with one log", rounds: [{ value, against: withOne(balsa.one) ?? NaN }] }
-    : { rounds: [{ value }] };
-  const beside = [...peers].map(([peer, pair]) => ({
+  const own = {
+    ...(withOne && { against: "with one log" }),
+    rounds: rounds.map(({ balsa }) => ({
+      value: valueOf(balsa),
+      ...(withOne && { against: withOne(balsa.one) ?? NaN }),
+    })),
+  };
+  const beside = [...(rounds[0]?.peers.keys() ?? [])].map((peer) => ({
     ...figure,
     what: `${what}, beside ${peer.split(" ")[0]}`,
     against: peer,
-    rounds: [{ value, against: row.value(pair) ?? NaN }],
+    rounds: rounds.map(({ balsa, peers }) => ({
+      value: valueOf(balsa),
+      against: valueOf(peers.get(peer)),
+    })),
   }));
   return [{ ...figure, ...(goal !== undefined && { goal }), ...own }, ...beside];
 }
 
-/** One round only: each takes a minute. Of `others`, NATS is measured if it syncs. */
+/** A round takes minutes. Of `others`, NATS is measured if it syncs. */
 export async function measureManyLogs(
   others: readonly Subject[],
   options: ManyLogsOptions,
@@ -152,9 +165,13 @@ export async function measureManyLogs(
     one: await measure(subject, 1),
     many: await measure(subject, LOGS),
   });
-  const balsa = await pairOf(BALSA);
-  const peers = new Map<string, Pair>();
-  for (const subject of others.filter(({ name, syncs }) => syncs && name.startsWith("NATS")))
-    peers.set(subject.name, await pairOf(subject));
-  return rows.flatMap((row) => figuresOf(row, balsa, peers));
+  const rounds: Round[] = [];
+  while (rounds.length < options.rounds) {
+    const balsa = await pairOf(BALSA);
+    const peers = new Map<string, Pair>();
+    for (const subject of others.filter(({ name, syncs }) => syncs && name.startsWith("NATS")))
+      peers.set(subject.name, await pairOf(subject));
+    rounds.push({ balsa, peers });
+  }
+  return rows.flatMap((row) => figuresOf(row, rounds));
 }

@@ -1,6 +1,8 @@
 import { defineConfig } from "vitest/config";
-import type { Reporter } from "vitest/node";
-import { LONG_TESTS } from "./test/long-tests.ts";
+import { BaseSequencer, type Reporter, type TestSpecification } from "vitest/node";
+import { ENGINE_FLAGS } from "./scripts/local-cluster/engine-flags.ts";
+import { LONG_TESTS, LONGEST_TESTS } from "./test/long-tests.ts";
+import { builtSource } from "./test/support/built-source.ts";
 
 /** They install packages from PyPI: `npm run test:python`. */
 const PYTHON = ["test/examples/python.test.ts", "test/examples/s3.test.ts"];
@@ -27,6 +29,22 @@ const limits = (minutes: number) => ({
 
 const long = [...LONG_TESTS];
 
+const onBuiltSource = (name: string, include: string[]) => ({
+  extends: true as const,
+  plugins: [builtSource],
+  test: { name, include, ...limits(30) },
+});
+
+/** A long file that began last would leave the other cores idle. */
+class LongestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const isLongest = ({ moduleId }: TestSpecification): boolean =>
+      LONGEST_TESTS.some((file) => moduleId.endsWith(file));
+    const sorted = await super.sort(files);
+    return [...sorted.filter(isLongest), ...sorted.filter((file) => !isLongest(file))];
+  }
+}
+
 /** Under the stand-in for macOS, the tests that need Linux are skipped on purpose. */
 const mustRunAll = process.env["CI"] === "true" && process.env["LIKE_MACOS"] !== "1";
 
@@ -43,6 +61,8 @@ export default defineConfig({
   test: {
     pool: "forks",
     maxWorkers: 2,
+    execArgv: [...ENGINE_FLAGS],
+    sequence: { sequencer: LongestFirst },
     reporters: ["default", ...(mustRunAll ? [failOnSkip] : [])],
     setupFiles: ["test/setup.ts"],
     projects: [
@@ -57,10 +77,10 @@ export default defineConfig({
           ...limits(5),
         },
       },
-      { extends: true, test: { name: "long", include: long, ...limits(30) } },
-      { extends: true, test: { name: "macos", include: MACOS, ...limits(30) } },
-      { extends: true, test: { name: "python", include: PYTHON, ...limits(30) } },
-      { extends: true, test: { name: "go", include: GO, ...limits(30) } },
+      onBuiltSource("long", long),
+      onBuiltSource("macos", MACOS),
+      onBuiltSource("python", PYTHON),
+      onBuiltSource("go", GO),
     ],
   },
 });

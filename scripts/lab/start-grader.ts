@@ -4,6 +4,7 @@ import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { build, type Plugin } from "esbuild";
+import { ENGINE_FLAGS } from "../local-cluster/engine-flags.ts";
 import { repositoryPath } from "../local-cluster/repository-path.ts";
 import type { GraderMessage, Order } from "./grader.ts";
 import type { Lab } from "./lab.ts";
@@ -29,7 +30,7 @@ export async function* startGrader(
   order: Omit<Order, "lab">,
 ): AsyncGenerator<FromGrader> {
   const program = await bundle(lab, { ...order, lab: lab.name });
-  const flags = [`--max-old-space-size=${HEAP_MB}`, "--input-type=module"];
+  const flags = [...ENGINE_FLAGS, `--max-old-space-size=${HEAP_MB}`, "--input-type=module"];
   const child = spawn(process.execPath, flags, { cwd: repositoryPath(".") });
   const closed = once(child, "close");
   const errors = text(child.stderr);

@@ -1,5 +1,6 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import { ENGINE_FLAGS } from "../local-cluster/engine-flags.ts";
 import type { SimulationChoice } from "./mutant.ts";
 import { failedRun, type SeedReport } from "./seed-report.ts";
 
@@ -30,7 +31,9 @@ export interface SeedsRun {
 export async function runSeeds(seedRun: string, range: SeedRange): Promise<SeedsRun> {
   const { firstSeed, budgetSeconds, simulation = {} } = range;
   const args = [seedRun, String(firstSeed), String(budgetSeconds), JSON.stringify(simulation)];
-  const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(process.execPath, [...ENGINE_FLAGS, ...args], {
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   const exited = new Promise<void>((resolve) => child.once("close", () => resolve()));
   let complaint = "";
   child.stderr.on("data", (chunk: Buffer) => {

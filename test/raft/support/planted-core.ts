@@ -2,6 +2,7 @@ import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { build } from "esbuild";
 import { repositoryPath } from "../../../scripts/local-cluster/repository-path.ts";
 import type { Edit } from "../../../scripts/mutants/mutant.ts";
 import { plant } from "../../../scripts/mutants/plant.ts";
@@ -18,9 +19,11 @@ export async function plantedCore(edits: readonly Edit[]): Promise<typeof Raft> 
   try {
     for (const path of NEEDED) cpSync(repositoryPath(path), join(copy, path), { recursive: true });
     plant(join(copy, "src"), edits);
-    const planted = (await import(join(copy, "src/raft/raft.ts"))) as {
-      readonly Raft: typeof Raft;
-    };
+    // One file loads and runs faster than many.
+    const outfile = join(copy, "raft.mjs");
+    const entryPoints = [join(copy, "src/raft/raft.ts")];
+    await build({ entryPoints, outfile, bundle: true, platform: "node", format: "esm" });
+    const planted = (await import(outfile)) as { readonly Raft: typeof Raft };
     return planted.Raft;
   } finally {
     rmSync(copy, { recursive: true });

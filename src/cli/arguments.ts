@@ -125,6 +125,13 @@ export function argumentsOf(
     throw badUsage(flag?.[1].missing ?? `${dashed(typed)} needs a value`, hint);
   }
   const unknown = Object.keys(given).find((flag) => !Object.hasOwn(flags, flag));
+  if (unknown === "log")
+    throw badUsage(
+      "unknown flag --log",
+      "name" in command.positionals && path[0] === "log"
+        ? `give the name as in \`balsa ${path.join(" ")} orders\``
+        : `this command is not about one log; ${hint}`,
+    );
   if (unknown !== undefined) {
     const guess = nearest(unknown, [...Object.keys(flags), "help"]);
     const meant = guess === undefined ? "" : `, did you mean --${guess}?`;
@@ -153,9 +160,9 @@ export function argumentsOf(
   return { ...args, writeOut: args["json"] === true ? "json" : args["writeOut"] };
 }
 
-function valueOf({ choices, read }: Flag, shown: string, text: string): unknown {
+function valueOf({ choiceHint, choices, read }: Flag, shown: string, text: string): unknown {
   if (choices?.includes(text) === false)
-    throw invalidValue(shown, `"${text}" is none of ${choices.join(", ")}`);
+    throw invalidValue(shown, `"${text}" is none of ${choices.join(", ")}`, choiceHint);
   try {
     return read === undefined ? text : read(text);
   } catch (error) {

@@ -12,6 +12,8 @@ export interface Flag<T = unknown> {
   /** A flag without a value. All others take a text. */
   readonly type?: "boolean";
   readonly choices?: readonly string[];
+  /** The hint for a value that is none of them. */
+  readonly choiceHint?: string;
   /** Values that the shell offers. */
   readonly complete?: () => readonly string[];
   /** Makes the value of the text. @throws InvalidValue */

@@ -7,6 +7,7 @@ import type { AppendSpan } from "../wire/tracing.ts";
 import { changed } from "./binding.ts";
 import type { Endpoints } from "./endpoints.ts";
 import type { LogBinding } from "./log-binding.ts";
+import { refuseOtherLog } from "./log-option.ts";
 import { Scope, sleep } from "./scope.ts";
 
 /** All that a client gets from the world: from the machine, or from a simulation. */
@@ -51,6 +52,7 @@ export function sawEnd(context: ClientContext, end: number): void {
  */
 export function openScope(context: ClientContext, options: CallOptions): Scope {
   checkCallOptions(options);
+  refuseOtherLog(options, context.binding.name);
   const scope = new Scope().follow(context.closing).follow(options.signal);
   const { binding, policy, scheduler } = context;
   return options.timeoutMs === undefined || options.timeoutMs === null

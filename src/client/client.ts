@@ -11,6 +11,7 @@ import { logService } from "../wire/protos.ts";
 import { startAppend } from "../wire/tracing.ts";
 import type { CallOptions, ClientPorts } from "./calls.ts";
 import { type Client, type ClientSettings, openClient } from "./log-client.ts";
+import { refuseOtherLog } from "./log-option.ts";
 
 export interface ClientOptions extends ClientSettings, Identity {
   /** Any members, as `host:port`; a string may hold several with commas. */
@@ -31,6 +32,8 @@ export async function connect(
   const given: ClientOptions = typeof options === "string" ? { endpoints: options } : options;
   const endpoints = readEndpoints(given.endpoints);
   checkClusterId(given.clusterId);
+  refuseOtherLog(given);
+  refuseOtherLog(call);
   // Within the first call, a failure to load it would count as a node that does not answer.
   logService();
   const ports: ClientPorts = {

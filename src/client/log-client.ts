@@ -16,7 +16,7 @@ import {
 import { Endpoints, type LeaderInfo } from "./endpoints.ts";
 import { type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./log-binding.ts";
-import { createLogs, type LogOptions, type Logs } from "./logs.ts";
+import { createLogs, idIn, type LogOptions, type Logs } from "./logs.ts";
 import { Scope, sleep } from "./scope.ts";
 
 /** How a client behaves, whatever carries its calls. */
@@ -124,7 +124,7 @@ class LogClient extends LogHandle implements Client {
   }
 
   log(name: string, options?: LogOptions): Log {
-    return new LogHandle(this.#context.forLog(name, options?.id), this.#writers);
+    return new LogHandle(this.#context.forLog(name, idIn(options)), this.#writers);
   }
 
   close(): Promise<void> {
@@ -149,7 +149,7 @@ const CONNECT_TIMEOUT_MS = 5000;
 const SILENT_MS = 2000;
 
 /**
- * Asks every endpoint and waits for the first answer. Only a silent one is asked again.
+ * Asks every endpoint and waits for the first answer. Until then, a silent one is asked again.
  * @throws LogError UNAVAILABLE
  */
 async function firstContact(
@@ -163,9 +163,10 @@ async function firstContact(
   using scope = new Scope()
     .follow(options.signal)
     .limit(scheduler, options.timeoutMs ?? CONNECT_TIMEOUT_MS);
+  let isOver = false;
   const ask = async (address: string): Promise<void> => {
     const backoff = new Backoff(policy, context.random);
-    for (;;) {
+    while (!isOver) {
       try {
         return await binding.check(address, scope.signal);
       } catch (thrown) {
@@ -183,6 +184,9 @@ async function firstContact(
     const ended = scope.error;
     if (ended?.code === "ABORTED") throw ended;
     throw noAnswer(view.addresses, errors);
+  } finally {
+    // Further attempts would outlive the client, and keep its process from ending.
+    isOver = true;
   }
 }
 

@@ -4,6 +4,7 @@ import type { ProducerOptions } from "./append-buffer.ts";
 import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
 import type { LeaderInfo } from "./endpoints.ts";
 import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
+import { refuseOtherLog } from "./log-option.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import type { TailOptions } from "./read-options.ts";
 import { type Tail, TailIterator } from "./tail.ts";
@@ -109,13 +110,8 @@ export class LogHandle implements Log {
     return this;
   }
 
-  /** Other unknown options do no harm. With this one, records would go to the wrong log. */
   #check(options: object): void {
     if (this.#writers.isClosed) throw new LogError("CLOSED", "the client is closed");
-    const { log = this.name } = { ...options } as { readonly log?: unknown };
-    if (typeof log !== "string" || log === this.name) return;
-    throw new LogError("INVALID_ARGUMENT", 'there is no option "log"', {
-      hint: `call the method of client.log(${JSON.stringify(log)})`,
-    });
+    refuseOtherLog(options, this.name);
   }
 }

@@ -85,13 +85,21 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
         throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted", {
           hint: "`balsa segments trim --log default` removes its records",
         });
-      const id = await logIdOf(cluster.forLog(name, options.id), options);
+      const id = await logIdOf(cluster.forLog(name, idIn(options)), options);
       await callCluster(cluster, "change", "DeleteLog", { id }, options).catch((thrown) => {
         // It existed when this call began: an earlier attempt has deleted it, or somebody else.
         if (LogError.from(thrown).code !== "LOG_NOT_FOUND") throw thrown;
       });
     },
   };
+}
+
+/** An id in the place of the options would be ignored, and so protect nothing. */
+export function idIn(options: LogOptions | undefined): string | undefined {
+  if (typeof options !== "string") return options?.id;
+  throw new LogError("INVALID_ARGUMENT", "the options of the log are a string", {
+    hint: `write { id: ${JSON.stringify(options)} }`,
+  });
 }
 
 function checkedSettings(settings: Partial<LogSettings>): Partial<LogSettings> {

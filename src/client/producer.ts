@@ -25,6 +25,7 @@ import {
   openScope,
   sawEnd,
 } from "./calls.ts";
+import { refuseOtherLog } from "./log-option.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type Appendable, type Codec, encodeInputs, plainValues } from "./record.ts";
 import { abortError, within } from "./scope.ts";
@@ -186,6 +187,7 @@ export class LogProducer<V> implements Producer<V> {
     try {
       sequence = this.#checkedSequence(options?.sequence);
       checkAppendOptions(options);
+      refuseOtherLog(options, this.#context.binding.name);
       if (sequence !== undefined) this.#checkNoneIsMissing(sequence);
       this.#enqueue(encodeInputs(inputs, this.#codec), inputs.length, options, caller);
     } catch (thrown) {

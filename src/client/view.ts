@@ -9,6 +9,7 @@ import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
 import { Scope } from "./scope.ts";
 import { type InnerTailOptions, TailIterator } from "./tail.ts";
+import { refuseOtherLog } from "./log-option.ts";
 import type { ReadOptions } from "./read-options.ts";
 
 export interface ViewOptions<V = Uint8Array> {
@@ -219,6 +220,7 @@ export class KeyValueView<V> implements View<V> {
   }
 
   async #ask(key: string, options: GetOptions): Promise<GetResponse> {
+    refuseOtherLog(options, this.#context.binding.name);
     if (this.#gets.tryAcquire()) return this.#askNow(key, options);
     // The wait counts towards the call's time.
     using scope = openScope(this.#context, options);
@@ -254,6 +256,7 @@ export class KeyValueView<V> implements View<V> {
   }
 
   #tail(prefix: string, options: InnerTailOptions<V>): TailIterator<V> {
+    refuseOtherLog(options, this.#context.binding.name);
     const keyPrefix = this.#own(prefix);
     const codec = this.#codec;
     return new TailIterator<V>(this.#context, { ...options, codec, keyPrefix, textKeysOnly: true });

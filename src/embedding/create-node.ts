@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
 import { loadConfig } from "../server/node-config.ts";
-import { type LogFormat, openNodeLogger, quietLogger } from "../server/node-logger.ts";
+import { LOG_FORMATS, type LogFormat, openNodeLogger, quietLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
 import { CONFIG_KEYS } from "../runtime/config/keys.ts";
@@ -68,6 +68,12 @@ export async function createNode<Result>(
       throw new LogError("INVALID_ARGUMENT", `there is no setting ${JSON.stringify(name)}`, {
         hint: "the names are the flags of `balsa start --help`, without dashes",
       });
+  if (typeof options.log === "string" && !LOG_FORMATS.includes(options.log))
+    throw new LogError("INVALID_ARGUMENT", `log is ${JSON.stringify(options.log)}`, {
+      hint:
+        `it is the format of the node's messages: ${LOG_FORMATS.join(", ")}; ` +
+        "a state machine follows the default log",
+    });
   const resolved = await loadConfig(file === undefined ? settings : { config: file, ...settings });
   const { nodeId } = resolved.config.node;
   const { tls } = resolved.config;

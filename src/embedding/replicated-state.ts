@@ -1,4 +1,5 @@
 import { setMaxListeners } from "node:events";
+import { refuseOtherLog } from "../client/log-option.ts";
 import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import { TimeSlice } from "../client/time-slice.ts";
 import { type NodeId, Offset } from "../common/brand.ts";
@@ -139,6 +140,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   }
 
   async append(input: AppendInput, options: StateCallOptions = {}): Promise<Result> {
+    refuseOtherLog(options);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const { clock, producer } = this.#options;
     const { signal } = this.#stopping;

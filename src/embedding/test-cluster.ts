@@ -1,3 +1,4 @@
+import { refuseOtherLog } from "../client/log-option.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
@@ -191,6 +192,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   /** The client that `connect` of `balsa` returns, for this cluster. Waits until a node answers. */
   async connect(settings?: ClientSettings): Promise<Client> {
     this.#limitTime();
+    refuseOtherLog(settings);
     const { clusterId, retry } = settings ?? {};
     const connecting = connectWhenUp(this.#caller, { clusterId, retry });
     return withTime(this.#time, "client", await this.#time.wait("cluster.connect()", connecting));
@@ -235,7 +237,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
   async append(input: AppendInput, options?: TestLogOptions): Promise<AppendAck> {
-    const { log = DEFAULT_LOG_NAME, ...call } = options ?? {};
+    const { log, ...call } = withLog(options);
     const producer = this.#producerOf(log);
     try {
       const { offset, term } = await producer.append(input, call);
@@ -249,8 +251,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** The committed records, with their values as text. */
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
-    const { log = DEFAULT_LOG_NAME, node, timeoutMs } = options;
-    checkLogName(log);
+    const { node, timeoutMs } = withLog(options);
     const hosts = node === undefined ? this.#simulation.hosts : [this.#host(node)];
     return this.#time.wait(
       "cluster.read()",
@@ -261,9 +262,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /** The node that leads, confirmed by a majority. Waits for it. */
-  leader({ log = DEFAULT_LOG_NAME, timeoutMs }: TestLogOptions = {}): Promise<string> {
+  leader(options?: TestLogOptions): Promise<string> {
+    const { log, timeoutMs } = withLog(options);
     const { hosts } = this.#simulation;
-    checkLogName(log);
     const leads = (host: SimHost): boolean => {
       const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
       const found = logs.find(({ named }) => (named?.name ?? DEFAULT_LOG_NAME) === log);
@@ -535,4 +536,16 @@ async function readAll(
   }))
     records.push(record);
   return records;
+}
+
+/** A name in the place of the options would mean the default log. @throws LogError */
+function withLog<Options extends TestLogOptions>(
+  options: Options | undefined,
+): Partial<Options> & { readonly log: string } {
+  if (typeof options === "string")
+    throw new LogError("INVALID_ARGUMENT", "the options are a string", {
+      hint: `write { log: ${JSON.stringify(options)} }`,
+    });
+  const given: Partial<Options> = options ?? {};
+  return { ...given, log: checkLogName(given.log ?? DEFAULT_LOG_NAME) };
 }

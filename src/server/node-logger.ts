@@ -16,7 +16,9 @@ export interface NodeLogger {
   fatal(error: unknown): void;
 }
 
-export type LogFormat = "auto" | "json" | "human";
+export const LOG_FORMATS = ["auto", "json", "human"] as const;
+
+export type LogFormat = (typeof LOG_FORMATS)[number];
 
 export function openNodeLogger(
   nodeId: string,

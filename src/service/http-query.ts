@@ -50,6 +50,8 @@ export function parametersOf(
       throw invalid(`${escaped} in the address is not UTF-8`, "ü is %C3%BC, and % is %25");
   const given = new URLSearchParams(query);
   for (const name of new Set(given.keys())) {
+    if (name === "log")
+      throw invalid('there is no parameter "log"', "the path names the log: /logs/NAME/records");
     if (!known.includes(name))
       throw invalid(`there is no parameter "${name}" here`, known.join(", "));
     if (new Set(given.getAll(name)).size > 1)

@@ -1,6 +1,13 @@
 import { createServer } from "node:net";
+import { setImmediate } from "node:timers/promises";
 import { describe, expect, it, vi } from "vitest";
+import { openClient } from "../../src/client/log-client.ts";
+import { LogError } from "../../src/common/errors.ts";
+import { seededRandom } from "../../src/common/ports.ts";
+import { deferred } from "../../src/common/promises.ts";
+import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { codecs, connect, type LeaderInfo } from "../../src/index.ts";
+import type { Channel } from "../../src/wire/call-port.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { until, withinSomeLimit } from "../support/until.ts";
 
@@ -27,6 +34,36 @@ describe("connect", () => {
       code: "UNAVAILABLE",
     });
     silent.close();
+  });
+
+  it("stops asking a silent endpoint once another one has answered", async () => {
+    let nowMs = 0;
+    const timers = new Set<() => void>();
+    const after = (_ms: number, run: () => void) => {
+      timers.add(run);
+      return () => void timers.delete(run);
+    };
+    const silence = deferred<never>();
+    const askPaused = vi.fn(() => silence.promise);
+    const askRunning = async () => ({ nodes: [{ clusterId: "c0ffee" }] });
+    const channel = (address: string) =>
+      ({ unary: address === "paused" ? askPaused : askRunning }) as unknown as Channel;
+    const ports = {
+      clock: { ...systemClock, nowMs: () => nowMs },
+      scheduler: { ...systemScheduler, after },
+      background: { after },
+      endOfTick: queueMicrotask,
+      random: seededRandom(1),
+      network: { channel, close: () => undefined },
+    };
+    const client = await openClient(ports, ["paused", "running"], {});
+    nowMs = 5000;
+    silence.reject(new LogError("UNAVAILABLE", "no answer"));
+    await client.close();
+    await setImmediate();
+    for (const run of [...timers]) run();
+    await setImmediate();
+    expect(askPaused).toHaveBeenCalledOnce();
   });
 
   it("succeeds when its own process was paused for longer than timeoutMs", async () => {

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { MAX_LOGS } from "../../src/common/limits.ts";
+import { createNode } from "../../src/embedding/create-node.ts";
 import { createTestCluster, type LogError } from "../../src/embedding/test-cluster.ts";
-import { codecs } from "../../src/index.ts";
+import { codecs, connect } from "../../src/index.ts";
 
 async function started(seed = 1, nodes = 3) {
   const cluster = await createTestCluster(nodes, { seed });
@@ -54,8 +55,35 @@ describe("A named log", () => {
   });
 
   it("is not chosen by an option, which would be ignored", async () => {
-    const { client } = await started(1, 1);
-    expect(() => client.producer({ log: "orders" } as object)).toThrow('no option "log"');
+    const { cluster, client, valuesOf } = await started(1, 1);
+    await client.logs.create("orders");
+    await cluster.append({ value: "stays" });
+    const options: object = { log: "orders" };
+    const calls = [
+      async () => client.producer(options),
+      () => connect({ endpoints: "127.0.0.1:1", ...options }),
+      () => cluster.connect(options),
+      () => client.producer().append("x", options),
+      () => client.view().get("tea", options),
+      () => client.view().del("tea", options),
+      () => client.admin.trim(1, options),
+      () => client.admin.changeSettings({ retentionMs: 1 }, options),
+      () => client.admin.settings(options),
+    ];
+    for (const call of calls) await expect(call()).rejects.toThrow('no option "log"');
+    expect(await valuesOf("default")).toEqual(["stays"]);
+    const stateMachine = { apply() {}, snapshot: () => new Uint8Array(1), restore() {} };
+    await expect(createNode({ stateMachine, ...options })).rejects.toThrow('log is "orders"');
+  });
+
+  it("is not chosen by a string in the place of the options", async () => {
+    const { cluster, client } = await started(1, 1);
+    const { id } = await client.logs.create("orders");
+    expect(() => client.log("orders", id as never)).toThrow("are a string");
+    await expect(client.logs.delete("orders", id as never)).rejects.toThrow("are a string");
+    await expect(cluster.read("orders" as never)).rejects.toThrow("are a string");
+    await expect(cluster.append("x", "orders" as never)).rejects.toThrow("are a string");
+    expect(() => cluster.leader("orders" as never)).toThrow("are a string");
   });
 
   it.each([[""], ["a b"], ["../x"], ["x".repeat(300)], [undefined], [7]])(

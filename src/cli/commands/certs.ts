@@ -157,7 +157,12 @@ export const token = defineCommand({
     "lines that belong below `tokens:` in the access file of the nodes: they have its hash.",
   positionals: { name: { required: true, describe: "Name of the holder, for the log" } },
   flags: {
-    right: { many: true, choices: RIGHTS, describe: "read, append or admin; may be repeated" },
+    right: {
+      many: true,
+      choices: RIGHTS,
+      choiceHint: "for a right to one log, write --right append --logs orders",
+      describe: "May be repeated; --logs says for which logs",
+    },
     logs: {
       many: true,
       read: logPattern,

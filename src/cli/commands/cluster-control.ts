@@ -80,7 +80,7 @@ const nodePositional = {
     many: true,
     required: true,
     complete: selectors,
-    describe: "Names of nodes, or leader, or all",
+    describe: "Names of nodes, or leader (of the default log), or all",
   },
 } as const;
 

@@ -21,6 +21,7 @@ export const view = defineCommand({
     "`balsa cluster up` serves it already: then this only prints its address. Of another\n" +
     "cluster it serves the page until Ctrl-C, which can only look. A file is a recording: of\n" +
     "`balsa trace --out`, the trace of a simulation, or the scene.ndjson of a chaos run.\n" +
+    "A menu on the page chooses among several logs.\n" +
     "Only this machine can reach the page, and only with the whole address.",
   positionals: { file: { describe: "A recording; default: the running nodes" } },
   flags: {

@@ -115,9 +115,19 @@ function listed(context: ServiceContext, { id, name }: NamedLog, brief: boolean)
   const node = openHere(context.host, id);
   if (node === undefined) return { id, name, status: null, bytes: 0 };
   const status = node.status();
-  const sizes = (brief ? [] : status.segments).map(({ bytes, storedBytes = bytes }) => storedBytes);
-  const bytes = sizes.reduce((sum, size) => sum + size, 0);
+  const bytes = brief ? 0 : bytesOnDisk(node);
   return { id, name, status: ownStatus({ ...context, node }, status, []), bytes };
+}
+
+/** The status has only the segments that are not compacted. */
+function bytesOnDisk({ recoveredLog }: NodeLogApi): number {
+  const local = recoveredLog?.maintenance.retentionStatus((all) =>
+    all.filter(({ state }) => state !== "remote"),
+  );
+  return (local ?? []).reduce(
+    (sum, { segment }) => sum + (segment.storedBytes ?? segment.bytes),
+    0,
+  );
 }
 
 function openHere(host: NodeApi, id: string): NodeLogApi | undefined {

@@ -161,6 +161,14 @@ describe("HTTP", () => {
     expect(await answer.json()).toMatchObject({ outcome: "failed", records: 0 });
   });
 
+  it("says that the path names the log, and no parameter", async () => {
+    const answer = await fetch(await urlOf("n1", "/records?log=web"), {
+      method: "POST",
+      body: "x",
+    });
+    expect(await answer.json()).toMatchObject({ hint: expect.stringContaining("/logs/NAME") });
+  });
+
   it("does not tell a caller without the right whether a log exists", async () => {
     const headers = { authorization: "Bearer plain" };
     for (const name of ["web", "none"]) {

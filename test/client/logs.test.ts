@@ -40,6 +40,19 @@ describe("A named log", () => {
     expect(Object.fromEntries(listed)).toEqual({ default: 1, orders: 2, prices: 1 });
   });
 
+  it("counts its compacted files in its size", async () => {
+    const { cluster, client } = await started(1, 1);
+    const prices = await client.logs.create("prices", { cleanupPolicy: "compact" });
+    await prices.view({ codec: codecs.text }).put("tea", "3".repeat(10_000));
+    await prices.admin.roll();
+    await cluster.sleep(1000);
+    await prices.admin.triggerSnapshot();
+    await cluster.sleep(5000);
+    const { segments } = await prices.admin.segments();
+    expect(segments.map(({ state }) => state)).toEqual(["compacted", "active"]);
+    expect((await client.logs.describe("prices")).bytes).toBeGreaterThan(10_000);
+  });
+
   it("is not created by a typo, and is found once it exists", async () => {
     const { client, valuesOf } = await started();
     await client.logs.create("orders");

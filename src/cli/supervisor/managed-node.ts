@@ -200,7 +200,8 @@ export class ManagedNode {
     this.#role = "unknown";
     if (this.#state === "stopping") this.#reason = "stopped";
     const how = signalCode === null ? `exit code ${exitCode}` : `killed by ${signalCode}`;
-    const error = this.#firstError.replace(/^balsa: /, "");
+    // SIGKILL comes from outside: what the node has printed, such as a warning, is not its cause.
+    const error = signalCode === "SIGKILL" ? "" : this.#firstError.replace(/^balsa: /, "");
     this.#reason ??= error === "" ? how : `${how}: ${error}`;
     this.#enter("down");
     this.#observer.ended(this);

@@ -1,0 +1,20 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import type { NodeProcess } from "../../../src/cli/supervisor/local-cluster.ts";
+import { ManagedNode } from "../../../src/cli/supervisor/managed-node.ts";
+import { until } from "../../support/until.ts";
+
+it.each([
+  ["exit 3", "exit code 3: trouble"],
+  ["kill -KILL $$", "killed by SIGKILL"],
+])("A node that prints a line and ends by `%s` has the reason %j", async (end, reason) => {
+  const dataDirectory = mkdtempSync(join(tmpdir(), "balsa-managed-"));
+  onTestFinished(() => rmSync(dataDirectory, { recursive: true, force: true }));
+  const spec = { name: "n1", command: `echo trouble >&2; ${end}`, dataDirectory } as NodeProcess;
+  const node = new ManagedNode(spec, dataDirectory, { logged() {}, ended() {} }, () => {});
+  node.start();
+  await until(() => !node.isUp);
+  expect(node.report().reason).toBe(reason);
+});

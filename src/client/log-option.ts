@@ -7,7 +7,8 @@ import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
  * @throws LogError INVALID_ARGUMENT
  */
 export function refuseOtherLog(options: object | undefined, own: string = DEFAULT_LOG_NAME): void {
-  const log = (options as { readonly log?: unknown } | undefined)?.log;
+  const given: { readonly log?: unknown } | undefined = options;
+  const log = given?.log;
   if (typeof log !== "string" || log === own) return;
   throw new LogError("INVALID_ARGUMENT", 'there is no option "log"', {
     hint: `client.log(${JSON.stringify(log)}) is the handle for that log`,

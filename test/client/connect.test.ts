@@ -44,7 +44,7 @@ describe("connect", () => {
       return () => void timers.delete(run);
     };
     const silence = deferred<never>();
-    const askPaused = vi.fn(() => silence.promise);
+    const askPaused = vi.fn<() => Promise<never>>(() => silence.promise);
     const askRunning = async () => ({ nodes: [{ clusterId: "c0ffee" }] });
     const channel = (address: string) =>
       ({ unary: address === "paused" ? askPaused : askRunning }) as unknown as Channel;

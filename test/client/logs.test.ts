@@ -53,6 +53,12 @@ describe("A named log", () => {
     expect((await client.logs.describe("prices")).bytes).toBeGreaterThan(10_000);
   });
 
+  it("is refused with the source of the settings that do not fit together", async () => {
+    const { client } = await started(1, 1);
+    const { hint } = await failure(client.logs.create("orders", { retentionBytes: 1 }));
+    expect(hint).toContain("the nodes' configuration");
+  });
+
   it("is not created by a typo, and is found once it exists", async () => {
     const { client, valuesOf } = await started();
     await client.logs.create("orders");

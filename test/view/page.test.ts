@@ -223,6 +223,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.details.getByText("Frame in the .log file").waitFor();
     await run("log delete orders --yes");
     await page.getByRole("status").getByText("there is no log orders").waitFor();
+    await until(`viewer.history.at("n1", viewer.nowMs) === undefined`);
     await page.locator(".log-choice select").selectOption("default");
     // Lessons from the printed address have all their buttons.
     await student.click("Begin with lesson 1");

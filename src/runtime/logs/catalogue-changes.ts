@@ -12,7 +12,7 @@ import {
 } from "../../common/log-id.ts";
 import { Sequencer } from "../../common/promises.ts";
 import type { Catalogue } from "../../statemachine/catalogue.ts";
-import { type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
+import { badCombination, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi, CatalogueConsistency } from "../node-api.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -86,8 +86,11 @@ export class CatalogueChanges implements CatalogueApi {
       settings.remoteStorageEnable && remoteStore === undefined
         ? "this node has no remote storage: set remote.storage.location on every node first"
         : settingsProblem(settings);
-    if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
-    return settings;
+    if (problem === undefined) return settings;
+    const hint =
+      "settings that you do not give come from the nodes' configuration; " +
+      "retention.ms=unlimited or remote.storage.enable=false overrides them";
+    throw new LogError("INVALID_ARGUMENT", problem, badCombination(settings) && { hint });
   }
 }
 

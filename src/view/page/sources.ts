@@ -203,6 +203,8 @@ export class ServedSource implements Source {
   async #read(): Promise<void> {
     const { signal } = this.#closing;
     const response = await fetch(`scene${this.#query}`, { headers: this.#headers, signal });
+    // The last picture of a deleted log would show nodes that do not answer.
+    if (response.status === 404) this.#history.clear();
     if (!response.ok || response.body === null) throw new Error(await reasonOf(response));
     this.#history.clear();
     let rest = "";

@@ -170,6 +170,10 @@ export class HttpRecords {
     const rights = access?.rightsOf(call);
     const id = await idOfLog(context.host, log, query?.consistency ?? "linearizable", { rights });
     const expected = query?.logId ?? request.headers[LOG_ID_KEY] ?? id;
+    if (expected !== id && id === undefined)
+      throw new LogError("LOG_NOT_FOUND", "the request has the id of a named log", {
+        hint: "/records is the default log; a named one is at /logs/NAME/records",
+      });
     if (expected !== id) throw deletedLog(log);
     if (id !== undefined) response.setHeader(LOG_ID_KEY, id);
     return logs.of(id);

@@ -145,7 +145,11 @@ export async function createLog(
   if (!may(caller, "admin", checkLogName(name))) throw denied("admin", name);
   const settings = requestedChanges({ changes, unlimited });
   const { id } = await context.host.catalogue.create(name, settings, token || undefined);
-  await untilLed(context, { id, name }, signal);
+  await untilLed(context, id, signal).catch((thrown: unknown) => {
+    // The log is created, so no error may say that nothing was done.
+    const { code, message } = LogError.from(thrown);
+    throw new LogError(code, message, { outcome: "unknown" });
+  });
   return { id };
 }
 
@@ -153,19 +157,16 @@ export async function createLog(
 const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
-/** Waits until the new log takes appends, as far as this node knows. */
+/** Waits until the new log takes appends, as far as this node knows, or is deleted again. */
 async function untilLed(
   { host, scheduler }: ServiceContext,
-  { id, name }: NamedLog,
+  id: string,
   signal: AbortSignal,
 ): Promise<void> {
   let pauseMs = FIRST_PAUSE_MS;
   while (openHere(host, id)?.healthy !== true) {
-    if (signal.aborted) {
-      const { code, message } = LogError.from(signal.reason);
-      throw new LogError(code, message, { outcome: "unknown" });
-    }
-    if (!(await host.catalogue.list("local")).some((log) => log.id === id)) throw deletedLog(name);
+    signal.throwIfAborted();
+    if (!(await host.catalogue.list("local")).some((log) => log.id === id)) return;
     await new Promise<void>((resolve) => scheduler.after(pauseMs, resolve));
     pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
   }

@@ -149,6 +149,10 @@ describe("HTTP", () => {
     const earlier = "1-0123456789abcdef";
     expect(await statusWith({ "last-event-id": `0@${earlier}` })).toBe(404);
     expect(await statusWith({ "balsa-log-id": earlier })).toBe(404);
+    const ofDefault = await fetch(await urlOf("n2", "/records"), {
+      headers: { "balsa-log-id": id },
+    });
+    expect(await ofDefault.text()).toContain("has the id of a named log");
   });
 
   it.each([

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_802_103,
+    faults: "everything",
+    bug: "a creation was reported as failed, because its log was deleted before it had a leader",
+  },
+  {
     seed: 10_700_221,
     faults: "everything",
     bug: "a log was listed as ready whose directory a killed process had made and not synced",

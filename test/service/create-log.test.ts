@@ -1,0 +1,23 @@
+import { describe, expect, it } from "vitest";
+import { LogError } from "../../src/common/errors.ts";
+import { createLog } from "../../src/service/logs.ts";
+
+const LOG = { id: "1-9f2c4be01a7d3355", name: "orders" };
+
+/** At a node that creates the log and never opens it. */
+function create(list) {
+  const host = { catalogue: { create: async () => LOG, list }, logs: () => [] };
+  const request = { name: LOG.name, settings: null, unlimited: [], token: "" };
+  return createLog({ host }, request, new AbortController().signal, {});
+}
+
+describe("the creation of a log that has no leader yet", () => {
+  it("has succeeded if somebody deletes the log meanwhile", async () => {
+    expect(await create(async () => [])).toEqual({ id: LOG.id });
+  });
+
+  it("is not reported as failed if the node stops meanwhile", async () => {
+    const stopped = () => Promise.reject(new LogError("UNAVAILABLE", "the node stops"));
+    await expect(create(stopped)).rejects.toMatchObject({ outcome: "unknown" });
+  });
+});

@@ -21,6 +21,8 @@ export type Built =
 /** Compiles changed copies of the source. The project itself is only read. */
 export class Workshop {
   readonly #folder = mkdtempSync(join(tmpdir(), "balsa-mutants-"));
+  /** The compiled source without a mutant. From it, the compiler redoes only what differs. */
+  #unchangedDist: string | undefined;
 
   /** A copy of `src/` with the mutant's edits, compiled; without a mutant: as it is. */
   async build(mutant?: Mutant): Promise<Built> {
@@ -28,13 +30,18 @@ export class Workshop {
     if (stale.length > 0) return { kind: "stale", reasons: stale };
     const copy = join(this.#folder, mutant?.name ?? "unchanged");
     this.#copySource(copy);
-    if (mutant !== undefined) plant(join(copy, "src"), mutant.edits);
+    const dist = join(copy, "dist");
+    if (mutant !== undefined) {
+      plant(join(copy, "src"), mutant.edits);
+      if (this.#unchangedDist !== undefined) cpSync(this.#unchangedDist, dist, { recursive: true });
+    }
     const output = await compile(copy);
+    if (mutant === undefined) this.#unchangedDist = dist;
     const touched = mutant?.edits.map(({ file }) => `src/${file}`) ?? [];
     // Errors in other files do not concern the bug, and the compiler emits in spite of them.
     const errors = output.filter((line) => touched.some((file) => line.startsWith(`${file}(`)));
     if (errors.length > 0) return { kind: "stale", reasons: errors };
-    return { kind: "built", seedRun: join(copy, "dist", `${SEED_RUN}.js`) };
+    return { kind: "built", seedRun: join(dist, `${SEED_RUN}.js`) };
   }
 
   /** Deletes the copy of a mutant. */
@@ -61,6 +68,8 @@ const TSCONFIG = {
   compilerOptions: {
     rootDir: ".",
     outDir: "dist",
+    incremental: true,
+    tsBuildInfoFile: "dist/.tsbuildinfo",
     declaration: false,
     sourceMap: false,
     noUnusedLocals: false,
@@ -72,7 +81,7 @@ const TSCONFIG = {
 /** @returns the compiler's errors, one line each. */
 function compile(folder: string): Promise<readonly string[]> {
   const tsc = repositoryPath("node_modules/typescript/bin/tsc");
-  const args = [tsc, "-p", "tsconfig.mutant.json", "--pretty", "false"];
+  const args = [tsc, "-p", "tsconfig.mutant.json", "--pretty", "false", "--singleThreaded"];
   return new Promise((resolve) => {
     execFile(process.execPath, args, { cwd: folder, maxBuffer: 1 << 26 }, (_error, stdout) =>
       resolve(stdout.split("\n").filter((line) => line !== "")),

@@ -6,6 +6,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ALL_LABS } from "../../scripts/lab/all-labs.ts";
+import { compile } from "../../scripts/lab/compile.ts";
+import { judgeExamples } from "../../scripts/lab/examples.ts";
 import type { Report } from "../../scripts/lab/report.ts";
 import { parseAddress } from "../../src/view/page/address.ts";
 import { type Bodies, filledIn, MISTAKES, SOLUTIONS } from "./solutions.ts";
@@ -50,7 +52,9 @@ function solvedBut(name: string, bodies: Bodies): string {
 
 const statusesOf = ({ stages }: Report) => stages.map(({ status }) => status);
 
-describe.each(ALL_LABS)("lab $name", ({ name, tasks }) => {
+describe.each(ALL_LABS)("lab $name", (definition) => {
+  const { name, tasks } = definition;
+
   it("fails as it is started", async () => {
     const folder = newFolder();
     expect((await lab("start", name, "--dir", folder)).code).toBe(0);
@@ -61,18 +65,23 @@ describe.each(ALL_LABS)("lab $name", ({ name, tasks }) => {
     );
   });
 
-  it("fails with each of two typical mistakes, and has a run to watch", async () => {
-    const reports: Report[] = [];
-    for (const { title, bodies } of MISTAKES.filter((mistake) => mistake.lab === name)) {
-      const report = await check(name, solvedBut(name, bodies));
-      expect(statusesOf(report).slice(0, 2), title).toEqual(["passed", "failed"]);
-      expect(report.stages[1]?.failures[0]?.call, title).toContain(Object.keys(bodies)[0]);
-      reports.push(report);
-    }
-    expect(reports).toHaveLength(2);
-    // A rare mistake may need more seeds than a slow machine has time for.
-    const watched = reports.find((report) => report.stages[2]?.status === "failed");
-    expect(watched?.watch).toMatch(`npm run lab -- watch ${name} --seed `);
+  const [first, second] = MISTAKES.filter((mistake) => mistake.lab === name);
+
+  // Without clusters: they need dozens of seeds to meet some of these mistakes.
+  it(`fails its examples with a typical mistake: ${first.title}`, async () => {
+    const path = join(solvedBut(name, first.bodies), `${name}.ts`);
+    const compiled = await compile(path, readFileSync(path, "utf8"));
+    if (Array.isArray(compiled)) throw new Error(compiled.join("\n"));
+    const { stage } = judgeExamples(definition, compiled);
+    expect(stage.status).toBe("failed");
+    expect(stage.failures[0]?.call).toContain(Object.keys(first.bodies)[0]);
+  });
+
+  it(`fails with another one, and has a run to watch: ${second.title}`, async () => {
+    const report = await check(name, solvedBut(name, second.bodies));
+    expect(statusesOf(report)).toEqual(["passed", "failed", "failed"]);
+    expect(report.stages[1]?.failures[0]?.call).toContain(Object.keys(second.bodies)[0]);
+    expect(report.watch).toMatch(`npm run lab -- watch ${name} --seed `);
   });
 
   it("passes with a solution that is written differently", async () => {

@@ -2,6 +2,7 @@
 export const LONGEST_TESTS: readonly string[] = [
   "test/chaos/run-chaos.test.ts",
   "test/cli/append-and-tail.test.ts",
+  "test/cli/cluster-nodes.test.ts",
   "test/cli/cluster.test.ts",
   "test/cli/installing.test.ts",
   "test/cli/many-logs-offline.test.ts",

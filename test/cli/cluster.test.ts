@@ -1,46 +1,13 @@
-import { execFileSync } from "node:child_process";
 import { createServer } from "node:net";
-import {
-  appendFileSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { freePorts } from "../../src/chaos/free-ports.ts";
-import { eventually, withinSomeLimit } from "../support/until.ts";
+import { eventually } from "../support/until.ts";
 import type { RunningBalsa } from "./run-balsa.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
 async function appends(cluster: TemporaryCluster, value: string): Promise<void> {
   const { code, stderr } = await cluster.balsa(["append", value]);
   expect({ code, stderr }).toMatchObject({ code: 0 });
-}
-
-/** Starts a node that joins; returns its peer address. */
-async function addNode(
-  cluster: TemporaryCluster,
-  nodeId: string,
-  start: (command: readonly string[]) => void,
-): Promise<string> {
-  const [client, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const listen = ["--listen-client", `${client}`, "--listen-peer", `${peer}`];
-  const join = ["--join", `127.0.0.1:${cluster.ports[0]}`, "--data-dir", `data/${nodeId}`];
-  start(["start", "--node-id", nodeId, ...join, ...listen]);
-  return `${peer}`;
-}
-
-/** Makes a node a voter, and then the leader. */
-async function promote(cluster: TemporaryCluster, nodeId: string, peer: string): Promise<void> {
-  const add = ["members", "add", nodeId, peer, "--auto-promote", "--timeout", "1m"];
-  expect(await cluster.balsa(add)).toMatchObject({ code: 0 });
-  await eventually(`${nodeId} leads`, async () => {
-    const { code } = await cluster.balsa(["leader", "transfer", "--to", nodeId]);
-    return code === 0;
-  });
 }
 
 describe("a local cluster in the foreground", () => {
@@ -60,16 +27,6 @@ describe("a local cluster in the foreground", () => {
     expect(readdirSync(cluster.directory).sort()).toEqual(["Procfile", "cluster", "data"]);
     expect(readdirSync(cluster.path("data")).sort()).toEqual(["last-run.json", "n1", "n2", "n3"]);
     expect(existsSync(cluster.path("data", "n1", "node.ndjson"))).toBe(true);
-  });
-
-  it("prints what commands need to know where the nodes use TLS", async () => {
-    await using cluster = await TemporaryCluster.create();
-    await cluster.secure();
-    const { output } = await cluster.up();
-    const variables = /export (BALSA_TLS_CA=.*)/.exec(output)?.[1]?.split(" ") ?? [];
-    const env = Object.fromEntries(variables.map((variable) => variable.split("=")));
-    expect(Object.keys(env)).toEqual(["BALSA_TLS_CA", "BALSA_TLS_CERT", "BALSA_TLS_KEY"]);
-    expect(await cluster.balsa(["append", "hello"], { env })).toMatchObject({ code: 0 });
   });
 
   it("elects a new leader; a killed node stays down until restart", async () => {
@@ -95,83 +52,6 @@ describe("a local cluster in the foreground", () => {
       const { stdout } = await cluster.balsa(copy);
       return stdout.toString() === "before\nbetween\n";
     });
-  });
-
-  it("logs to a new file when the data directory was deleted meanwhile", async () => {
-    await using cluster = await TemporaryCluster.create();
-    await cluster.up();
-    await cluster.balsa(["cluster", "kill", "n3"]);
-    rmSync(cluster.path("data", "n3"), { recursive: true });
-    await cluster.balsa(["cluster", "restart"]);
-    const { stdout } = await cluster.balsa(["cluster", "logs", "n3"]);
-    expect(stdout.toString()).toContain("n3 started, incarnation 1");
-  });
-
-  it("starts a node that is new in the Procfile, and manages it like the others", async () => {
-    await using cluster = await TemporaryCluster.create();
-    await cluster.up();
-    const unknown = await cluster.balsa(["cluster", "restart", "n4"]);
-    expect(unknown).toMatchObject({ code: 3, stdout: Buffer.alloc(0) });
-    const peer = await addNode(cluster, "n4", (command) => {
-      appendFileSync(cluster.path("Procfile"), `n4: balsa ${command.join(" ")}\n`);
-    });
-    const started = await cluster.balsa(["cluster", "restart", "n4"]);
-    expect(started.stdout.toString()).toBe("n4 is started\n");
-    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
-    writeFileSync(cluster.path("Procfile"), `${procfile.trimEnd()} --heartbeat-interval 90ms\n`);
-    const again = await cluster.balsa(["cluster", "restart", "n4"]);
-    expect(again.stdout.toString()).toBe("n4 is started\n");
-    const { pid } = cluster.file().nodes.find(({ name }) => name === "n4")?.process ?? {};
-    expect(execFileSync("ps", ["-ww", "-o", "args=", "-p", `${pid}`]).toString()).toContain("90ms");
-    await promote(cluster, "n4", peer);
-    const killed = await cluster.balsa(["cluster", "kill", "leader"]);
-    expect(killed.stdout.toString()).toMatch(/^n4 got SIGKILL/);
-  });
-
-  // It said that no node leads, and `cluster up --detach` failed.
-  it("knows that a node leads which was started elsewhere", async () => {
-    await using cluster = await TemporaryCluster.create();
-    await cluster.up();
-    const peer = await addNode(cluster, "n4", (command) => void cluster.start(...command));
-    await promote(cluster, "n4", peer);
-    const refused = await cluster.balsa(["cluster", "kill", "leader"]);
-    expect(refused.stderr).toContain("n4 leads, and was started elsewhere");
-  });
-
-  it("stops no node for a rolling restart while another one is down", async () => {
-    await using cluster = await TemporaryCluster.create();
-    await cluster.up();
-    await cluster.balsa(["cluster", "kill", "n3"]);
-    const refused = await cluster.balsa(["cluster", "restart", "--rolling", "n1", "n2"]);
-    expect(refused.stderr).toContain("n3 has not caught up; the other nodes were not restarted");
-    expect(cluster.file().nodes.map(({ starts }) => starts)).toEqual([1, 1, 1]);
-    const restarted = await cluster.balsa(["cluster", "restart", "--rolling"]);
-    expect(restarted.stdout.toString()).toMatch(
-      /^n3 is started again\n(n[12] is started again\n){2}$/,
-    );
-  });
-
-  it("ends commands with exit code 7 while there is no majority", async () => {
-    await using cluster = await TemporaryCluster.create();
-    await cluster.up();
-    await cluster.balsa(["cluster", "kill", "n1", "n2"]);
-    // The survivor may be the leader, which goes on saying so until its quorum check ends.
-    let status = await cluster.balsa(["status"]);
-    await eventually("the survivor leads no more", async () => {
-      status = await cluster.balsa(["status"]);
-      return status.code !== 0;
-    });
-    expect(status).toMatchObject({ code: 7 });
-    expect(status.stdout.toString()).toMatch(/n1 +✕ down/);
-    expect(status.stderr).toContain("balsa: no node leads");
-    await withinSomeLimit(async (limitMs) => {
-      const words = ["append", "x", "--timeout", `${10 * limitMs}ms`];
-      const { code, stderr } = await cluster.balsa(words);
-      expect(code).toBe(7);
-      expect(stderr).toContain("1 sent and not acknowledged");
-    });
-    const wait = await cluster.balsa(["wait", "--timeout", "500ms"]);
-    expect(wait.code).toBe(124);
   });
 
   it("names a used port before it starts any node", async () => {

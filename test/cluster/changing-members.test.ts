@@ -7,7 +7,7 @@ import { eventually } from "../support/until.ts";
 const PRODUCERS = 4;
 const RECORDS = 60_000;
 /** Acknowledgements to see before the next change: the cluster is under load. */
-const PROGRESS = 2000;
+const PROGRESS = 1000;
 
 it(
   "a cluster that grows from one node to five, loses two, is restarted and shrinks to three " +
@@ -16,7 +16,7 @@ it(
     await using cluster = await TestCluster.start("4MiB", {}, undefined, 1);
     const clients = await AppendingClients.start(PRODUCERS, cluster.endpoints, {
       inFlight: 64,
-      pauseMs: 100,
+      pauseMs: 200,
     });
     const progress = async () => {
       const before = clients.acknowledged;

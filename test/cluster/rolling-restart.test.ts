@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
 import { TestCluster } from "../support/cluster.ts";
@@ -7,6 +8,8 @@ import { eventually } from "../support/until.ts";
 
 /** Calls to see before the next node is stopped: the cluster is under load. */
 const PROGRESS = 300;
+/** Between calls: less than a handover takes. */
+const PAUSE_MS = 10;
 
 /** A client that makes one linearizable read after the other. */
 class Reader {
@@ -36,6 +39,7 @@ class Reader {
       } catch (thrown) {
         this.failures.push(LogError.from(thrown).message);
       }
+      await sleep(PAUSE_MS);
     }
   }
 }
@@ -43,7 +47,7 @@ class Reader {
 describe("a rolling restart", () => {
   it("fails no append and no linearizable read, because leaders hand over first", async () => {
     await using cluster = await TestCluster.start("1MiB");
-    const clients = await AppendingClients.start(2, cluster.endpoints);
+    const clients = await AppendingClients.start(2, cluster.endpoints, { pauseMs: PAUSE_MS });
     const readers = cluster.endpoints.map(() => new Reader(cluster.endpoints));
     const progress = async () => {
       const before = clients.acknowledged;

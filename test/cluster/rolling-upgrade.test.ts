@@ -8,7 +8,11 @@ import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
 
 /** New acknowledgements to see before the next node is restarted: the cluster works again. */
-const PROGRESS = 200;
+const PROGRESS = 50;
+/** Less than the progress: the older program ends at a checkpoint from after the upgrade. */
+const SEGMENT_BYTES = "12KiB";
+/** Appends are on their way during every restart, and leave the processor to it. */
+const LOAD = { inFlight: 2, pauseMs: 30 };
 
 async function progress(...all: readonly AppendingClients[]): Promise<void> {
   const goals = all.map((clients) => ({ clients, goal: clients.acknowledged + PROGRESS }));
@@ -35,11 +39,11 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     // `.ci/run` says so where this clone lacks that commit, and leaves this file out.
     const previous = new PreviousRelease(commit);
     const library = await previous.library();
-    await using cluster = await TestCluster.start("64KiB", {}, previous.program);
+    await using cluster = await TestCluster.start(SEGMENT_BYTES, {}, previous.program);
     // A client of each release appends all the time, to old nodes and to new ones.
     const clients = [
-      await AppendingClients.start(1, cluster.endpoints, { pauseMs: 2 }),
-      await AppendingClients.start(1, cluster.endpoints, { pauseMs: 2, library }),
+      await AppendingClients.start(1, cluster.endpoints, LOAD),
+      await AppendingClients.start(1, cluster.endpoints, { ...LOAD, library }),
     ];
     await progress(...clients);
     const seen = await seenBy(library, cluster);

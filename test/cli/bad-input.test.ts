@@ -7,9 +7,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
+import { type Printed, runLines } from "../support/surface/command-lines.ts";
 import { withinSomeLimit } from "../support/until.ts";
 import { BALSA, balsa } from "./run-balsa.ts";
 
+const ROOT = join(import.meta.dirname, "../..");
 const directory = mkdtempSync(join(tmpdir(), "balsa-bad-"));
 let nowhere = "";
 
@@ -40,7 +42,7 @@ const TABLE: readonly (readonly [line: string, code: number, answer: string])[] 
   ["dump", 128, "<path..> is missing"],
   ["cluster kill", 128, "<node..> is missing"],
   ["append --rate 0 x", 3, '--rate: "0" is too small: at least 1'],
-  ["append -Z ", 3, "--tombstone: which key?"],
+  ["append -Z", 3, "--tombstone: which key?"],
   ["append -H none x", 3, '-H: "none" is not name=value'],
   ["append -k a -K : x", 3, "--key: the keys come from --key-delimiter already"],
   ["tail -o", 128, "-o needs a value"],
@@ -82,10 +84,20 @@ const TABLE: readonly (readonly [line: string, code: number, answer: string])[] 
 ];
 
 describe("bad input", () => {
+  const printed = new Map<string, Printed>();
+
+  beforeAll(async () => {
+    // A process for each line would take half a minute. Those that connect must end by themselves.
+    const lines = TABLE.map(([line]) => line).filter(
+      (line) => line !== "" && !line.includes("NOWHERE"),
+    );
+    for (const one of await runLines(ROOT, lines, { cwd: directory })) printed.set(one.line, one);
+  });
+
   it.each(TABLE)("`balsa %s` ends with %i and one clear line", async (line, code, answer) => {
     const words = line.split(" ").filter((word) => word !== "");
     const asked = words.map((word) => word.replace("NOWHERE", nowhere));
-    const finished = await balsa(asked, { cwd: directory });
+    const finished = printed.get(line) ?? (await balsa(asked, { cwd: directory }));
     expect(finished.stderr).toMatch(/^balsa: /);
     expect(finished.stderr).toContain(answer.replace("NOWHERE", nowhere));
     expect(finished.code).toBe(code);

@@ -9,6 +9,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { connect } from "../../src/index.ts";
 import { eventually } from "../support/until.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
 
@@ -24,7 +25,8 @@ class Node implements AsyncDisposable {
   static async filled(): Promise<Node> {
     const node = new Node();
     await node.start("leader.ready");
-    for (const value of VALUES) await node.run("append", value);
+    await using client = await connect({ endpoints: [node.#endpoint] });
+    for (const value of VALUES) await client.producer().append({ value });
     return node;
   }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { ALL_CHECKS, HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
+import { HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
 import type { AppendOperation } from "../../../src/sim/history.ts";
 import { longHistory } from "./support/long-history.ts";
 
@@ -14,16 +14,10 @@ describe("a long history", () => {
     const tookMs = performance.now() - began;
     const { user, system } = process.cpuUsage(cpuBegan);
     expect(violations).toEqual([]);
-    const each = ALL_CHECKS.map((check) => {
-      const start = performance.now();
-      check.violations(record);
-      return `${check.id} ${Math.round(performance.now() - start)}`;
-    });
     console.info(
       `${OPERATIONS} operations: ${Math.round((user + system) / 1000)} ms of CPU, ` +
         `${Math.round(tookMs)} ms by the clock`,
     );
-    console.info(`each check again, in ms: ${each.join(", ")}`);
   });
 
   it("of that length does not hide a single wrong offset", () => {

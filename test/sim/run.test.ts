@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_805_025,
+    faults: "everything",
+    bug: "a node that had no peers when it opened its log never repaired a compacted file",
+  },
+  {
     seed: 10_802_103,
     faults: "everything",
     bug: "a creation was reported as failed, because its log was deleted before it had a leader",

@@ -52,7 +52,9 @@ export async function recoverLog(
     workers: context.compactionWorkers,
     notes,
     // Only another node can repair the compacted log.
-    peerRepair: hasPeers ? { offsetAfter, corruptionFound: corruptFileFound } : undefined,
+    peerRepair: hasPeers ? { offsetAfter } : undefined,
+    // Also without peers: they may come while the node runs.
+    corruptionFound: corruptFileFound,
   });
   await fetchStartCheckpoint(context, log, checkpoints);
   const restored = await restoreState(log, checkpoints, originOf(identity.current));

@@ -61,13 +61,13 @@ export interface CompactedLogOptions {
   readonly notes: string[];
   /** Absent: other nodes cannot repair corruption, so it ends the start. */
   readonly peerRepair?: PeerRepair | undefined;
+  /** Called when corruption is found after the start, from within other calls. */
+  readonly corruptionFound?: (() => void) | undefined;
 }
 
 interface PeerRepair {
   /** Offset after the records of an entry, from the log. */
   readonly offsetAfter: (index: LogIndex) => Offset | Promise<Offset>;
-  /** Called when corruption is found, from within other calls. */
-  readonly corruptionFound: () => void;
 }
 
 const DEFAULT_KEY_TABLE_BYTES = 64 << 20;
@@ -443,7 +443,7 @@ export class CompactedLog {
       files.some(({ name }) => name === corruption.file)
     ) {
       this.#note(corruption);
-      this.#options.peerRepair?.corruptionFound();
+      this.#options.corruptionFound?.();
     }
     return corruptionError(corruption);
   }

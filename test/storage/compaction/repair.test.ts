@@ -44,8 +44,8 @@ async function pair(keys = 60) {
 async function openCorrupt(disk: FileSystem, twin: CompactedLog, hardState = hardStateOf(twin)) {
   let met = 0;
   const offsetAfter = () => twin.upTo.nextOffset;
-  const peerRepair = { offsetAfter, corruptionFound: () => void met++ };
-  const { compacted } = await openOn(disk, hardState, { peerRepair });
+  const options = { peerRepair: { offsetAfter }, corruptionFound: () => void met++ };
+  const { compacted } = await openOn(disk, hardState, options);
   return { compacted, hardState, met: () => met };
 }
 

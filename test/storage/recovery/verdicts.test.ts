@@ -66,7 +66,6 @@ async function start(disk: SimDisk): Promise<Started> {
       notes: met,
       peerRepair: {
         offsetAfter: (index) => log.offsetAfter(index),
-        corruptionFound: () => undefined,
       },
     });
     await scrubRound(log);

@@ -66,6 +66,19 @@ describe("a node whose compacted log is corrupt", () => {
     expect(told(cluster, host, "snapshot.mended")).toHaveLength(1);
   });
 
+  it("repairs it also if it had no peers when it started", async () => {
+    const options = { ...SCRUBBED, nodes: 2, founders: 1 };
+    const cluster = await SmallCluster.started(41, COMPACTING, options);
+    const { members } = (await cluster.leader()).log();
+    const nodes = [{ nodeId: "n2", peerAddress: "n2" }];
+    await cluster.result(members.change({ ...members.present(), learners: ["n2"], nodes }));
+    await cluster.fill(60);
+    await compactMore(cluster);
+    const host = cluster.host("n1");
+    host.disk.flip(pathsOf(host, "compacted")[0] ?? "", 120);
+    await expectRepaired(cluster, host);
+  });
+
   it.each(["compacted", "manifest"])("starts without its %s, and repairs it", async (kind) => {
     const cluster = await compacted(42);
     const host = await cluster.follower();

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_807_019,
+    faults: "everything",
+    bug: "a group had read from a node that had compacted further than the one that was checked",
+  },
+  {
     seed: 10_805_025,
     faults: "everything",
     bug: "a node that had no peers when it opened its log never repaired a compacted file",

@@ -108,7 +108,7 @@ export function finalLog(record: RunRecord): FinalLog | undefined {
   if (built !== undefined) return built;
   let longest: ReadLog | undefined;
   for (const log of record.logs)
-    if (longest === undefined || endOf(log) > endOf(longest)) longest = log;
+    if (longest === undefined || isFurther(log, longest)) longest = log;
   if (longest === undefined) return undefined;
   const log = new FinalLog(longest, record.appends, appendedValues(record));
   known.set(record, log);
@@ -122,6 +122,12 @@ export function withoutFinalLog(record: RunRecord): readonly string[] {
     ...(record.logs.length === 0 ? ["no node's log was read after the run"] : []),
     ...(repeated === undefined ? [] : [`the value ${repeated} was appended twice by the clients`]),
   ];
+}
+
+/** Of two as long, the one that is compacted further: a reader may have read from that node. */
+function isFurther(log: ReadLog, other: ReadLog): boolean {
+  if (endOf(log) !== endOf(other)) return endOf(log) > endOf(other);
+  return (log.compactedTo ?? 0) > (other.compactedTo ?? 0);
 }
 
 function endOf({ entries, snapshotEnd = 0, compactedTo = 0 }: ReadLog): number {

@@ -32,13 +32,16 @@ async function open(days: number, accessFile?: string) {
 /** Follows the files, and returns a function that does what the timer does every second. */
 function watch(access: NodeAccess): () => void {
   let check: (() => void) | undefined;
-  const timer = vi.spyOn(systemScheduler, "after").mockImplementation((_delayMs, run) => {
-    check = run;
-    return () => (check = undefined);
-  });
-  onTestFinished(() => timer.mockRestore());
-  onTestFinished(access.watch([], () => Promise.resolve()));
-  return () => check?.();
+  // Only during the call: other tests of this process may have left timers that are set again.
+  const keepingTimer = <T>(call: () => T): T => {
+    using _timer = vi.spyOn(systemScheduler, "after").mockImplementation((_delayMs, run) => {
+      check = run;
+      return () => (check = undefined);
+    });
+    return call();
+  };
+  onTestFinished(keepingTimer(() => access.watch([], () => Promise.resolve())));
+  return () => keepingTimer(() => check?.());
 }
 
 function checkUntil(what: string, check: () => void, holds: () => boolean | undefined) {

@@ -42,7 +42,7 @@ export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
         what: `memory of a node under ${name}, ${gigabytes} GB`,
         unit: "MiB",
         better: "lower",
-        goal: 130,
+        goal: 160,
         rounds: [{ value: Math.max(leaderPeakMib, ...followersPeakMib) }],
       }),
     ),

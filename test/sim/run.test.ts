@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_810_445,
+    faults: "everything",
+    bug: "all nodes ended before they traced a new log, so the checks did not know its founders",
+  },
+  {
     seed: 10_807_019,
     faults: "everything",
     bug: "a group had read from a node that had compacted further than the one that was checked",

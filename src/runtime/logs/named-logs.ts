@@ -234,7 +234,10 @@ export class NamedLogs {
     assert(channel !== undefined, "a log connects when it is made");
     this.#open.set(id, { log, channel });
     const founders = cluster.voters.map(({ nodeId }) => nodeId).join(", ");
-    if (founding !== undefined) log.context.tracer.trace("log.created", { founders });
+    // The process that made the directory may have ended before it could say so.
+    const isNew =
+      founding !== undefined || (directory.hardState.trusted && directory.held.term === 0);
+    if (isNew) log.context.tracer.trace("log.created", { founders });
     log.context.members.joined(cluster, preferred);
     log.validation.handshakes.start();
     log.wait(`recovering the log ${name}`);

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_820_850,
+    faults: "everything",
+    bug: "the fault took the hard state while segments were deleted, and did not allow a halt",
+  },
+  {
     seed: 10_810_445,
     faults: "everything",
     bug: "all nodes ended before they traced a new log, so the checks did not know its founders",

@@ -2,7 +2,7 @@ import { type DiskProgress, isBehind } from "../../common/disk-mark.ts";
 import { randomInteger } from "../../common/ports.ts";
 import { HARD_STATE_FORMAT } from "../../storage/disk/hard-state.ts";
 import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
-import { LOG_LIST_FILE, pairOf } from "../../storage/disk/layout.ts";
+import { LOG_LIST_FILE, nameOf, pairOf } from "../../storage/disk/layout.ts";
 import { decodeRecord, type RecordFormat } from "../../storage/disk/paired-record.ts";
 import { isLeader, type SimHost } from "../host.ts";
 import { LOGS_PATH, type SimLog } from "../sim-log.ts";
@@ -105,10 +105,24 @@ function restoreOlderLog(injection: FaultInjection): void {
 /** Removes the hard state of a log: term, vote and manifest. */
 function loseHardState(injection: FaultInjection): void {
   const log = injection.anyLog();
+  const deleting = injection.simulation.running.filter((one) => deletesSegments(one, log));
   const host = stopForLoss(injection, log);
   if (host === undefined) return;
   for (const path of log.filesOn(host)) if (path.includes("hard-state")) host.disk.remove(path);
-  noteLoss(injection, host, "hard state lost", lossOf(host, log));
+  // Half of the segments may be gone, and then nothing proves where the log begins.
+  const mayHalt = deleting.includes(host) && { mayHalt: [host.nodeId] };
+  noteLoss(injection, host, "hard state lost", { ...lossOf(host, log), ...mayHalt });
+}
+
+/** Whether the disk still has segments that the log has given up. */
+function deletesSegments(host: SimHost, log: SimLog): boolean {
+  const kept = new Set(
+    log
+      .on(host)
+      ?.status()
+      .segments.map(({ file }) => file),
+  );
+  return log.filesOn(host).some((path) => path.endsWith(".log") && !kept.has(nameOf(path)));
 }
 
 function loseLog(injection: FaultInjection): void {

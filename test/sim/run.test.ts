@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_830_700,
+    faults: "everything",
+    bug: "a received snapshot rotted after its verification, and was installed",
+  },
+  {
     seed: 10_820_850,
     faults: "everything",
     bug: "the fault took the hard state while segments were deleted, and did not allow a halt",

@@ -126,6 +126,11 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
         find: '      if (!whole || hash.digest("hex") !== sha256) return',
         replace: '      if (!whole || hash.digest("hex").length !== sha256.length) return',
       },
+      {
+        file: "storage/snapshots/incoming-snapshot.ts",
+        find: "path)) !== part.sha256) {",
+        replace: "path)).length !== part.sha256.length) {",
+      },
     ],
     simulation: { faults: "incoming-rot,absence,wipe", fixed: COMPACTED },
   },

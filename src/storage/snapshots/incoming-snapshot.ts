@@ -133,7 +133,7 @@ export class IncomingSnapshot {
 
   /**
    * Copies parts of the finished snapshot into separate files, and syncs them.
-   * @throws LogError STORAGE_FULL (nothing is staged any more) | FatalError("io")
+   * @throws LogError CORRUPT | STORAGE_FULL (nothing is staged any more) | FatalError("io")
    */
   async extract(parts: readonly PlacedPart[]): Promise<readonly StagedFile[]> {
     const staging = this.#current();
@@ -141,7 +141,11 @@ export class IncomingSnapshot {
     await this.#withRoom(async () => {
       for (const [at, part] of parts.entries()) {
         const path = join(this.#directory, `${CONTENT}.${at}`);
-        await this.#copy(staging.file, part, path);
+        // The disk may return other bytes than those that were verified.
+        if ((await this.#copy(staging.file, part, path)) !== part.sha256) {
+          await this.discard();
+          throw new LogError("CORRUPT", `${part.name} of the snapshot has changed on this disk`);
+        }
         copied.push({ name: part.name, path });
       }
       await this.#fileSystem.syncDirectory(this.#directory);
@@ -225,13 +229,17 @@ export class IncomingSnapshot {
     return undefined;
   }
 
-  #copy(from: File, { position, bytes }: PlacedPart, path: string): Promise<void> {
+  /** Resolves with the SHA-256 of what it has copied. */
+  #copy(from: File, { position, bytes }: PlacedPart, path: string): Promise<string> {
     return withFile(this.#fileSystem, path, "create", async (file) => {
+      const hash = createHash("sha256");
       for (let at = 0; at < bytes; at += COPY_BYTES) {
         const piece = await readExactly(from, position + at, Math.min(COPY_BYTES, bytes - at));
+        hash.update(piece);
         await file.write([piece], at);
       }
       await file.sync();
+      return hash.digest("hex");
     });
   }
 

@@ -38,6 +38,16 @@ describe("a snapshot that is being received", () => {
     expect(disk.files()).toEqual([]);
   });
 
+  it("is refused if it rots between its verification and the copy", async () => {
+    const disk = new SimDisk();
+    const incoming = await open(disk.mount());
+    await stage(incoming, SNAPSHOT);
+    const parts = (await incoming.finish()).filter(({ bytes }) => bytes > 0);
+    disk.flip(`${DIRECTORY}/incoming`, parts.at(-1)?.position ?? 0);
+    expect(await codeOf(incoming.extract(parts))).toBe("CORRUPT");
+    expect(disk.files()).toEqual([]);
+  });
+
   it("continues after a broken stream", async () => {
     const incoming = await open(new SimDisk().mount());
     await stage(incoming, SNAPSHOT, 700);

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_840_123,
+    faults: "everything",
+    bug: "a file that rotted while it was compressed ended the node as a broken invariant",
+  },
+  {
     seed: 10_830_700,
     faults: "everything",
     bug: "a received snapshot rotted after its verification, and was installed",

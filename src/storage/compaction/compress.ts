@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { crc32 } from "node:zlib";
 import { assert } from "../../common/assert.ts";
 import {
   type BlockPlace,
@@ -89,8 +90,9 @@ async function write(
   const logicalBytes = await plain.file.size();
   const file = await fileSystem.open(deflateName(plain.file.path), "create");
   try {
-    const blocks = await writeBlocks(plain, logicalBytes, file, blockBytes, limiter);
-    if (blocks === undefined) return { kind: "corrupt" };
+    const written = await writeBlocks(plain, logicalBytes, file, blockBytes, limiter);
+    if (written === undefined) return { kind: "corrupt" };
+    const { blocks } = written;
     const head = { blockBytes, logicalBytes, blocks };
     const storedBytes = storedFileBytes(head);
     if (storedBytes > logicalBytes - logicalBytes / 8) return { kind: "larger" };
@@ -99,7 +101,10 @@ async function write(
     await file.write([bytes, trailer], storedBytes - bytes.length - trailer.length);
     await file.write([bytes], 0);
     await file.sync();
-    await compare(plain.file, logicalBytes, file, limiter);
+    const { isEqual, plainCrc } = await compare(plain.file, logicalBytes, file, limiter);
+    // The plain file has rotted between its two reads.
+    if (plainCrc !== written.plainCrc) return { kind: "corrupt" };
+    assert(isEqual, `${file.path} holds what the plain file does`);
     return { kind: "done", logicalBytes, storedBytes };
   } finally {
     await file.close();
@@ -113,14 +118,16 @@ async function writeBlocks(
   file: File,
   blockBytes: number,
   limiter: RateLimiter,
-): Promise<readonly BlockPlace[] | undefined> {
+): Promise<{ readonly blocks: readonly BlockPlace[]; readonly plainCrc: number } | undefined> {
   const hash = createHash("sha256");
+  let plainCrc = 0;
   const blocks: BlockPlace[] = [];
   let position = headBytesFor(Math.ceil(bytes / blockBytes));
   const pieceBytes = Math.max(1, Math.floor(PIECE_BYTES / blockBytes)) * blockBytes;
   for (let at = 0; at < bytes; at += pieceBytes) {
     const piece = await readPiece(plain.file, at, Math.min(pieceBytes, bytes - at));
     hash.update(piece.subarray(0, Math.max(0, plain.coveredBytes - at)));
+    plainCrc = crc32(piece, plainCrc);
     await limiter.read(piece.length);
     const chunks: Uint8Array[] = [];
     let written = 0;
@@ -134,26 +141,30 @@ async function writeBlocks(
     await limiter.wrote(written);
     position += written;
   }
-  return hash.digest().equals(plain.sha256) ? blocks : undefined;
+  return hash.digest().equals(plain.sha256) ? { blocks, plainCrc } : undefined;
 }
 
-/** Checks that a reader of the new file gets the bytes of the plain one. */
+/** Finds out whether a reader of the new file gets the bytes of the plain one. */
 async function compare(
   plain: File,
   bytes: number,
   file: File,
   limiter: RateLimiter,
-): Promise<void> {
+): Promise<{ readonly isEqual: boolean; readonly plainCrc: number }> {
   const compressed = await CompressedFile.over(file);
   assert(compressed !== undefined, `${file.path} can be read`);
   assert((await compressed.checkHeads()) === undefined, `${file.path} has both its heads`);
+  let isEqual = true;
+  let plainCrc = 0;
   for (let at = 0; at < bytes; at += PIECE_BYTES) {
     const length = Math.min(PIECE_BYTES, bytes - at);
     const expected = await readPiece(plain, at, length);
     const found = await readPiece(compressed, at, length);
     await limiter.read(2 * length);
-    assert(Buffer.compare(expected, found) === 0, `${file.path} holds what the plain file does`);
+    isEqual &&= Buffer.compare(expected, found) === 0;
+    plainCrc = crc32(expected, plainCrc);
   }
+  return { isEqual, plainCrc };
 }
 
 async function readPiece(file: File, position: number, length: number): Promise<Uint8Array> {

@@ -31,6 +31,18 @@ describe("compressing a file", () => {
     expect(disk.pendingChanges()).toEqual([]);
   });
 
+  it("leaves nothing when the plain file rots meanwhile", async () => {
+    const { disk, path } = await sealedSegment();
+    const rotting = changedFiles(disk.mount(), /\.deflate$/, (file) => ({
+      sync: () => {
+        disk.flip(path, 100);
+        return file.sync();
+      },
+    }));
+    expect((await compress(rotting, path)).kind).toBe("corrupt");
+    expect(besideOf(disk)).toEqual([]);
+  });
+
   it("replaces the unfinished file of an earlier attempt", async () => {
     const { disk, path } = await sealedSegment();
     disk.put(deflateName(path), Buffer.from("half of something"));

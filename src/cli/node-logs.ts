@@ -13,6 +13,8 @@ export interface LogsOnNodes {
   readonly logs: readonly LogOnNodes[];
   /** Why there may be more. */
   readonly unseen: string | undefined;
+  /** Set if a node has not answered, which another attempt may change. */
+  readonly failure: string | undefined;
 }
 
 /**
@@ -28,7 +30,8 @@ export async function askLogsOnNodes(
   const { ONE_LOG } = await import("../wire/log-routing.ts");
   const access = await clusterAccess();
   const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
-  let unseen: string | undefined;
+  let hidden: string | undefined;
+  let failure: string | undefined;
   const answers = await Promise.all(
     nodes.map(async ({ clientAddress, nodeId, role }) => {
       if (role === "down" || role === "waiting") return [];
@@ -40,11 +43,11 @@ export async function askLogsOnNodes(
           timeoutMs,
           access,
         );
-        if (answer.hidden > 0) unseen = `this client has no right to ${answer.hidden} of them`;
+        if (answer.hidden > 0) hidden = `this client has no right to ${answer.hidden} of them`;
         return answer.logs.filter(({ id }) => id !== "");
       } catch (thrown) {
         const { message } = LogError.from(thrown);
-        if (!message.includes(ONE_LOG)) unseen = `${nodeId} does not list them: ${message}`;
+        if (!message.includes(ONE_LOG)) failure = `${nodeId} does not list them: ${message}`;
         return [];
       }
     }),
@@ -58,7 +61,7 @@ export async function askLogsOnNodes(
       (node, at) => answers[at]?.find((log) => log.id === id)?.status ?? withoutLog(node),
     ),
   }));
-  return { logs, unseen };
+  return { logs, unseen: failure ?? hidden, failure };
 }
 
 function withoutLog(node: WireNodeStatus): WireNodeStatus {

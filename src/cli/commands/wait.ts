@@ -167,7 +167,9 @@ async function whyNamedUnhealthy(
   ofDefault: readonly WireNodeStatus[],
   timeoutMs: number,
 ): Promise<string | undefined> {
-  for (const { name, nodes } of (await askLogsOnNodes(ofDefault, timeoutMs)).logs) {
+  const { failure, logs } = await askLogsOnNodes(ofDefault, timeoutMs);
+  if (failure !== undefined) return `the logs are not known: ${failure}`;
+  for (const { name, nodes } of logs) {
     const leader = leaderOf(nodes);
     const why = whyStopped(nodes) ?? (leader ? whyUnhealthy(nodes, leader) : "no node leads");
     if (why !== undefined) return `log ${name}: ${why}`;

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_880_276,
+    faults: "everything",
+    bug: "a leader that was being removed counted its own wrong clock as that of a voter",
+  },
+  {
     seed: 10_840_123,
     faults: "everything",
     bug: "a file that rotted while it was compressed ended the node as a broken invariant",

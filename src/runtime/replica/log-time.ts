@@ -1,4 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
+import { majorityOf } from "../../common/membership.ts";
 import type { NodeContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 
@@ -168,14 +169,17 @@ export class LogTime {
 
   /** The origin of a clock that a majority is within a minute of: this node's own, if it is one. */
   #agreed(): number | undefined {
-    const { voters } = this.#context.members;
+    const { members, nodeId } = this.#context;
+    const { voters } = members;
     const others = [...this.#others]
-      .filter(([nodeId, reading]) => voters.includes(nodeId) && this.#counts(reading))
-      .map(([, reading]) => reading);
-    const clocks = [this.#ownMs(), ...others.map(({ originMs }) => originMs)];
+      .filter(([peer, reading]) => voters.includes(peer) && this.#counts(reading))
+      .map(([, { originMs }]) => originMs);
+    const clocks = [this.#ownMs(), ...others];
+    // A leader that is being removed is no voter any more.
+    const ofVoters = voters.includes(nodeId) ? clocks : others;
     return clocks.find((one) => {
-      const near = clocks.filter((another) => isNear(one, another));
-      return 2 * near.length > voters.length;
+      const near = ofVoters.filter((another) => isNear(one, another));
+      return near.length >= majorityOf(voters);
     });
   }
 

@@ -81,6 +81,14 @@ describe("the time that a leader stamps with", () => {
     expect(clocks.lead(60)).toBe(0);
   });
 
+  it("is not its own clock just because it leads, when it is no voter any more", () => {
+    clocks.skews = { n1: DAY_MS, n2: 0 };
+    clocks.lastMs = clocks.today;
+    clocks.started(["n2"]);
+    expect(clocks.lead(30)).toBe(0);
+    expect(clocks.lastMs).toBe(clocks.today);
+  });
+
   it("does not change with the clock of one other node, whatever that shows", () => {
     for (const lie of [0, 1, Number.MAX_SAFE_INTEGER, TODAY_MS + DAY_MS]) {
       clocks.run(1);

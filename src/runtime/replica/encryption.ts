@@ -61,8 +61,9 @@ function keyAfter(
   nodeId: string,
 ): ReturnType<typeof nextKey> {
   const [keyId = "", last] = [ofDefault.at(-1), present.at(-1)?.keyId];
-  // This node's copy of the default log may be the older one.
-  if (last !== undefined && !ofDefault.includes(last)) return undefined;
+  // The default log may lack the present key: this copy lags, or a restore has cut that entry off.
+  const isNewer = (than: string) => own.includes(than) && own.indexOf(keyId) > own.indexOf(than);
+  if (last !== undefined && !ofDefault.includes(last) && !isNewer(last)) return undefined;
   if (present.some((known) => known.keyId === keyId)) return undefined;
   return { keyId, lackedBy: own.includes(keyId) ? [] : [nodeId] };
 }

@@ -7,7 +7,7 @@ import {
   headerFlagsAt,
   viewOf,
 } from "../../../src/common/frame.ts";
-import { needKeys } from "../../../src/runtime/replica/encryption.ts";
+import { needKeys, nextKey } from "../../../src/runtime/replica/encryption.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import type { ReplicaContext } from "../../../src/runtime/replica/replica-context.ts";
 import { encodeControl } from "../../../src/statemachine/control.ts";
@@ -183,6 +183,25 @@ describe("the keys that a node needs at its start", () => {
   // more, and the operator may have destroyed it.
   it("are not those of records that the log has deleted since its checkpoint", () => {
     expect(() => start(trimTo(10))).not.toThrow();
+  });
+});
+
+describe("a named log whose key the default log does not name", () => {
+  const nextAfter = (ofDefault: readonly string[]) =>
+    nextKey({
+      nodeId: "n1",
+      encryption: { keyIds: ["first", "second", "third"] },
+      defaultLog: { keyIds: () => ofDefault },
+      state: { encryptionKeys: [{ from: 0, keyId: "second" }] },
+      validation: { peerIdentities: new Map() },
+    } as unknown as ReplicaContext);
+
+  it("does not go back to the key of a copy that lags", () => {
+    expect(nextAfter(["first"])).toBeUndefined();
+  });
+
+  it("takes a newer key, as after a restore of the default log to an earlier time", () => {
+    expect(nextAfter(["first", "third"])).toEqual({ keyId: "third", lackedBy: [] });
   });
 });
 

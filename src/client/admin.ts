@@ -21,6 +21,7 @@ import type {
   WireSegment,
 } from "../wire/log-messages.ts";
 import { allSegments, statusWithSegments } from "../wire/segment-pages.ts";
+import { positionOf } from "../wire/group-position.ts";
 import {
   Backoff,
   callCluster,
@@ -301,10 +302,10 @@ function namesOf({ highWatermark, names }: NamesResponse): Names {
     producers: producers.map(({ name, next, producerId: id, usedTimestamp }) => {
       return { id, name, lastSequence: next === 0 ? undefined : next - 1, usedTimestamp };
     }),
-    groups: groups.map(({ name, next, producerId: id, source, usedTimestamp }) => {
-      const lag = Math.max(0, (source?.highWatermark ?? highWatermark) - next);
-      const group = { id, name, nextOffset: next, lag, usedTimestamp };
-      return source ? { ...group, source: source.name ?? null, stopped: source.stopped } : group;
+    groups: groups.map((group) => {
+      const { name, producerId: id, usedTimestamp } = group;
+      const { nextOffset, lag, ...ofSource } = positionOf(group, highWatermark);
+      return { id, name, nextOffset, lag, usedTimestamp, ...ofSource };
     }),
   };
 }

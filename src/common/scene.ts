@@ -289,11 +289,17 @@ export interface RecordPicture {
   readonly supersededBy: number | undefined;
 }
 
-export interface GroupPicture {
-  readonly name: string;
+export interface GroupPosition {
   readonly nextOffset: number;
   /** Committed records that the group has not finished. */
   readonly lag: number;
+  /** The log that it reads, if that is another one. `null`: deleted. `""`: hidden. */
+  readonly source?: string | null;
+  readonly stopped?: boolean;
+}
+
+export interface GroupPicture extends GroupPosition {
+  readonly name: string;
 }
 
 /** A size that is absent is unlimited. */

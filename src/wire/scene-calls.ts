@@ -3,6 +3,7 @@ import { LogError } from "../common/errors.ts";
 import type { LookupRecord, Query, RecordsPicture, Tables } from "../common/scene.ts";
 import { segmentPictureOf } from "../common/scene-changes.ts";
 import type { Channel } from "./call-port.ts";
+import { positionOf } from "./group-position.ts";
 import type { LogRecord } from "./log-messages.ts";
 import { readFromIn } from "./read-from.ts";
 import { allSegments } from "./segment-pages.ts";
@@ -32,9 +33,10 @@ export async function askTable(
       const { names, highWatermark } = await channel.unary("Names", {}, signal);
       return names
         .filter(({ kind }) => kind === "group")
-        .map(({ name = "(encrypted)", next }) => {
-          return { name, nextOffset: next, lag: Math.max(0, highWatermark - next) };
-        })
+        .map((group) => ({
+          name: group.name ?? "(encrypted)",
+          ...positionOf(group, highWatermark),
+        }))
         .sort((a, b) => a.name.localeCompare(b.name));
     }
     case "settings":

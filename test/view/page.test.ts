@@ -221,6 +221,10 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.details.getByRole("button", { name: "1", exact: true }).click();
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
+    // The lag of a group counts the records of its source.
+    await run("group seek billing --log orders --source default --to 19990");
+    await student.click("Groups");
+    await page.getByRole("row", { name: "billing default 19990 10", exact: true }).waitFor();
     await run("log delete orders --yes");
     await page.getByRole("status").getByText("there is no log orders").waitFor();
     await until(`viewer.history.at("n1", viewer.nowMs) === undefined`);

@@ -7,6 +7,7 @@ import { grouped } from "../numbers.ts";
 import { type Column, printObject, printRows } from "../output.ts";
 import { namingLog } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
+import { lagText, sourceText } from "../../wire/group-position.ts";
 import { say } from "../terminal.ts";
 import { parseFrom } from "../read-position.ts";
 
@@ -15,22 +16,12 @@ const groupPositional = { group: { required: true, describe: "Name of the group"
 const COLUMNS: readonly Column<ConsumerGroup>[] = [
   { header: "GROUP", value: ({ name }) => name ?? "(encrypted)" },
   { header: "NEXT OFFSET", align: "right", value: ({ nextOffset }) => grouped(nextOffset) },
-  { header: "LAG", align: "right", value: lagText },
+  { header: "LAG", align: "right", value: (group) => lagText(group, grouped) },
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];
 
 /** Only in a log that has such groups. */
 const SOURCE: Column<ConsumerGroup> = { header: "SOURCE", value: sourceText };
-
-function lagText({ lag, source, stopped }: ConsumerGroup): string {
-  if (source === null || source === "") return "-";
-  return stopped === true ? "stopped" : grouped(lag);
-}
-
-function sourceText({ source }: ConsumerGroup): string {
-  if (source === "") return "(hidden)";
-  return source === null ? "(deleted)" : (source ?? "-");
-}
 
 export const list = defineCommand({
   details:

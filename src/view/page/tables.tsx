@@ -1,6 +1,7 @@
 import { megabytes, timeText } from "../../common/event-text.ts";
-import type { RecordPicture, SegmentPicture } from "../../common/scene.ts";
+import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/scene.ts";
 import { GROUP } from "../../sim/scenario.ts";
+import { lagText, sourceText } from "../../wire/group-position.ts";
 import { PAGE_ROWS } from "../../wire/scene-calls.ts";
 import { FieldForm, Pending, type ToolProps, UnderWay } from "./panel.tsx";
 import type { Viewer } from "./viewer.ts";
@@ -190,6 +191,10 @@ function SegmentRow({ viewer, node, segment }: ToolProps & { readonly segment: S
   );
 }
 
+function hasSources(groups: readonly GroupPicture[]): boolean {
+  return groups.some(({ source }) => source !== undefined);
+}
+
 export function Groups({ viewer, node }: ToolProps) {
   const answer = viewer.table({ table: "groups", node });
   const { readers = [], highWatermark = 0 } = viewer.history.at(node, viewer.nowMs) ?? {};
@@ -198,21 +203,23 @@ export function Groups({ viewer, node }: ToolProps) {
     ...one,
     lag: Math.max(0, highWatermark - one.nextOffset),
   }));
-  const table = (what: string, rows: typeof tails | undefined) => (
+  const table = (what: string, rows: readonly GroupPicture[]) => (
     <table>
       <thead>
         <tr>
           <th>{what}</th>
+          {hasSources(rows) && <th>source</th>}
           <th>reads next</th>
           <th>lag</th>
         </tr>
       </thead>
       <tbody>
-        {rows?.map(({ name, nextOffset, lag }) => (
-          <tr key={name}>
-            <td>{name}</td>
-            <td>{nextOffset}</td>
-            <td>{lag}</td>
+        {rows.map((row) => (
+          <tr key={row.name}>
+            <td>{row.name}</td>
+            {hasSources(rows) && <td>{sourceText(row)}</td>}
+            <td>{row.nextOffset}</td>
+            <td>{lagText(row)}</td>
           </tr>
         ))}
       </tbody>
@@ -232,7 +239,7 @@ export function Groups({ viewer, node }: ToolProps) {
       {answer.value === undefined && <Pending answer={answer} />}
       {answer.value?.length === 0 &&
         (isReading ? <UnderWay viewer={viewer} /> : <p>This log has no group yet.</p>)}
-      {answer.value !== undefined && answer.value.length > 0 && table("group", [...answer.value])}
+      {answer.value !== undefined && answer.value.length > 0 && table("group", answer.value)}
       {tails.length > 0 && table(`reader at ${node}`, tails)}
     </>
   );

@@ -61,7 +61,7 @@ export const search = defineCommand({
           const more = await ask(batch);
           // Read the sum only now: other workers added to it during the await.
           summary = addUp(summary, more);
-          reportProgress(`${summary.seeds} of ${seeds} seeds, ${summary.violations} violations`);
+          reportProgress(progressText(summary, seeds));
         }
       },
     );
@@ -75,6 +75,13 @@ export const search = defineCommand({
       throw unknownVerdict([`none of ${summary.seeds} seeds had anything to check`]);
   },
 });
+
+/** A long search need not end before its latest finding can be looked at. */
+function progressText({ failures, seeds, violations }: Summary, total: number): string {
+  const replay = failures.at(-1)?.replay;
+  const text = `${seeds} of ${total} seeds, ${violations} violations`;
+  return replay === undefined ? text : `${text}: ${replay}`;
+}
 
 function textOf(summary: Summary, never: readonly string[], cpuSeconds: number): string {
   const { seeds, violations, unknown, simulatedSeconds, acknowledged, reads } = summary;

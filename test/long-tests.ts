@@ -64,6 +64,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/tail-group.test.ts",
   "test/cli/terminal.test.ts",
   "test/cli/view.test.ts",
+  "test/cli/wait.test.ts",
   "test/cli/watching.test.ts",
   "test/client/busy-member.test.ts",
   "test/client/group-races.test.ts",

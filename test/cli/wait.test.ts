@@ -1,0 +1,26 @@
+import { expect, it } from "vitest";
+import { LogError } from "../../src/index.ts";
+import { startFakeCluster } from "../support/fake-cluster.ts";
+import { withinSomeLimit } from "../support/until.ts";
+import { balsa } from "./run-balsa.ts";
+
+it("calls no cluster healthy whose logs a node does not list", async () => {
+  await using cluster = await startFakeCluster(1);
+  const wait = (timeout: string) =>
+    balsa([
+      "wait",
+      "--for",
+      "healthy",
+      "--endpoints",
+      cluster.addressOf("n1"),
+      "--timeout",
+      timeout,
+    ]);
+  expect((await wait("4m")).code).toBe(0);
+
+  cluster.node("n1").catalogue.list = () => Promise.reject(new LogError("UNAVAILABLE", "not now"));
+  await withinSomeLimit(async (limitMs) => {
+    const { stderr } = await wait(`${limitMs}ms`);
+    expect(stderr).toMatch(/not healthy in time: the logs are not known: n1 does not list them/);
+  });
+});

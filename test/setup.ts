@@ -11,10 +11,14 @@ const folder = mkdtempSync(join(tmpdir(), "balsa-user-"));
 // The PATH of the previous file in this process names a folder that is deleted.
 process.env["PATH"] = USER_ENVIRONMENT["PATH"];
 isolate(process.env, folder);
+const require = createRequire(import.meta.url);
+const preloaded = [require.resolve("./support/late-optimizing.cjs")];
 if (process.env["LIKE_MACOS"] === "1") {
-  const require = createRequire(import.meta.url);
   const standIn = require.resolve("./support/like-macos.cjs");
   require(standIn);
-  process.env["NODE_OPTIONS"] = `--require ${JSON.stringify(standIn)}`;
+  preloaded.push(standIn);
 }
+process.env["NODE_OPTIONS"] = preloaded
+  .map((path) => `--require ${JSON.stringify(path)}`)
+  .join(" ");
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -19,7 +19,7 @@ describe("The Python example", () => {
     directory = await mkdtemp(join(tmpdir(), "balsa-python-"));
     try {
       await run("python3", ["-m", "venv", directory]);
-      await run(`${directory}/bin/pip`, ["install", "--quiet", "grpcio-tools"], {
+      await run(`${directory}/bin/pip`, ["install", "--quiet", "--no-compile", "grpcio-tools"], {
         env: USER_ENVIRONMENT,
       });
     } catch (cause) {

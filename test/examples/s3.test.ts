@@ -13,6 +13,8 @@ import { USER_ENVIRONMENT } from "../support/environment.ts";
 
 const run = promisify(execFile);
 const BUCKET = "segments";
+/** `moto[server]` would bring those of all other services, too. */
+const PACKAGES = ["moto[s3]", "flask", "flask-cors"];
 
 /** A server of the S3 protocol from PyPI, and a cluster that keeps old segments there. */
 describe("A cluster with an S3 bucket", () => {
@@ -23,7 +25,7 @@ describe("A cluster with an S3 bucket", () => {
     directory = await mkdtemp(join(tmpdir(), "balsa-s3-"));
     try {
       await run("python3", ["-m", "venv", directory]);
-      await run(`${directory}/bin/pip`, ["install", "--quiet", "moto[server]"], {
+      await run(`${directory}/bin/pip`, ["install", "--quiet", "--no-compile", ...PACKAGES], {
         env: USER_ENVIRONMENT,
       });
     } catch (cause) {

@@ -1,11 +1,13 @@
+import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { extname, join, resolve } from "node:path";
 import { type Browser, chromium, type Page } from "playwright-core";
 
-/** Debian's package `chromium` puts it here. */
-const CHROMIUM = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
+/** Where Debian's packages of these names put it. The first needs less processor time. */
+const [SHELL, BROWSER] = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"];
+const CHROMIUM = process.env["CHROMIUM"] ?? (existsSync(SHELL) ? SHELL : BROWSER);
 
 /** The files of the page, as `npm run build` makes them. */
 export const PAGE_FOLDER = resolve(import.meta.dirname, "../../../dist/page");
@@ -50,11 +52,18 @@ export async function serveFolder(folder: string): Promise<{ url: string; server
   return { url: `http://127.0.0.1:${port}/`, server };
 }
 
+/** Ten frames a second: without a graphics card, sixty keep a core busy. */
+const FEW_FRAMES = `{
+  const request = requestAnimationFrame;
+  globalThis.requestAnimationFrame = (draw) => setTimeout(request, 90, draw);
+}`;
+
 /** Opens a tab; `errors` collects what goes wrong in it. */
 export async function openPage(browser: Browser, errors: string[]): Promise<Page> {
   const page = await browser.newPage({ viewport: { width: 1366, height: 768 } });
   // The limits of the tests end a hang, also on a slow machine.
   page.setDefaultTimeout(0);
+  await page.addInitScript(FEW_FRAMES);
   page.on("pageerror", (error) => errors.push(error.stack ?? error.message));
   return page;
 }

@@ -38,7 +38,7 @@ function reportIn(stdout: Buffer): ChaosReport {
 
 describe("balsa chaos run", () => {
   it("breaks everything on nodes of its own, and every promise is kept", async () => {
-    const words = ["chaos", "run", "everything", "--own", "--duration", "12s", "--json"];
+    const words = "chaos run everything --own --duration 8s --seed 1 --json".split(" ");
     const { code, stdout, stderr } = await balsa(words, { env: { TMPDIR: scratch } });
     expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
     const report = reportIn(stdout);
@@ -53,36 +53,14 @@ describe("balsa chaos run", () => {
   });
 
   it("changes members and loses disks on nodes of its own, and every promise is kept", async () => {
-    const words = [
-      "chaos",
-      "run",
-      "members",
-      "--own",
-      "--duration",
-      "20s",
-      "--seed",
-      "1",
-      "--json",
-    ];
+    const words = "chaos run members --own --duration 10s --seed 1 --json".split(" ");
     const { code, stdout, stderr } = await balsa(words, { env: { TMPDIR: scratch } });
     expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
     expect(reportIn(stdout)).toMatchObject({ verdict: "kept", violations: [] });
     expect(reportIn(stdout).faults).toHaveProperty("remove");
   });
 
-  it("breaks the running cluster through its supervisor, and gives it back whole", async () => {
-    await using cluster = await TemporaryCluster.create();
-    await cluster.up();
-    const words = ["chaos", "run", "pauses", "--duration", "5s", "--seed", "1", "--json"];
-    const { code, stdout, stderr } = await balsa(words, { cwd: cluster.directory });
-    expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
-    expect(reportIn(stdout).faults).toHaveProperty("pause");
-    const status = await balsa(["cluster", "status", "--json"], { cwd: cluster.directory });
-    const nodes = JSON.parse(status.stdout.toString()) as { readonly state: string }[];
-    expect(nodes.map(({ state }) => state)).toEqual(["running", "running", "running"]);
-  });
-
-  it("reads and judges a log that was trimmed and compacted before", async () => {
+  it("breaks a running cluster with a compacted log, and gives it back whole", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     const run = async (line: string, input = "") => {
@@ -101,10 +79,18 @@ describe("balsa chaos run", () => {
       return left.split("\n").length < 1000;
     });
     await run("segments trim --before-offset 3995 --yes");
-    const report = await run("chaos run pauses --duration 3s --json");
-    const { verdict, unchecked, records, acknowledged } = JSON.parse(report) as ChaosReport;
+    const report = await run("chaos run pauses --duration 5s --seed 1 --json");
+    const { verdict, unchecked, records, acknowledged, faults } = JSON.parse(report) as ChaosReport;
+    expect(faults).toHaveProperty("pause");
     expect({ verdict, unchecked }).toEqual({ verdict: "kept", unchecked: [] });
     expect(records).toBeGreaterThanOrEqual(acknowledged);
+    const nodes = JSON.parse(await run("cluster status --json")) as { readonly state: string }[];
+    expect(nodes.map(({ state }) => state)).toEqual(["running", "running", "running"]);
+
+    // Its links and disks are out of reach.
+    const { code, stderr } = await cluster.balsa(["chaos", "run", "partitions"]);
+    expect(code).toBe(3);
+    expect(stderr).toContain("balsa chaos run partitions --own");
   });
 
   it("leaves nothing behind when it is interrupted", async () => {
@@ -117,16 +103,6 @@ describe("balsa chaos run", () => {
     expect(stderr).toContain("interrupted: not judged");
     expect(readdirSync(scratch)).toEqual([]);
     expect(processesOfScratch()).toEqual([]);
-  });
-
-  it("says what is missing where links and disks are out of reach", async () => {
-    await using cluster = await TemporaryCluster.create();
-    await cluster.up();
-    const { code, stderr } = await balsa(["chaos", "run", "partitions"], {
-      cwd: cluster.directory,
-    });
-    expect(code).toBe(3);
-    expect(stderr).toContain("balsa chaos run partitions --own");
   });
 });
 

@@ -15,7 +15,7 @@ it(
   async () => {
     await using cluster = await TestCluster.start("4MiB", {}, undefined, 1);
     const clients = await AppendingClients.start(PRODUCERS, cluster.endpoints, {
-      inFlight: 64,
+      inFlight: 128,
       pauseMs: 200,
     });
     const progress = async () => {
@@ -41,6 +41,10 @@ it(
 
     for (const nodeId of ["n2", "n3", "n4", "n5"]) await grow(nodeId);
     expect(await voters()).toEqual(["n1", "n2", "n3", "n4", "n5"]);
+
+    // The clients were given n1 alone, and ask for the members only every ten seconds.
+    await cluster.balsa("leader", "transfer", "--to", "n2");
+    await progress();
 
     // The first leader that dies comes back, the second is lost for good.
     cluster.start(await killTheLeader());

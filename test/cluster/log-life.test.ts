@@ -13,9 +13,10 @@ import { followMap, mapDifferences, mapOf } from "../support/map-reader.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
 
 const MIB = 1 << 20;
-/** `FEED_MIB=200` feeds the full size. */
-const FEED_BYTES = Number(process.env["FEED_MIB"] ?? 80) * MIB;
-const STORM = { forMs: 10_000, wiped: "n3" };
+const FILE_MIB = 20;
+/** So often at least the file is fed. `FEED_MIB=200` feeds the full size. */
+const FEEDS = Number(process.env["FEED_MIB"] ?? 80) / FILE_MIB;
+const KILLS = 5;
 const LAST_KEY = "the end";
 const VERBOSE = process.env["FEED_VERBOSE"] !== undefined;
 
@@ -87,53 +88,34 @@ describe("three processes with segments of 1 MiB that keep 8 MiB", () => {
   const input = join(directory, "lines.txt");
   let lines = 0;
   beforeAll(() => {
-    lines = writeNumberedLines(input, FEED_BYTES);
+    lines = writeNumberedLines(input, FILE_MIB * MIB);
   });
   afterAll(() => rmSync(directory, { recursive: true }));
 
-  const start = () => TestCluster.start("1MiB", { "log.retention.bytes": "8MiB" });
-
-  it("hold a bounded part of a file; one that is wiped gets it as a snapshot", async () => {
-    await using cluster = await start();
+  it("hold a bounded part of a file through kills; one that is wiped gets a snapshot", async () => {
+    await using cluster = await TestCluster.start("1MiB", { "log.retention.bytes": "8MiB" });
     using sampler = new DiskSampler(cluster.dataDirectories);
-    const feeding = cluster.feed(input);
-    const begun = await logStartBeyond(cluster, 0);
-    await cluster.killHard("n3");
-    cluster.wipe("n3");
-    await logStartBeyond(cluster, begun);
-    cluster.start("n3");
-    await feeding;
-    await quiet(cluster, 8 * MIB);
-
-    const nodes = await cluster.members();
-    const wiped = nodes.find(({ id }) => id === "n3");
-    expect(wiped).toMatchObject({ role: "nonVoter", highWatermark: lines });
-    expect(cluster.told("n3")).toContain("snapshot.installed");
-    tell({
-      lines,
-      begins: wiped?.logStartOffset,
-      samples: sampler.samples,
-      most: [...sampler.most],
-    });
-    await expectLines(cluster, lines, 1);
-    for (const most of sampler.most.values()) expect(most).toBeLessThan(MAX_DISK_BYTES);
-    await expectEqualLogs(cluster, 7);
-  });
-
-  it("do so while they are killed again and again", async () => {
-    await using cluster = await start();
-    using sampler = new DiskSampler(cluster.dataDirectories);
-    let storming = true;
+    let faulty = true;
     const feed = async () => {
       let fed = 0;
-      for (; storming; fed++) await cluster.feed(input);
+      for (; faulty || fed < FEEDS; fed++) await cluster.feed(input);
       return fed;
     };
-    const storm = killStorm(cluster, { seed: 1, ...STORM }).finally(() => (storming = false));
-    const [fell, fed] = await Promise.all([storm, feed()]);
+    const faults = async () => {
+      const begun = await logStartBeyond(cluster, 0);
+      await cluster.killHard("n3");
+      cluster.wipe("n3");
+      await logStartBeyond(cluster, begun);
+      cluster.start("n3");
+      return killStorm(cluster, { seed: 1, kills: KILLS });
+    };
+    const [fell, fed] = await Promise.all([faults().finally(() => (faulty = false)), feed()]);
     await quiet(cluster, 8 * MIB);
 
-    tell({ fed, fell, most: [...sampler.most] });
+    const wiped = (await cluster.members()).find(({ id }) => id === "n3");
+    expect(wiped).toMatchObject({ role: "nonVoter", highWatermark: fed * lines });
+    expect(cluster.told("n3")).toContain("snapshot.installed");
+    tell({ fed, fell, samples: sampler.samples, most: [...sampler.most] });
     await expectLines(cluster, lines, fed);
     for (const most of sampler.most.values()) expect(most).toBeLessThan(MAX_DISK_BYTES);
     await expectEqualLogs(cluster, 7);
@@ -197,34 +179,18 @@ describe("three processes that compact a package database", () => {
     }
   }
 
-  it("keep the newest record of every key, and readers see it throughout", async () => {
+  it("keep the newest record of every key through kills, for readers too", async () => {
     await using cluster = await start();
     const writer = await KeyedWriter.connect(cluster.endpoints);
     const following = followMap(cluster.endpoints, LAST_KEY);
-    for (let round = 0; round < ROUNDS; round++) {
-      await writer.round(round);
-      if (round === WIPED_AFTER) await loseDisk(cluster, "n3");
-    }
-    await writer.end(LAST_KEY);
-    expect(writer.failures).toEqual([]);
-    const followed = await following;
-    await compactAll(cluster);
-    await expectMap(cluster, writer);
-    expect(followed.faults).toEqual([]);
-    expect(mapDifferences(followed.state, writer.state)).toEqual([]);
-    await quiet(cluster);
-    await expectEqualLogs(cluster, 0);
-  });
-
-  it("do so while they are killed again and again", async () => {
-    await using cluster = await start();
-    const writer = await KeyedWriter.connect(cluster.endpoints);
-    const following = followMap(cluster.endpoints, LAST_KEY);
+    let round = 0;
+    while (round < WIPED_AFTER) await writer.round(round++);
+    await loseDisk(cluster, "n3");
     let storming = true;
     const write = async () => {
-      for (let round = 0; storming; round++) await writer.round(round);
+      while (storming || round < ROUNDS) await writer.round(round++);
     };
-    const storm = killStorm(cluster, { seed: 2, ...STORM }).finally(() => (storming = false));
+    const storm = killStorm(cluster, { seed: 2, kills: KILLS }).finally(() => (storming = false));
     const [fell] = await Promise.all([storm, write()]);
     await writer.end(LAST_KEY);
     tell({ fell, written: writer.written });

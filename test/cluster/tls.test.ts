@@ -23,6 +23,7 @@ clients:
 `;
 /** Enough appends to see that all nodes still take part. */
 const PROGRESS = 300;
+const LOAD = { inFlight: 16, pauseMs: 40 };
 const HOSTILE_MESSAGES = 3000;
 const FLOOD_CONNECTIONS = 3000;
 
@@ -81,7 +82,7 @@ describe("a cluster with TLS", () => {
     const before = filesOf(join(certificates, ".."), "before");
     for (const name of ["cert", "key"] as const) copyFileSync(admin[name], before[name]);
     const endpoints = cluster.nodes.map(({ clientAddress }) => clientAddress);
-    const clients = await AppendingClients.start(2, endpoints, { tls: admin });
+    const clients = await AppendingClients.start(2, endpoints, { ...LOAD, tls: admin });
     const progress = async () => {
       const start = clients.acknowledged;
       await eventually("appends go on", () => clients.acknowledged >= start + PROGRESS);
@@ -112,7 +113,7 @@ describe("a cluster with TLS", () => {
     expect(cluster.casualties()).toEqual([]);
   });
 
-  it("gives each client its rights, and takes them away while it reads", async () => {
+  it("gives each client its rights, and revokes them or its certificate mid-read", async () => {
     await using admin = await connectAs(filesOf(certificates, "admin"));
     await using reader = await connectAs(filesOf(certificates, "reader"));
     await admin.producer().append({ value: "one" });
@@ -136,18 +137,13 @@ describe("a cluster with TLS", () => {
     await admin.admin.trim(1);
     await eventually("it is logged", () => said('"call":"Trim","result":"OK"') > 0);
     expect(said('"identity":"balsa:client:admin"')).toBeGreaterThan(0);
-  });
 
-  it("ends the tail of a revoked certificate", async () => {
-    const files = filesOf(certificates, "reader");
-    await using admin = await connectAs(filesOf(certificates, "admin"));
-    await using reader = await connectAs(files);
-    await admin.producer().append({ value: "one" });
-    const tail = reader.tail({ from: "start", codec: codecs.text })[Symbol.asyncIterator]();
-    expect((await tail.next()).value).toMatchObject({ value: "one" });
-    const { serialNumber } = new X509Certificate(readFileSync(files.cert));
+    // A revoked certificate ends a tail, too.
+    const ofAdmin = admin.tail({ from: "start", codec: codecs.text })[Symbol.asyncIterator]();
+    expect((await ofAdmin.next()).value).toMatchObject({ value: "three" });
+    const { serialNumber } = new X509Certificate(readFileSync(filesOf(certificates, "admin").cert));
     writeFileSync(accessFile, `${ACCESS}revoked: ["${serialNumber}"]`);
-    await expect(tail.next()).rejects.toThrow("its certificate was revoked");
+    await expect(ofAdmin.next()).rejects.toThrow("its certificate was revoked");
   });
 
   it("goes on while strangers try everything that they can send", async () => {
@@ -175,7 +171,7 @@ describe("a cluster with TLS", () => {
     const flood = new Flood([...peers, ...addresses], 1000, await clientHello());
     await eventually("the flood", () => flood.opened > FLOOD_CONNECTIONS);
     const tls = filesOf(certificates, "admin");
-    const clients = await AppendingClients.start(1, addresses, { tls });
+    const clients = await AppendingClients.start(1, addresses, { ...LOAD, tls });
     await cluster.kill("n1", "SIGKILL");
     await eventually("appends go on", () => clients.acknowledged > PROGRESS);
     cluster.start("n1");

@@ -31,45 +31,28 @@ async function anotherLeader(cluster: ContainerCluster, than: NodeId): Promise<N
   });
 }
 
-/** Breaks one node, sees that the others go on, repairs it, sees that all go on. */
-async function without(
-  node: NodeId,
-  cluster: ContainerCluster,
-  blow: {
-    readonly kind: string;
-    readonly wasLeader: boolean;
-    readonly begin: (node: NodeId) => Promise<void>;
-    readonly end: (node: NodeId) => Promise<void>;
-  },
-  history: RunHistory,
-): Promise<Fault> {
-  const atMs = driverMs();
-  await blow.begin(node);
-  if (blow.wasLeader) await anotherLeader(cluster, node);
-  await progress(history);
-  await blow.end(node);
-  const fault = { kind: blow.kind, atMs, untilMs: driverMs(), stopped: [node] };
-  await progress(history);
-  return fault;
+interface Blow {
+  readonly begin: "disconnect" | "kill" | "pause";
+  readonly end: "reconnect" | "start" | "resume";
 }
 
-/** First the leader, then a follower, under load; then every promise is checked. */
-async function leaderThenFollower(
+/** Breaks one node, sees that the others go on, repairs it, sees that all go on. */
+async function without(
+  role: "leader" | "follower",
   cluster: ContainerCluster,
-  kind: string,
-  begin: (node: NodeId) => Promise<void>,
-  end: (node: NodeId) => Promise<void>,
-): Promise<ChaosResult> {
-  return judged(cluster, async (history) => {
-    await progress(history);
-    const blow = { kind, begin, end };
-    const leader = await leaderOf(cluster);
-    const first = await without(leader, cluster, { ...blow, wasLeader: true }, history);
-    await leaderOf(cluster);
-    const follower = await cluster.follower();
-    const second = await without(follower, cluster, { ...blow, wasLeader: false }, history);
-    return [first, second];
-  });
+  { begin, end }: Blow,
+  history: RunHistory,
+): Promise<Fault> {
+  const leader = await leaderOf(cluster);
+  const node = role === "leader" ? leader : await cluster.follower();
+  const atMs = driverMs();
+  await cluster[begin](node);
+  if (role === "leader") await anotherLeader(cluster, node);
+  await progress(history);
+  await cluster[end](node);
+  const fault = { kind: begin, atMs, untilMs: driverMs(), stopped: [node] };
+  await progress(history);
+  return fault;
 }
 
 async function judged(
@@ -116,34 +99,22 @@ describe("container tests", () => {
 describe.runIf(engine)("three containers on a network of their own", () => {
   beforeAll(buildImage);
 
-  it("lose nothing when the leader, then a follower, are disconnected and come back", async () => {
+  it("lose nothing when leaders and followers are disconnected, killed and frozen", async () => {
     await using cluster = await ContainerCluster.start();
-    await leaderThenFollower(
-      cluster,
-      "disconnect",
-      (node) => cluster.disconnect(node),
-      (node) => cluster.reconnect(node),
-    );
-  });
-
-  it("lose nothing when the leader, then a follower, are killed and start again", async () => {
-    await using cluster = await ContainerCluster.start();
-    await leaderThenFollower(
-      cluster,
-      "kill",
-      (node) => cluster.kill(node),
-      (node) => cluster.start(node),
-    );
-  });
-
-  it("lose nothing when the leader, then a follower, are frozen and go on", async () => {
-    await using cluster = await ContainerCluster.start();
-    await leaderThenFollower(
-      cluster,
-      "pause",
-      (node) => cluster.pause(node),
-      (node) => cluster.resume(node),
-    );
+    const blows: readonly Blow[] = [
+      { begin: "disconnect", end: "reconnect" },
+      { begin: "kill", end: "start" },
+      { begin: "pause", end: "resume" },
+    ];
+    await judged(cluster, async (history) => {
+      await progress(history);
+      const faults: Fault[] = [];
+      for (const blow of blows) {
+        faults.push(await without("leader", cluster, blow, history));
+        faults.push(await without("follower", cluster, blow, history));
+      }
+      return faults;
+    });
   });
 
   it("refuse appends on a full disk, still elect, and go on when there is room again", async () => {

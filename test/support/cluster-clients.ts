@@ -8,8 +8,8 @@ interface Load extends Pick<ClientOptions, "tls" | "token"> {
   /** Appends of one client on their way at once. Default: enough that a dying leader holds some. */
   readonly inFlight?: number | undefined;
   /**
-   * Between an answer and the next append in its place; default: 0. Without it, a fast machine
-   * writes more than a test can compare.
+   * At most so long between an answer and the next append in its place; default: 0. Without it, a
+   * fast machine writes more than a test can compare.
    */
   readonly pauseMs?: number | undefined;
   /** Every second client has a named producer. */
@@ -27,6 +27,7 @@ export class AppendingClients {
   readonly #work: Promise<unknown>;
   readonly #pauseMs: number;
   readonly #library: Library;
+  #paused: Promise<void> | undefined;
   #stopped = false;
   #next = 0;
   acknowledged = 0;
@@ -78,8 +79,13 @@ export class AppendingClients {
       );
       this.appends.push(append);
       if (append.outcome === "acknowledged") this.acknowledged++;
-      if (this.#pauseMs > 0) await sleep(this.#pauseMs);
+      if (this.#pauseMs > 0) await this.#pause();
     }
+  }
+
+  /** All who pause go on together: many small batches would keep the nodes busy. */
+  #pause(): Promise<void> {
+    return (this.#paused ??= sleep(this.#pauseMs).then(() => (this.#paused = undefined)));
   }
 }
 

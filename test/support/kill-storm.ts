@@ -2,32 +2,25 @@ import { randomInteger, seededRandom } from "../../src/common/ports.ts";
 import type { TestCluster } from "./cluster.ts";
 import { eventually } from "./until.ts";
 
-/** A machine that is busy with other things starts few processes in the time of a storm. */
-const AT_LEAST_KILLS = 4;
-
 export interface StormOptions {
   readonly seed: number;
-  readonly forMs: number;
-  /** Loses its disk as well, the first time that it falls. */
-  readonly wiped: string;
+  readonly kills: number;
 }
 
 /**
  * Kills nodes with SIGKILL, drawn at random and one at a time: the next one falls as soon as the
- * one before is back and there is a leader, so that work goes on in between. One loses its disk.
+ * one before is back and there is a leader, so that work goes on in between.
  * @returns who fell
  */
 export async function killStorm(
   cluster: TestCluster,
-  { seed, forMs, wiped }: StormOptions,
+  { seed, kills }: StormOptions,
 ): Promise<readonly string[]> {
   const random = seededRandom(seed);
-  const endMs = performance.now() + forMs;
   const fell: string[] = [];
-  while (performance.now() < endMs || fell.length < AT_LEAST_KILLS || !fell.includes(wiped)) {
-    const victim = cluster.nodeIds[randomInteger(random, 0, 2)] ?? wiped;
+  while (fell.length < kills) {
+    const victim = cluster.nodeIds[randomInteger(random, 0, 2)] ?? "";
     await cluster.killHard(victim);
-    if (victim === wiped && !fell.includes(wiped)) cluster.wipe(victim);
     fell.push(victim);
     cluster.start(victim);
     await eventually(`${victim} back and a leader`, () => isUp(cluster));

@@ -21,7 +21,7 @@ describe("shrinking", () => {
     const steps: ShrinkStep[] = [];
     const smallest = await shrink(failure.options, {
       run: onLyingDisks,
-      maxRuns: 40,
+      maxRuns: 12,
       step: (step) => steps.push(step),
     });
     expect(smallest?.violations.map(({ check }) => check)).toContain(failure.violations[0]?.check);

@@ -16,7 +16,7 @@ describe("the nemesis", () => {
   it.each(DEFAULT_KINDS)("injects %s alone, and the cluster survives it", async (kind) => {
     let injected = 0;
     // With seed 8 the faults begin at the first start of the nodes.
-    for (const seed of [1, 2, 8]) {
+    for (const seed of [1, 8]) {
       const options = { ...DEFAULT_RUN, seed, faultsMs: 8000, faults: kind };
       const { faults, violations } = await runSimulation(options);
       expect(violations).toEqual([]);

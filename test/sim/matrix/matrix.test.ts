@@ -35,10 +35,10 @@ describe("the matrix of four entries on three nodes", () => {
   });
 
   const variants: readonly [MatrixVariant, number][] = [
-    ["active", 16],
-    ["last", 64],
-    ["sealed", 64],
-    ["across", 64],
+    ["active", 32],
+    ["last", 128],
+    ["sealed", 128],
+    ["across", 128],
   ];
   it.each(variants)(
     "is repaired, or halts safely, wherever the entries lie: %s",

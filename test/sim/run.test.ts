@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_882_213,
+    faults: "everything",
+    bug: "the check expected a leader while delayed heartbeats of the last one still arrived",
+  },
+  {
     seed: 10_880_276,
     faults: "everything",
     bug: "a leader that was being removed counted its own wrong clock as that of a voter",

@@ -196,13 +196,20 @@ export const liveness = defineCheck({
     "every read that reached a running node was answered.",
   skips: ({ recovery }) =>
     recovery === undefined ? ["the run did not record how the cluster recovered"] : [],
-  check({ recovery, timing }, found) {
+  check({ faults = [], recovery, timing }, found) {
     if (recovery === undefined) return;
     const { healedMs, limitMs } = recovery;
+    // Late heartbeats of the last leader keep its followers from voting.
+    const lateMs = faults.map(({ untilMs = healedMs, lingersMs }) =>
+      lingersMs === undefined ? 0 : untilMs + lingersMs - healedMs,
+    );
     const leaderDueMs =
       timing === undefined
         ? limitMs
-        : Math.min(limitMs, LEADER_DUE_TIMEOUTS * timing.electionTimeoutMs);
+        : Math.min(
+            limitMs,
+            Math.max(0, ...lateMs) + LEADER_DUE_TIMEOUTS * timing.electionTimeoutMs,
+          );
     for (const [what, cameMs, dueMs] of [
       ["node leads", recovery.leaderMs, leaderDueMs],
       ["append is acknowledged", recovery.acknowledgedMs, limitMs],

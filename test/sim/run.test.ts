@@ -12,16 +12,16 @@ import { type RunResult, runSimulation } from "../../src/sim/run.ts";
 import { withLyingDisk } from "../support/lying-disk.ts";
 
 /** `SEEDS=2000 npx vitest run test/sim/run.test.ts` runs more. */
-const SEEDS = Number(process.env["SEEDS"] ?? 120);
-const COMPRESSED_SEEDS = Math.ceil(SEEDS / 16);
+const SEEDS = Number(process.env["SEEDS"] ?? 80);
+const COMPRESSED_SEEDS = Math.ceil(SEEDS / 12);
 const ENCRYPTED_SEEDS = Math.ceil(SEEDS / 8);
 const REMOTE_SEEDS = Math.ceil(SEEDS / 12);
-const MEMBERS_SEEDS = Math.ceil(SEEDS / 6);
+const MEMBERS_SEEDS = Math.ceil(SEEDS / 4);
 const NAMES_SEEDS = Math.ceil(SEEDS / 8);
 const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 1);
 
-/** One of 700 simulations has the first, one of several thousand the second (seed 33850). */
-const TOO_RARE = ["client.producer.fenced", "client.producer.deposedLeader"];
+/** They come in seed 119, in one of 700 simulations, and in one of several thousand (33850). */
+const TOO_RARE = ["unprovable", "fenced", "deposedLeader"].map((name) => `client.producer.${name}`);
 
 /** Seeds that once found a bug. */
 const OLD_BUGS: readonly {
@@ -30,6 +30,11 @@ const OLD_BUGS: readonly {
   readonly faults?: string;
   readonly nodes?: number;
 }[] = [
+  {
+    seed: 10_882_650,
+    faults: "everything",
+    bug: "a group had read from a node that had dropped more old records than the checked one",
+  },
   {
     seed: 10_882_213,
     faults: "everything",

@@ -2,7 +2,7 @@ import { countHolding } from "../../common/binary-search.ts";
 import type { ReadLog, ReadOperation, RunRecord } from "../history.ts";
 import { TOMBSTONES_STAY_MS } from "../options.ts";
 import { defineCheck, type Findings, type ViolationFacts } from "./check.ts";
-import { endOfRead, forEachValue } from "./final-log.ts";
+import { endOfRead, type FinalLog, forEachValue } from "./final-log.ts";
 
 /**
  * A record may be missing from a compacted log if a newer one has its key, or if it was an old
@@ -27,6 +27,17 @@ export const compaction = defineCheck({
     checkPairs(record.logs, keyed, found);
   },
 });
+
+/** Nodes compact at different moments, so another one may lack a record that this log has. */
+export function isOnEveryNode(record: RunRecord, log: FinalLog, offset: number): boolean {
+  const value = log.valueAt(offset);
+  if (value === undefined) return false;
+  if (offset >= log.compactedTo) return true;
+  const keyed = keyedRecords(record);
+  const key = keyed.keyOf(value);
+  if (key === undefined) return true;
+  return !keyed.deletes(value) && keyed.newestBelow(key, log.compactedTo)?.offset === offset;
+}
 
 /** A range of compacted offsets that one log or one read shows completely. */
 interface Stretch {

@@ -2,6 +2,7 @@ import { PRINTING_GROUP } from "../clients/commands.ts";
 import type { RunRecord } from "../history.ts";
 import type { Delivery } from "../programs-record.ts";
 import { defineCheck, type Findings } from "./check.ts";
+import { isOnEveryNode } from "./compaction.ts";
 import { type FinalLog, finalLog, withoutFinalLog } from "./final-log.ts";
 
 function withoutPrograms({ programs }: RunRecord): readonly (string | false)[] {
@@ -22,21 +23,21 @@ export const delivery = defineCheck({
   check(record, found) {
     const log = finalLog(record);
     if (log === undefined) return;
-    const start = logStartOf(record);
-    for (const each of record.programs?.deliveries ?? []) checkDelivery(each, log, start, found);
+    for (const each of record.programs?.deliveries ?? []) checkDelivery(each, record, log, found);
   },
 });
 
 function checkDelivery(
   { client, from, records, skipped }: Delivery,
+  record: RunRecord,
   log: FinalLog,
-  logStart: number,
   found: Findings,
 ): void {
+  const logStart = logStartOf(record);
   let next = from;
   for (const { offset, value } of records) {
     if (offset < next) return found.add(`${client} got ${offset} after ${next - 1}`, { offset });
-    const missed = firstRecord(log, Math.max(next, logStart), offset);
+    const missed = firstRecord(record, log, Math.max(next, logStart), offset);
     if (missed !== undefined)
       return found.add(`${client} never got ${log.valueAt(missed)}`, { offset: missed });
     const inLog = log.valueAt(offset);
@@ -49,10 +50,15 @@ function checkDelivery(
     found.add(`${client} missed ${missing} records, and its tail reports ${skipped}`);
 }
 
-/** The first offset from `from` to before `to` at which the log still has a record. */
-function firstRecord(log: FinalLog, from: number, to: number): number | undefined {
+/** The first offset from `from` to before `to` at which every node still has a record. */
+function firstRecord(
+  record: RunRecord,
+  log: FinalLog,
+  from: number,
+  to: number,
+): number | undefined {
   for (let offset = from; offset < to; offset++)
-    if (log.valueAt(offset) !== undefined) return offset;
+    if (isOnEveryNode(record, log, offset)) return offset;
   return undefined;
 }
 
@@ -102,8 +108,8 @@ function checkPrinted(record: RunRecord, found: Findings): void {
   if (log === undefined || group === undefined) return;
   const printed = new Set(record.programs?.printed);
   for (let offset = logStartOf(record); offset < group.next; offset++) {
+    if (printed.has(offset) || !isOnEveryNode(record, log, offset)) continue;
     const value = log.valueAt(offset);
-    if (value === undefined || printed.has(offset)) continue;
     return found.add(`the group is at ${group.next}, and ${value} was never printed`, { offset });
   }
 }

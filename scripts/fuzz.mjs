@@ -1,12 +1,12 @@
-// `npm run fuzz [-- PART-OF-A-PATH...]`: the random tests, with a new seed and more rounds.
+// `npm run fuzz [-- PART-OF-A-PATH...]`: the random tests, with a new seed and in full size.
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 const root = resolve(import.meta.dirname, "..");
-/** A test takes the seed through fast-check, or imports it. */
-const TAKES_SEED = /from "(fast-check|[./]*\/support\/seed\.ts)"/;
+/** A test takes the seed through fast-check, imports it, or imports a file that draws samples. */
+const TAKES_SEED = /from "(fast-check|.*\/(seed|sample|corruption-bench|tracked-prefix)\.ts)"/;
 
 const wanted = process.argv.slice(2);
 const files = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })

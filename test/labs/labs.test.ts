@@ -11,6 +11,7 @@ import { judgeExamples } from "../../scripts/lab/examples.ts";
 import type { Report } from "../../scripts/lab/report.ts";
 import { parseAddress } from "../../src/view/page/address.ts";
 import { type Bodies, filledIn, MISTAKES, SOLUTIONS } from "./solutions.ts";
+import { isSampled } from "../support/sample.ts";
 
 const LAB = "dist/scripts/lab.js";
 const root = mkdtempSync(join(tmpdir(), "balsa labs "));
@@ -55,16 +56,6 @@ const statusesOf = ({ stages }: Report) => stages.map(({ status }) => status);
 describe.each(ALL_LABS)("lab $name", (definition) => {
   const { name, tasks } = definition;
 
-  it("fails as it is started", async () => {
-    const folder = newFolder();
-    expect((await lab("start", name, "--dir", folder)).code).toBe(0);
-    const report = await check(name, folder);
-    expect(statusesOf(report)).toEqual(["passed", "failed", "skipped"]);
-    expect(report.stages[1]?.failures).toEqual(
-      Object.keys(tasks).map((task) => ({ message: `${task} is not written yet` })),
-    );
-  });
-
   const [first, second] = MISTAKES.filter((mistake) => mistake.lab === name);
 
   // Without clusters: they need dozens of seeds to meet some of these mistakes.
@@ -77,17 +68,30 @@ describe.each(ALL_LABS)("lab $name", (definition) => {
     expect(stage.failures[0]?.call).toContain(Object.keys(first.bodies)[0]);
   });
 
+  it("passes with a solution that is written differently", async () => {
+    const report = await check(name, solvedBut(name, {}));
+    expect(statusesOf(report)).toEqual(["passed", "passed", "passed"]);
+    expect(report).toMatchObject({ passed: true, notes: [] });
+  });
+
+  // The rest is the same code for all labs.
+  if (name !== "vote" && !isSampled(name)) return;
+
+  it("fails as it is started", async () => {
+    const folder = newFolder();
+    expect((await lab("start", name, "--dir", folder)).code).toBe(0);
+    const report = await check(name, folder);
+    expect(statusesOf(report)).toEqual(["passed", "failed", "skipped"]);
+    expect(report.stages[1]?.failures).toEqual(
+      Object.keys(tasks).map((task) => ({ message: `${task} is not written yet` })),
+    );
+  });
+
   it(`fails with another one, and has a run to watch: ${second.title}`, async () => {
     const report = await check(name, solvedBut(name, second.bodies));
     expect(statusesOf(report)).toEqual(["passed", "failed", "failed"]);
     expect(report.stages[1]?.failures[0]?.call).toContain(Object.keys(second.bodies)[0]);
     expect(report.watch).toMatch(`npm run lab -- watch ${name} --seed `);
-  });
-
-  it("passes with a solution that is written differently", async () => {
-    const report = await check(name, solvedBut(name, {}));
-    expect(statusesOf(report)).toEqual(["passed", "passed", "passed"]);
-    expect(report).toMatchObject({ passed: true, notes: [] });
   });
 });
 

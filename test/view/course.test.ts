@@ -3,10 +3,14 @@ import { COURSE } from "../../src/view/lessons/course.ts";
 import { findChromium, openPage, PAGE_FOLDER, serveFolder } from "./support/chromium.ts";
 import { SOLUTIONS } from "./support/solutions.ts";
 import { Student } from "./support/student.ts";
+import { isSampled } from "../support/sample.ts";
 
 const browser = await findChromium();
 /** With a folder, a picture of each finished lesson is kept there. */
 const SCREENSHOTS = process.env["SCREENSHOTS"];
+
+/** `lessons.test.ts` finishes all of them without a browser. */
+const CLICKED = COURSE.filter(({ id }, at) => at < 3 || isSampled(id) || SCREENSHOTS !== undefined);
 
 describe.skipIf(browser === undefined)("a student in Chromium", async () => {
   const { url, server } = await serveFolder(PAGE_FOLDER);
@@ -18,7 +22,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     server.close();
   });
 
-  it.each(COURSE)("finishes the lesson $id by clicking", async ({ id, question }) => {
+  it.each(CLICKED)("finishes the lesson $id by clicking", async ({ id, question }) => {
     if (student === undefined) return;
     const { page, lesson } = student;
     if (page.url() === "about:blank") await page.goto(url);

@@ -2,9 +2,10 @@ import { describe, expect, it } from "vitest";
 import { HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
 import type { AppendOperation } from "../../../src/sim/history.ts";
 import { longHistory } from "./support/long-history.ts";
+import { rounds } from "../../support/seed.ts";
 
-/** OPERATIONS=100000 npx vitest run test/sim/checkers/million.test.ts is done sooner. */
-const OPERATIONS = Number(process.env["OPERATIONS"] ?? 1_000_000);
+/** A million in `npm run fuzz`. */
+const OPERATIONS = Number(process.env["OPERATIONS"] ?? rounds(200_000));
 
 describe("a long history", () => {
   it(`of ${OPERATIONS} operations is judged whole, and how long that took is printed`, () => {

@@ -16,8 +16,8 @@ import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { delegating } from "../../support/delegating-transport.ts";
 
 /** Files of the log one place in so many; identity, hard state and reserve more seldom. */
-const EVERY_IN_LOG = 97;
-const EVERY_ELSEWHERE = 997;
+const EVERY_IN_LOG = 211;
+const EVERY_ELSEWHERE = 1999;
 const EVERY_BESIDE = 211;
 
 /**

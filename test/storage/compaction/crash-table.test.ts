@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { crashOutcomes, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
+import { everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import type { FileSystem } from "../../../src/storage/index.ts";
 import {
   compactAll,
@@ -16,6 +16,7 @@ import {
 } from "./support/compacted-log-bench.ts";
 import { SourceLog, type SourceRecord } from "./support/source-log.ts";
 import { withoutDirectorySync, withoutSync } from "../../support/altered-file-system.ts";
+import { sampledOutcomes } from "../../support/sample.ts";
 
 const LIMITS = { grainBytes: 512, maxTears: 3, maxSubsetOf: 3 };
 
@@ -69,7 +70,7 @@ async function survivesEveryCrash(
   };
   const runs = everyBoundary(() => hardStateOf(from), run, from.disk);
   for await (const { label, disk, notes: hardState } of runs)
-    for (const outcome of crashOutcomes(disk, LIMITS)) {
+    for (const outcome of sampledOutcomes(disk, LIMITS)) {
       const key = stateOf(outcome.disk, hardState);
       if (seen.has(key)) continue;
       seen.add(key);
@@ -135,7 +136,7 @@ describe("after a crash at any file operation, the old or the new records are th
     };
     const runs = everyBoundary(() => hardStateOf({ compactedTo }), run, disk);
     for await (const { disk: stopped, notes } of runs)
-      for (const outcome of crashOutcomes(stopped, LIMITS)) {
+      for (const outcome of sampledOutcomes(stopped, LIMITS)) {
         const again = await openOn(
           outcome.disk.mount(),
           hardStateOf({ compactedTo: notes.current }),

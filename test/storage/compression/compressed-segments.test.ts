@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import type { LogIndex } from "../../../src/common/brand.ts";
-import { crashOutcomes, everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
+import { everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
 import { inflatingFileSystem } from "../../../src/storage/compression/inflating-file-system.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { nameOf } from "../../../src/storage/disk/layout.ts";
@@ -19,6 +19,7 @@ import {
 } from "../log/support/corruption-bench.ts";
 import { append, bytesOf, openLog, readAll } from "../log/support/log-bench.ts";
 import { BLOCK_BYTES, changedFiles, compress, compressOffline } from "./support/compress.ts";
+import { sampledOutcomes } from "../../support/sample.ts";
 
 // Tries every byte: that takes minutes on a slow machine.
 vi.setConfig({ testTimeout: 1_200_000 });
@@ -122,7 +123,7 @@ async function survivesEveryCrash(
     made.disk,
   );
   for await (const { label, disk } of boundaries)
-    for (const outcome of crashOutcomes(disk, LIMITS)) {
+    for (const outcome of sampledOutcomes(disk, LIMITS)) {
       cells++;
       await expectAll(outcome.disk, made).catch((cause: unknown) => {
         throw new Error(`stopped ${label}; ${outcome.label}`, { cause });

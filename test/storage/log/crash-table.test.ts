@@ -3,7 +3,6 @@ import type { LogIndex } from "../../../src/common/brand.ts";
 import type { Frame } from "../../../src/common/frame.ts";
 import { type Scheduler, seededRandom } from "../../../src/common/ports.ts";
 import {
-  crashOutcomes,
   everyBoundary,
   type OutcomeLimits,
   type SimDisk,
@@ -17,6 +16,7 @@ import { testKey } from "../../support/encryption.ts";
 import { digestOf } from "./support/disk-digest.ts";
 import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
 import { data, LARGE_SEGMENTS, LAZY, newDisk, other, PATIENT } from "./support/log-bench.ts";
+import { sampledOutcomes } from "../../support/sample.ts";
 
 interface Beginning {
   readonly disk: SimDisk;
@@ -45,7 +45,7 @@ async function survivesEveryCrash(
 ): Promise<number> {
   const seen = new Set<string>();
   for await (const { label, disk, notes: tracked } of crashesDuring(beginning, act, wrap))
-    for (const outcome of crashOutcomes(disk, { ...tearsWithJournal(), ...limits })) {
+    for (const outcome of sampledOutcomes(disk, { ...tearsWithJournal(), ...limits })) {
       if (!isNew(seen, outcome.disk, tracked)) continue;
       await judged(`stopped ${label}; ${outcome.label}`, expectRecovery(outcome.disk, tracked));
     }
@@ -61,11 +61,11 @@ async function survivesCrashesOfRecovery(
   const seen = new Set<string>();
   const reopen = (fileSystem: FileSystem): Promise<void> => new TrackedLog().open(fileSystem);
   for await (const { label, disk, notes: tracked } of crashesDuring(beginning, act))
-    for (const outcome of crashOutcomes(disk, limits)) {
+    for (const outcome of sampledOutcomes(disk, limits)) {
       if (!isNew(seen, outcome.disk, tracked)) continue;
       const recoveries = everyBoundary(() => undefined, reopen, outcome.disk);
       for await (const recovery of recoveries)
-        for (const end of crashOutcomes(recovery.disk, limits)) {
+        for (const end of sampledOutcomes(recovery.disk, limits)) {
           if (!isNew(seen, end.disk, tracked)) continue;
           const crashes = `stopped ${label}; ${outcome.label}; recovery ${recovery.label}`;
           await judged(`${crashes}; ${end.label}`, expectRecovery(end.disk, tracked));
@@ -116,7 +116,7 @@ function tearsWithJournal(): OutcomeLimits {
 describe.each([
   ["without a journal", undefined],
   ["with a journal", PATIENT],
-])("a crash at any disk operation, with every possible outcome, loses nothing %s", (_, chosen) => {
+])("a crash at any disk operation loses nothing %s", (_, chosen) => {
   beforeAll(() => {
     scheduler = chosen;
   });
@@ -134,7 +134,7 @@ describe.each([
       },
       { grainBytes: 32 },
     );
-    expect(cells).toBeGreaterThan(100);
+    expect(cells).toBeGreaterThan(50);
   });
 
   it("when a group of many sectors is appended", async () => {

@@ -27,10 +27,10 @@ beforeAll(async () => {
   disk = await diskAfter(fourSegments, await newDisk());
 });
 
-describe("a crash at any disk operation, with every possible outcome, loses nothing", () => {
+describe("a crash at any disk operation loses nothing", () => {
   it("when one segment is removed from the front", async () => {
     const act = (tracked: TrackedPrefix) => tracked.truncatePrefix(4);
-    expect(await survivesEveryCrash(disk, act, { limits: LIMITS })).toBeGreaterThan(30);
+    expect(await survivesEveryCrash(disk, act, { limits: LIMITS })).toBeGreaterThan(15);
   });
 
   it("when segments are removed while entries are appended and segments roll", async () => {

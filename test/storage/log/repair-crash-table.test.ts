@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { LogIndex } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import { crashOutcomes, everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
+import { everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
 import type { FileSystem, WriteAheadLog } from "../../../src/storage/index.ts";
 import { withoutSync } from "../../support/altered-file-system.ts";
 import {
@@ -16,6 +16,7 @@ import {
 } from "./support/corruption-bench.ts";
 import { digestOf } from "./support/disk-digest.ts";
 import { append, bytesOf, data, openLog, readAll } from "./support/log-bench.ts";
+import { sampledOutcomes } from "../../support/sample.ts";
 
 const LIMITS = { grainBytes: 128, maxTears: 4, maxSubsetOf: 3 };
 
@@ -53,7 +54,7 @@ async function survivesEveryCrash(
   const run = (fileSystem: FileSystem, told: Told) => mend(wrap(fileSystem), told, made);
   const stops = everyBoundary<Told>(() => ({ repaired: new Set() }), run, from);
   for await (const { label, disk, notes: told } of stops)
-    for (const outcome of crashOutcomes(disk, LIMITS)) {
+    for (const outcome of sampledOutcomes(disk, LIMITS)) {
       const key = `${digestOf(outcome.disk)} ${[...told.repaired].join()}`;
       if (seen.has(key)) continue;
       seen.add(key);

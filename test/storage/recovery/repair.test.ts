@@ -11,6 +11,7 @@ import {
 } from "../log/support/corruption-bench.ts";
 import { LOG, openLog } from "../log/support/log-bench.ts";
 import { killedDisk } from "../support/written-disk.ts";
+import { isSampled } from "../../support/sample.ts";
 
 // Tries every byte: that takes minutes on a slow machine.
 vi.setConfig({ testTimeout: 1_200_000 });
@@ -116,11 +117,12 @@ describe("an offline repair", () => {
     }
   });
 
-  it("repairs or reports each flip and each cut of each file", async () => {
+  it("repairs or reports flips and cuts all over each file", async () => {
     const made = await threeSegments(2);
     for (const path of made.disk.files().filter((name) => name !== "data/LOCK")) {
       const { length } = made.disk.readFile(path);
       for (let byte = 0; byte < length; byte += path.startsWith(LOG) ? 3 : 41) {
+        if (!isSampled(`${path} ${byte}`)) continue;
         await expectHelp(made, (disk) => disk.flip(path, byte));
         await expectHelp(made, (disk) => disk.cut(path, byte));
       }

@@ -4,7 +4,6 @@ import type { Frame } from "../../../../src/common/frame.ts";
 import type { EntryId } from "../../../../src/raft/types.ts";
 import {
   ALL_LOST,
-  crashOutcomes,
   everyBoundary,
   type OutcomeLimits,
   type SimDisk,
@@ -14,6 +13,7 @@ import { verifyDataDirectory } from "../../../../src/storage/recovery/verify.ts"
 import { digestOf } from "./disk-digest.ts";
 import { append, bytesOf, data, Heard, LOG, type OpenLog, openLog, other } from "./log-bench.ts";
 import { parseFrames } from "../../../support/log-frames.ts";
+import { sampledOutcomes } from "../../../support/sample.ts";
 
 /** A log as it may be found: what comes before it, and its entries. */
 interface Simulation {
@@ -254,7 +254,7 @@ export async function survivesEveryCrash(
     const { notes: tracked } = stopped;
     // Stopped before its log was open: it has promised what the disk before had promised.
     if (tracked.possible.length === 0) continue;
-    for (const outcome of crashOutcomes(stopped.disk, limits)) {
+    for (const outcome of sampledOutcomes(stopped.disk, limits)) {
       const label = `stopped ${stopped.label}; ${outcome.label}`;
       if (!isNew(seen, outcome.disk, tracked)) continue;
       if (again) await crashesOfRecovery(outcome.disk, tracked, { limits, label, seen });
@@ -273,7 +273,7 @@ async function crashesOfRecovery(
     await openLog(fileSystem);
   };
   for await (const recovery of everyBoundary(() => undefined, reopen, disk))
-    for (const end of crashOutcomes(recovery.disk, rest.limits)) {
+    for (const end of sampledOutcomes(recovery.disk, rest.limits)) {
       if (!isNew(rest.seen, end.disk, tracked)) continue;
       const label = `${rest.label}; recovery ${recovery.label}; ${end.label}`;
       await judged(label, expectOneSimulation(end.disk, tracked));

@@ -24,7 +24,9 @@ export function sampleBounds(simulation: Simulation): readonly BoundsSample[] {
     for (const { nodeId, node } of simulation.running.filter(isLeader)) {
       const raft = node?.status().raft;
       if (raft === undefined) continue;
-      const { uncommittedBytes, peers } = raft;
+      const { commitIndex, lastIndex, peers } = raft;
+      // A single entry of any size is accepted: it would never fit.
+      const uncommittedBytes = lastIndex - commitIndex > 1 ? raft.uncommittedBytes : 0;
       const inflightMessages = Math.max(...peers.map((peer) => peer.inflightMessages));
       samples.push({ nodeId, timeMs, held: { uncommittedBytes, inflightMessages } });
     }

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_890_037,
+    faults: "everything",
+    bug: "the check of uncommitted bytes did not allow for one large entry of a group",
+  },
+  {
     seed: 10_882_650,
     faults: "everything",
     bug: "a group had read from a node that had dropped more old records than the checked one",

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_891_574,
+    faults: "everything",
+    bug: "a compaction filled a disk that was low, which ended the node",
+  },
+  {
     seed: 10_890_037,
     faults: "everything",
     bug: "the check of uncommitted bytes did not allow for one large entry of a group",

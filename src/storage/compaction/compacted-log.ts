@@ -39,6 +39,7 @@ import {
   type CompactionOutcome,
   corruptionError,
   FileCorruption,
+  noRoomToCompact,
   type PreparedInstall,
   type StagedFile,
 } from "./types.ts";
@@ -218,12 +219,12 @@ export class CompactedLog {
    * Carries out `order`. `segments` are all sealed segments from `upTo.index` to `order.index`.
    * When it resolves with `done`, the hard state says `compactedTo`. A run that fails or is aborted
    * has changed nothing.
-   * @throws LogError CORRUPT (with the place) | ABORTED; FatalError("io")
+   * @throws LogError CORRUPT (with the place) | ABORTED | STORAGE_FULL; FatalError("io")
    */
   compact(
     order: CompactionOrder,
     segments: readonly SegmentStatus[],
-    { signal }: { readonly signal?: AbortSignal } = {},
+    { signal, maxBytes }: { readonly signal?: AbortSignal; readonly maxBytes?: number } = {},
   ): Promise<CompactionOutcome> {
     const { workers, hardState } = this.#options;
     const run = new AbortController();
@@ -232,7 +233,8 @@ export class CompactedLog {
     const outcome = this.#changes.run(async (): Promise<CompactionOutcome> => {
       if (run.signal.aborted || this.#prepared !== undefined) throw replaced();
       await this.#removeLeftovers();
-      const result = await workers.run(this.#taskOf(order, segments), either);
+      const result = await workers.run({ ...this.#taskOf(order, segments), maxBytes }, either);
+      if (result.kind === "noRoom") throw noRoomToCompact();
       if (result.kind === "skipped") {
         this.#counters = { ...this.#counters, skipped: this.#counters.skipped + 1 };
         return result;

@@ -30,6 +30,8 @@ export interface CompactionTask {
   readonly keyTableBytes: number;
   /** Read and written together; 0: no limit. */
   readonly bytesPerSecond: number;
+  /** Of all new files together; absent: no limit. */
+  readonly maxBytes?: number | undefined;
 }
 
 interface InputBounds {

@@ -19,7 +19,7 @@ import {
 } from "./compacted-file.ts";
 import { type CompactedInput, compactedInput } from "./inputs.ts";
 import { type CompactedFile, unfinishedName } from "./manifest.ts";
-import type { CompactionOrder } from "./types.ts";
+import { type CompactionOrder, noRoomToCompact } from "./types.ts";
 
 /** Frames that wait in memory before they are written. */
 const FLUSH_BYTES = 1 << 20;
@@ -29,7 +29,10 @@ export class UnfinishedFiles {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
   readonly #index: LogIndex;
-  readonly #paths = new Set<string>();
+  /** Their sizes, by path. */
+  readonly #paths = new Map<string, number>();
+  readonly #maxBytes: number;
+  #bytes = 0;
   readonly #newSealer: () => PayloadSealer | undefined;
   #made = 0;
 
@@ -39,7 +42,9 @@ export class UnfinishedFiles {
     directory: string,
     index: LogIndex,
     newSealer: () => PayloadSealer | undefined = () => undefined,
+    maxBytes = Number.POSITIVE_INFINITY,
   ) {
+    this.#maxBytes = maxBytes;
     this.#fileSystem = fileSystem;
     this.#newSealer = newSealer;
     this.#directory = directory;
@@ -49,7 +54,7 @@ export class UnfinishedFiles {
   async create(baseOffset: Offset): Promise<CompactedWriter> {
     const path = join(this.#directory, unfinishedName(baseOffset, this.#index, ++this.#made));
     const file = await this.#fileSystem.open(path, "create");
-    this.#paths.add(path);
+    this.#paths.set(path, 0);
     return new CompactedWriter(file, baseOffset, this.#newSealer());
   }
 
@@ -57,7 +62,15 @@ export class UnfinishedFiles {
     return this.#paths.has(path);
   }
 
+  /** @throws LogError STORAGE_FULL when all files together get too large */
+  grow(path: string, bytes: number): void {
+    this.#paths.set(path, (this.#paths.get(path) ?? 0) + bytes);
+    this.#bytes += bytes;
+    if (this.#bytes > this.#maxBytes) throw noRoomToCompact();
+  }
+
   async remove(path: string): Promise<void> {
+    this.#bytes -= this.#paths.get(path) ?? 0;
     if (this.#paths.delete(path)) await this.#fileSystem.unlink(path);
   }
 
@@ -72,7 +85,7 @@ export class UnfinishedFiles {
 
   /** Deletes the files of a failed run, as far as that is possible. */
   async removeAll(): Promise<void> {
-    for (const path of [...this.#paths]) await this.remove(path).catch(() => undefined);
+    for (const path of [...this.#paths.keys()]) await this.remove(path).catch(() => undefined);
   }
 }
 
@@ -133,6 +146,7 @@ export class OutputFiles {
     const { path, frameBytes } = current;
     const facts = await current.finish(nextOffset, lastIndex);
     this.#current = undefined;
+    this.#files.grow(path, facts.bytes - frameBytes);
     await this.#limiter.wrote(facts.bytes - frameBytes);
     const { keyId } = this.#order;
     const named = { ...facts, name: nameOf(path), settled: false };
@@ -146,6 +160,7 @@ export class OutputFiles {
 
   async #flush(writer: CompactedWriter): Promise<void> {
     const bytes = writer.pendingBytes;
+    this.#files.grow(writer.path, bytes);
     await writer.flush();
     await this.#limiter.wrote(bytes);
   }

@@ -1,7 +1,9 @@
 import { assert } from "../../common/assert.ts";
 import type { Offset } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
 import type { CompactionStrategy } from "../../common/limits.ts";
 import { writtenMs } from "../../common/time-period.ts";
+import { isNoRoom } from "../disk/file-system.ts";
 import { RateLimiter } from "../disk/rate-limiter.ts";
 import { compressFile, type CompressionResult, type CompressionTask } from "./compress.ts";
 import { type CompactedInput, type CompactionTask, hasOldKey, type MergeInput } from "./inputs.ts";
@@ -32,6 +34,7 @@ export type CompactionResult =
       readonly counters: Omit<CompactionCounters, "runs" | "skipped">;
     }
   | { readonly kind: "skipped"; readonly dirtyRatio: number }
+  | { readonly kind: "noRoom" }
   | {
       readonly kind: "corrupt";
       readonly path: string;
@@ -52,7 +55,7 @@ export async function runCompaction(
   ports: RunPorts,
   signal?: AbortSignal,
 ): Promise<CompactionResult> {
-  const { directory, order, inputs, cleanTo, nextOffset } = task;
+  const { directory, order, inputs, cleanTo, nextOffset, maxBytes } = task;
   const ratio = dirtyRatio(inputs, cleanTo);
   const isWorthIt =
     ratio >= order.rules.minCleanableDirtyRatio || inputs.some((input) => hasOldKey(input, order));
@@ -68,7 +71,7 @@ export async function runCompaction(
     if (encryption !== undefined) return encryption.cipher.sealer(keyId, encryption.random);
     throw missingKey(keyId);
   };
-  const files = new UnfinishedFiles(ports.fileSystem, directory, order.index, newSealer);
+  const files = new UnfinishedFiles(ports.fileSystem, directory, order.index, newSealer, maxBytes);
   const covers = [...task.covers, coverOf(task)];
   try {
     const merger = new Merger({ ...ports, encryption }, { ...task, covers }, limiter, files);
@@ -92,6 +95,8 @@ export async function runCompaction(
     return { kind: "done", manifest, counters };
   } catch (thrown) {
     await files.removeAll();
+    const isOverLimit = thrown instanceof LogError && thrown.code === "STORAGE_FULL";
+    if (isOverLimit || isNoRoom(thrown)) return { kind: "noRoom" };
     if (!(thrown instanceof FileCorruption)) throw thrown;
     const { path, position, what } = thrown;
     return { kind: "corrupt", path, position, what };

@@ -183,3 +183,10 @@ export function fileInMemory(name: string, bytes: Uint8Array): ExportedFile {
     },
   };
 }
+
+export function noRoomToCompact(): LogError {
+  return new LogError(
+    "STORAGE_FULL",
+    "the disk has no room for the new files of a compaction; free some space, or trim the log",
+  );
+}

@@ -40,6 +40,7 @@ export class DirectorySpace {
   #looking: Promise<DiskSpace> | undefined;
   /** Whether `RESERVE` is complete and durable; not known before the first check. */
   #reserved: boolean | undefined;
+  #freeBytes = Number.POSITIVE_INFINITY;
 
   constructor(fileSystem: FileSystem, directory: string, marks: SpaceMarks) {
     this.#fileSystem = fileSystem;
@@ -65,6 +66,14 @@ export class DirectorySpace {
     return !low && freeBytes - bytes >= this.#marks.lowBytes;
   }
 
+  /**
+   * What a compaction may use, as of the last check. It frees space, so it may go below the mark,
+   * but leaves half of that to the log.
+   */
+  get spareBytes(): number {
+    return Math.max(0, this.#freeBytes - this.#marks.lowBytes / 2);
+  }
+
   /** Resolves when no check is under way. */
   async idle(): Promise<void> {
     await this.#looking?.catch(() => undefined);
@@ -74,6 +83,7 @@ export class DirectorySpace {
     const { lowBytes, reserveBytes } = this.#marks;
     this.#reserved ??= await this.#isReserved();
     const free = await this.#fileSystem.freeBytes(this.#directory);
+    this.#freeBytes = free;
     if (this.#reserved) {
       if (free >= lowBytes) return { freeBytes: free, low: false };
       await this.#release();

@@ -138,7 +138,7 @@ describe("a run", () => {
     supersede(source, disk);
     const before = disk.files();
     disk.capacityBytes = 8000;
-    await expect(compactAll(compacted, source)).rejects.toMatchObject({ name: "FatalError" });
+    await expect(compactAll(compacted, source)).rejects.toMatchObject({ code: "STORAGE_FULL" });
     expect(disk.files()).toEqual(before);
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await compactAll(compacted, source);

@@ -16,6 +16,8 @@ import { countCovered } from "./truncation.ts";
 
 /** Length of a window of the strategy `time-window`. */
 const COMPACTION_WINDOW_MS = 86_400_000;
+/** A compaction that did not fit is tried again when the room has grown by this factor. */
+const MORE_ROOM = 1.1;
 
 /**
  * Deletes and compacts on this node what the committed log allows: compacts up to the snapshot, and
@@ -38,6 +40,8 @@ export class Cleaner {
   #patience = MAX_HELD_BACK_SEGMENTS;
   /** A compaction that was not worth it: the next snapshot may be, or another ratio. */
   #skipped: { readonly upTo: LogIndex; readonly ratio: number } | undefined;
+  /** A compaction that did not fit: the next snapshot may, or this one with much more room. */
+  #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
   /** The reason for the last delay that was traced. */
   #delayedBy: string | undefined;
   #suspended = false;
@@ -224,12 +228,14 @@ export class Cleaner {
   }
 
   async #compact(): Promise<void> {
-    const { log, state, compacted, tracer } = this.#context;
+    const { log, state, compacted, directory, tracer } = this.#context;
     const { settings, snapshot } = state;
     if (settings === undefined || !compacts(settings)) return;
     const ratio = settings.minCleanableDirtyRatio;
     const skipped = this.#skipped?.upTo === snapshot.index && this.#skipped.ratio === ratio;
     if (snapshot.index <= compacted.upTo.index || skipped) return;
+    const { upTo, spareBytes: triedBytes = 0 } = this.#tooLarge ?? {};
+    if (upTo === snapshot.index && directory.space.spareBytes <= MORE_ROOM * triedBytes) return;
     // A compaction would stop at the corrupt file each time.
     if (snapshot.index <= log.start.last.index || compacted.corruption.length > 0) return;
     const segments = log
@@ -252,10 +258,11 @@ export class Cleaner {
     const { cleaning } = this.#context.budgets;
     const isPermitted = cleaning.tryAcquire() || (await cleaning.acquireUnless(signal));
     const before = compacted.counters;
+    const { spareBytes } = directory.space;
     try {
       if (!isPermitted) return;
       tracer.trace("compaction.started", { upTo: snapshot.index });
-      const outcome = await compacted.compact(order, segments, { signal });
+      const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
       this.#patience = MAX_HELD_BACK_SEGMENTS;
       if (outcome.kind === "skipped") this.#skipped = { upTo: snapshot.index, ratio };
       else this.#again = true;
@@ -266,6 +273,10 @@ export class Cleaner {
         bytesWritten: bytesWritten - before.bytesWritten,
         recordsDropped: recordsDropped - before.recordsDropped,
       });
+    } catch (thrown) {
+      if (thrown instanceof LogError && thrown.code === "STORAGE_FULL")
+        this.#tooLarge = { upTo: snapshot.index, spareBytes };
+      throw thrown;
     } finally {
       if (isPermitted) cleaning.release();
       this.#compaction = undefined;

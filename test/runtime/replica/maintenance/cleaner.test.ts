@@ -106,7 +106,10 @@ function trimmedWhileCompacting() {
       },
     },
     state,
-    directory: { checkpoints: { list: () => checkpoints, prune: () => Promise.resolve() } },
+    directory: {
+      space: { spareBytes: Number.POSITIVE_INFINITY },
+      checkpoints: { list: () => checkpoints, prune: () => Promise.resolve() },
+    },
     compacted: {
       segments: () => [],
       upTo: { index: LogIndex(0), nextOffset: Offset(0) },

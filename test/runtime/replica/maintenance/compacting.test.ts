@@ -56,6 +56,32 @@ describe("compaction", () => {
     expect(node.log().maintenance.retentionStatus()[0]).toMatchObject({ reason: "compacted" });
   });
 
+  it("waits for room on a disk that is low, and then goes on", async () => {
+    const cluster = await SmallCluster.started(17, { ...settings, minCleanableDirtyRatio: 0.01 });
+    const { maintenance } = (await cluster.leader()).log();
+    await cluster.result(maintenance.changeSettings({ snapshotMaxRecordBytes: 1e9 }));
+    for (let i = 0; i < 100; i++) await cluster.append(`k${i}`, "x".repeat(1000));
+    await cluster.agreed();
+    const host = cluster.host((await cluster.leader()).nodeId);
+    const { disk } = host;
+    const traced = (name: string) =>
+      cluster.simulation.trace.filter(({ event, node }) => event === name && node === host.nodeId);
+    disk.capacityBytes = 1e9;
+    disk.capacityBytes -= disk.freeBytes - 30_000;
+    await cluster.simulation.runFor(2000);
+    const before = traced("compaction.started").length;
+    const upTo = await cluster.result(maintenance.triggerSnapshot());
+    await cluster.simulation.runFor(10_000);
+    expect(host.halted).toBeUndefined();
+    expect(traced("upkeep.delayed").at(-1)?.facts["reason"]).toContain("no room");
+    expect(traced("compaction.started")).toHaveLength(before + 1);
+    expect(disk.files().filter((path) => path.endsWith(".tmp"))).toEqual([]);
+
+    disk.capacityBytes = Number.POSITIVE_INFINITY;
+    const firstIndex = () => host.node?.status().segments[0]?.firstIndex ?? 0;
+    await cluster.until("it has compacted", () => firstIndex() > upTo);
+  });
+
   /** An operator who wants it compacted now lowers the ratio; that alone must do. */
   it("does not compact below the dirty ratio, until that is lowered", async () => {
     const cluster = await SmallCluster.started(16, { ...settings, snapshotMaxRecordBytes: 1e6 });

@@ -40,7 +40,7 @@ export class Cleaner {
   #patience = MAX_HELD_BACK_SEGMENTS;
   /** A compaction that was not worth it: the next snapshot may be, or another ratio. */
   #skipped: { readonly upTo: LogIndex; readonly ratio: number } | undefined;
-  /** A compaction that did not fit: the next snapshot may, or this one with much more room. */
+  /** A compaction that did not fit: the next snapshot may, or this one with more room. */
   #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
   /** The reason for the last delay that was traced. */
   #delayedBy: string | undefined;

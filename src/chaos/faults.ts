@@ -1,11 +1,9 @@
-import { setTimeout as sleep } from "node:timers/promises";
-import type { Admin, ClusterMember } from "../client/admin.ts";
-import { connect, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import type { Fault, Link } from "../sim/history.ts";
-import { type ChaosCluster, driverMs } from "./cluster.ts";
+import type { ChaosCluster } from "./cluster.ts";
 import type { DiskFault } from "./disk-switch.ts";
+import { newDiskFault, removeFault, transferFault } from "./member-faults.ts";
 import type { FaultPlan } from "./scenario.ts";
 
 /** A fault that is ready to begin. */
@@ -53,13 +51,7 @@ export function prepareFault(
         end: async () => {},
       };
     case "transfer":
-      return {
-        nodes: [],
-        facts: {},
-        // It may lead already, or be behind: then the old leader stays.
-        begin: () => withAdmin(cluster, (admin) => admin.transferLeadership(target)),
-        end: async () => {},
-      };
+      return transferFault(cluster, target);
     case "remove":
       return removeFault(cluster, target);
     case "new-disk":
@@ -97,81 +89,6 @@ function killFault(cluster: ChaosCluster, nodes: readonly NodeId[]): PreparedFau
     begin: async () => void (await Promise.all(nodes.map((nodeId) => cluster.kill(nodeId)))),
     end: async () => void (await Promise.all(nodes.map((nodeId) => cluster.start(nodeId)))),
   };
-}
-
-function removeFault(cluster: ChaosCluster, node: NodeId): PreparedFault {
-  let peerAddress = "";
-  return {
-    nodes: [node],
-    facts: { stopped: [node], mayHalt: [node] },
-    begin: () =>
-      withAdmin(cluster, async (admin) => {
-        peerAddress = (await memberOf(admin, node))?.peerAddress ?? "";
-        await admin.removeMember(node);
-      }),
-    end: () =>
-      untilVoter(cluster, node, async (admin) => {
-        // Perhaps it could not be removed.
-        if ((await memberOf(admin, node)) !== undefined) return;
-        await admin.addMember({ nodeId: node, peerAddress }, { autoPromote: true });
-      }),
-  };
-}
-
-/** The others must not lose theirs before this node has the log again. */
-function newDiskFault(cluster: ChaosCluster, node: NodeId): PreparedFault {
-  return {
-    nodes: cluster.nodes.map(({ nodeId }) => nodeId),
-    facts: { stopped: [node], wiped: [node], mayHalt: [node] },
-    begin: async () => {
-      await cluster.kill(node);
-      cluster.disks?.wipe(node);
-    },
-    end: () => untilVoter(cluster, node, (admin) => admin.replaceMember(node)),
-  };
-}
-
-const CHANGE_LIMIT_MS = 60_000;
-const CALL_LIMIT_MS = 5000;
-const LOOK_EVERY_MS = 200;
-
-/** Starts the node, has the members changed by `ask`, and waits until the node votes again. */
-async function untilVoter(
-  cluster: ChaosCluster,
-  node: NodeId,
-  ask: (admin: Admin) => Promise<unknown>,
-): Promise<void> {
-  const deadlineMs = driverMs() + CHANGE_LIMIT_MS;
-  let isAsked = false;
-  let votes = false;
-  while (!votes && driverMs() < deadlineMs) {
-    // It ends when it hears that it was removed, even if it was added again meanwhile.
-    await cluster.start(node);
-    await withAdmin(cluster, async (admin) => {
-      if (!isAsked) await ask(admin);
-      isAsked = true;
-      votes = (await memberOf(admin, node))?.role === "voter";
-    });
-    await sleep(LOOK_EVERY_MS);
-  }
-}
-
-async function memberOf(admin: Admin, node: NodeId): Promise<ClusterMember | undefined> {
-  return (await admin.members()).find(({ nodeId }) => nodeId === node);
-}
-
-/** What the cluster refuses, or cannot do now, is left. */
-async function withAdmin(
-  { nodes }: ChaosCluster,
-  act: (admin: Admin) => Promise<unknown>,
-): Promise<void> {
-  const endpoints = nodes.map(({ client }) => client);
-  try {
-    await using client = await connect({ endpoints, retry: { maxElapsedMs: CALL_LIMIT_MS } });
-    await act(client.admin);
-  } catch (thrown) {
-    if (!(thrown instanceof LogError)) throw thrown;
-  }
 }
 
 function cutFault({ links }: ChaosCluster, cut: readonly Link[]): PreparedFault {

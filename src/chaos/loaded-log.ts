@@ -70,12 +70,14 @@ export class LoadedLog implements Disposable {
   async readBack(): Promise<LogHistory> {
     const logs: ReadLog[] = [];
     const unread: string[] = [];
-    for (const node of this.#options.cluster.nodes)
+    for (const node of this.#options.cluster.nodes) {
+      this.#options.signal.throwIfAborted();
       try {
         logs.push(await readLogOf(node, this.calls));
       } catch (thrown) {
         unread.push(`the log of ${node.nodeId} could not be read: ${(thrown as Error).message}`);
       }
+    }
     const { record, unchecked } = this.#historyOf(logs, this.history);
     return {
       record: { ...record, sealed: await this.#sealedFiles(), recovery: this.#recovery },

@@ -160,6 +160,9 @@ class OwnNode {
   #child: ChildProcess | undefined;
   #ended: Promise<void> = Promise.resolve();
   #isEnding = false;
+  /** When the process logged that it halts. It may take seconds more to end. */
+  #haltedMs: number | undefined;
+  #startsAgain = false;
   /** The last line of output that is not a log line: the reason of a crash. */
   #lastText = "";
 
@@ -179,6 +182,7 @@ class OwnNode {
   }
 
   start(): void {
+    this.#startsAgain = this.#haltedMs !== undefined;
     if (this.#child !== undefined) return;
     const config = configPath(this.#directory, this.#nodeId);
     const args = ["--import", SHIM, MAIN, "start", "--config", config, "--log-format", "json"];
@@ -219,8 +223,10 @@ class OwnNode {
     if (stream === null) return;
     createInterface({ input: stream }).on("line", (line) => {
       this.#log.write(`${line}\n`);
-      if (parseObject(line) === undefined) this.#lastText = line;
+      const fields = parseObject(line);
+      if (fields === undefined) this.#lastText = line;
       else this.#trace.add(this.#nodeId, line);
+      if (fields?.["event"] === "node.halted") this.#haltedMs ??= driverMs();
     });
   }
 
@@ -228,9 +234,12 @@ class OwnNode {
     return new Promise((resolve) => {
       const over = (reason: string) => {
         this.#child = undefined;
+        const atMs = this.#haltedMs ?? driverMs();
+        this.#haltedMs = undefined;
         this.#trace.ended(this.#nodeId);
         const how = this.#lastText === "" ? reason : `${reason}: ${this.#lastText}`;
-        if (!this.#isEnding) this.#exits.push({ nodeId: this.#nodeId, atMs: driverMs(), how });
+        if (!this.#isEnding) this.#exits.push({ nodeId: this.#nodeId, atMs, how });
+        if (this.#startsAgain && !this.#isEnding) this.start();
         resolve();
       };
       child.once("error", (error) => over(error.message));

@@ -79,6 +79,7 @@ export async function judgeUnderLoad(
   log("reading everything back");
   const { record: read, unchecked } = await defaultLog.readBack();
   const named = await others?.readBack(faults);
+  signal.throwIfAborted();
   const trace = (await cluster.trace()).filter(({ logId }) => logId === undefined);
   const record: RunRecord = { ...read, trace, faults, namedLogs: named?.record };
   log(`judging ${record.appends.length} appends and ${record.reads.length} reads`);

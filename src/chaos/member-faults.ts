@@ -1,0 +1,103 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Admin, ClusterMember } from "../client/admin.ts";
+import { connect, LogError } from "../client/index.ts";
+import type { NodeId } from "../common/brand.ts";
+import { type ChaosCluster, driverMs } from "./cluster.ts";
+import type { PreparedFault } from "./faults.ts";
+
+const CHANGE_LIMIT_MS = 60_000;
+const CALL_LIMIT_MS = 5000;
+const LOOK_EVERY_MS = 200;
+
+export function transferFault(cluster: ChaosCluster, node: NodeId): PreparedFault {
+  return {
+    nodes: [],
+    facts: {},
+    // It may lead already, or be behind: then the old leader stays.
+    begin: () => withAdmin(cluster, (admin) => admin.transferLeadership(node)),
+    end: async () => {},
+  };
+}
+
+export function removeFault(cluster: ChaosCluster, node: NodeId): PreparedFault {
+  let peerAddress = "";
+  return {
+    nodes: [node],
+    facts: { stopped: [node], mayHalt: [node] },
+    begin: () =>
+      withAdmin(cluster, async (admin) => {
+        peerAddress = (await memberOf(admin, node))?.peerAddress ?? "";
+        await admin.removeMember(node);
+      }),
+    end: () =>
+      untilVoter(cluster, node, async (admin, member) => {
+        // A removal may outlast its call: the node stays a member until it has left every log.
+        if (member === undefined)
+          await admin.addMember({ nodeId: node, peerAddress }, { autoPromote: true });
+      }),
+  };
+}
+
+/** The others must not lose theirs before this node has the log again. */
+export function newDiskFault(cluster: ChaosCluster, node: NodeId): PreparedFault {
+  return {
+    nodes: cluster.nodes.map(({ nodeId }) => nodeId),
+    facts: { stopped: [node], wiped: [node], mayHalt: [node] },
+    begin: async () => {
+      await cluster.kill(node);
+      cluster.disks?.wipe(node);
+    },
+    end: () =>
+      untilVoter(cluster, node, async (admin, member) => {
+        // It is the old disk that is a voter.
+        if (member?.role === "voter") await admin.replaceMember(node);
+      }),
+  };
+}
+
+/**
+ * Starts the node and takes steps until it votes again. A step follows from what the leader says
+ * now, never from an earlier call: one that failed may have made its change.
+ */
+async function untilVoter(
+  cluster: ChaosCluster,
+  node: NodeId,
+  step: (admin: Admin, member: ClusterMember | undefined) => Promise<void>,
+): Promise<void> {
+  const deadlineMs = driverMs() + CHANGE_LIMIT_MS;
+  let votes = false;
+  while (!votes && driverMs() < deadlineMs) {
+    // It ends when it hears that it was removed, even if it was added again meanwhile.
+    await cluster.start(node);
+    await withAdmin(cluster, async (admin) => {
+      const member = await memberOf(admin, node);
+      votes = member?.role === "voter" && (await takesPart(admin, node));
+      if (!votes) await step(admin, member);
+    });
+    await sleep(LOOK_EVERY_MS);
+  }
+}
+
+async function memberOf(admin: Admin, node: NodeId): Promise<ClusterMember | undefined> {
+  return (await admin.members()).find(({ nodeId }) => nodeId === node);
+}
+
+/** Whether the node itself says that it votes. */
+async function takesPart(admin: Admin, node: NodeId): Promise<boolean> {
+  const { members } = await admin.status();
+  return members.some(({ id, role }) => id === node && (role === "leader" || role === "follower"));
+}
+
+/** What the cluster refuses, or cannot do now, is left. */
+async function withAdmin(
+  { nodes }: ChaosCluster,
+  act: (admin: Admin) => Promise<unknown>,
+): Promise<void> {
+  const endpoints = nodes.map(({ client }) => client);
+  try {
+    await using client = await connect({ endpoints, retry: { maxElapsedMs: CALL_LIMIT_MS } });
+    await act(client.admin);
+  } catch (thrown) {
+    if (!(thrown instanceof LogError)) throw thrown;
+  }
+}

@@ -1,0 +1,59 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { newDiskFault, removeFault } from "../../src/chaos/member-faults.ts";
+import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { connect } from "../../src/client/index.ts";
+import { eventually, PATIENT } from "../support/until.ts";
+
+let scratch;
+let cluster;
+let client;
+
+beforeAll(async () => {
+  scratch = mkdtempSync(join(tmpdir(), "balsa-member-faults-"));
+  cluster = await OwnCluster.start(scratch, "64KiB");
+  await eventually("a leader", () => cluster.leader());
+  client = await connect({ endpoints: cluster.nodes.map((node) => node.client), retry: PATIENT });
+  for (const name of ["a", "b", "c"]) await client.logs.create(name, {}, { ifNotExists: true });
+});
+
+afterAll(async () => {
+  await client?.close();
+  await cluster?.stop();
+  cluster?.killNow();
+  rmSync(scratch, { recursive: true, force: true });
+});
+
+/** What the leader says of each member. */
+function roles() {
+  return eventually("an answer of the leader", () =>
+    client.admin.members().then(
+      (members) => Object.fromEntries(members.map(({ nodeId, role }) => [nodeId, role])),
+      () => undefined,
+    ),
+  );
+}
+
+const ALL_VOTE = { n1: "voter", n2: "voter", n3: "voter" };
+
+it("brings a node back whose removal has not ended when the fault does", async () => {
+  const fault = removeFault(cluster, "n3");
+  let begun;
+  await eventually("the removal has begun", async () => {
+    begun ??= fault.begin().then(() => (begun = undefined));
+    return (await roles()).n3 !== "voter";
+  });
+  await Promise.all([begun, fault.end()]);
+  expect(await roles()).toEqual(ALL_VOTE);
+});
+
+it("ends the loss of a disk only when the new one votes", async () => {
+  const fault = newDiskFault(cluster, "n2");
+  await fault.begin();
+  await fault.end();
+  expect(await roles()).toEqual(ALL_VOTE);
+  await cluster.kill("n1");
+  await client.log("a").producer().append({ value: "with the new disk" });
+});

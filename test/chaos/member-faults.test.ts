@@ -45,7 +45,8 @@ it("brings a node back whose removal has not ended when the fault does", async (
     begun ??= fault.begin().then(() => (begun = undefined));
     return (await roles()).n3 !== "voter";
   });
-  await Promise.all([begun, fault.end()]);
+  await fault.end();
+  await begun;
   expect(await roles()).toEqual(ALL_VOTE);
 });
 

@@ -258,9 +258,12 @@ export class Cleaner {
     const { cleaning } = this.#context.budgets;
     const isPermitted = cleaning.tryAcquire() || (await cleaning.acquireUnless(signal));
     const before = compacted.counters;
-    const { spareBytes } = directory.space;
+    let spareBytes = 0;
     try {
       if (!isPermitted) return;
+      // The compaction of another log may have written until now.
+      await directory.space.check();
+      spareBytes = directory.space.spareBytes;
       tracer.trace("compaction.started", { upTo: snapshot.index });
       const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
       this.#patience = MAX_HELD_BACK_SEGMENTS;

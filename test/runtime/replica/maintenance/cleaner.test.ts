@@ -67,7 +67,7 @@ describe("the cleaner", () => {
 });
 
 /** A log of 60 sealed segments that is trimmed while compactions take for ever. */
-function trimmedWhileCompacting() {
+function trimmedWhileCompacting(space = { spareBytes: 1e9, check: async () => {} }) {
   const segments = [...segmentsOf(61)];
   const [first, last] = [segments[0], segments.at(-2)];
   if (first === undefined || last === undefined) throw new Error("there are segments");
@@ -79,10 +79,10 @@ function trimmedWhileCompacting() {
     appliedIndex: last.lastIndex,
   };
   const start = { last: { index: LogIndex(0), term: 1 } };
-  const runs: { aborted: boolean }[] = [];
-  const compact = (_order: unknown, _segments: unknown, { signal }: { signal: AbortSignal }) =>
+  const runs: { aborted: boolean; maxBytes: number }[] = [];
+  const compact = (_order: unknown, _segments: unknown, { signal, maxBytes }) =>
     new Promise((_resolve, reject) => {
-      const run = { aborted: false };
+      const run = { aborted: false, maxBytes };
       runs.push(run);
       signal.addEventListener("abort", () => {
         run.aborted = true;
@@ -107,7 +107,7 @@ function trimmedWhileCompacting() {
     },
     state,
     directory: {
-      space: { spareBytes: Number.POSITIVE_INFINITY },
+      space,
       checkpoints: { list: () => checkpoints, prune: () => Promise.resolve() },
     },
     compacted: {
@@ -126,6 +126,17 @@ function trimmedWhileCompacting() {
   };
   return { cleaner, trim, runs, segments };
 }
+
+describe("a compaction", () => {
+  it("gets the room that the disk has when it begins", async () => {
+    const space = { spareBytes: 9000, check: async () => void (space.spareBytes = 4000) };
+    const { cleaner, runs } = trimmedWhileCompacting(space);
+    cleaner.wake();
+    await turns(20);
+    expect(runs.map(({ maxBytes }) => maxBytes)).toEqual([4000]);
+    await cleaner.stop();
+  });
+});
 
 describe("a compaction that segments wait for", () => {
   // Found by reading: where trims were faster than a run, every run was given up for eight

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { parseTermRuns, termRunsText, Tracer } from "../../src/runtime/tracer.ts";
+import { SmallCluster } from "./replica/maintenance/small-cluster.ts";
 
 function tracer(): Tracer {
   const clock = { nowMs: () => 1, wallMs: () => 2 };
@@ -26,6 +27,15 @@ describe("the flight recorder", () => {
     for (let told = 0; told < 5000; told++) old.trace("node.ready");
     const seqs = old.recorded().map(({ seq }) => seq);
     expect(seqs).toEqual(Array.from({ length: 4096 }, (_, at) => 905 + at));
+  });
+});
+
+describe("the trace of an only voter", () => {
+  // In a JSON log the fact takes the place of the event's term, which then went back.
+  it("has no fact that contradicts the term of its event", async () => {
+    const { simulation } = await SmallCluster.started(1, {}, { nodes: 1 });
+    const ready = simulation.trace.find(({ event }) => event === "node.ready");
+    expect(ready).toMatchObject({ term: 1, facts: { term: 1 } });
   });
 });
 

@@ -192,6 +192,7 @@ export class Replica implements LogApi {
     const { configurations, unread } = this.#restored;
     const { last } = log.tail;
     this.#started = true;
+    tracer.term = currentTerm;
     core.post({
       type: "started",
       hardState: { currentTerm, votedFor },
@@ -210,7 +211,8 @@ export class Replica implements LogApi {
     this.#entryRepair.start();
     this.fileRepair.repairIfCorrupt();
     this.#context.budgets.scrubber?.add(this.#context);
-    tracer.trace("node.ready", { lastIndex: last.index, term: currentTerm });
+    // An only voter has begun the next term by now.
+    tracer.trace("node.ready", { lastIndex: last.index, term: tracer.term });
   }
 
   /** Calls `listener` whenever `state` may have changed. It must be cheap. */

@@ -11,7 +11,7 @@ import type {
 import type { SimHost } from "./host.ts";
 import { faultsOfLog, hasFollowedCatalogue, rolesText, traceOfLog } from "./named-logs-record.ts";
 import { recoverNamedLog } from "./recovery.ts";
-import { readLogs, sealedFiles } from "./run-record.ts";
+import { namesOf, readLogs, sealedFiles } from "./run-record.ts";
 import { LOGS_PATH, type SimLog } from "./sim-log.ts";
 import type { Simulation } from "./simulation.ts";
 
@@ -64,6 +64,7 @@ export class NamedLogs {
       ...operations.history,
       logs,
       sealed: recovery === undefined ? [] : sealedFiles(simulation, log),
+      names: recovery?.equalMs === undefined ? undefined : namesOf(simulation, log),
       trace: traceOfLog(events, named.id),
       faults: faultsOfLog(this.#faults, named.id),
       recovery: recovery && { ...recovery, unread, unanswered: calls.unanswered },

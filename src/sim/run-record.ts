@@ -90,8 +90,10 @@ export async function readLogs(
 }
 
 /** The named producers and groups that each node knows. */
-export function namesOf({ running }: Simulation): readonly KnownNames[] {
-  return running.flatMap(({ nodeId, node }) => {
+export function namesOf({ running }: Simulation, log: SimLog): readonly KnownNames[] {
+  return running.flatMap((host) => {
+    const { nodeId } = host;
+    const node = log.on(host);
     const { appliedIndex } = node?.status().raft ?? {};
     if (node === undefined || appliedIndex === undefined) return [];
     const { cursors } = node.log();

@@ -129,7 +129,7 @@ export async function runSimulation(
     recovery: mustRecover
       ? { ...recovered, unrepaired, unread, unanswered: calls.unanswered }
       : undefined,
-    names: hasGroups ? namesOf(simulation) : undefined,
+    names: hasGroups ? namesOf(simulation, simulation.defaultLog) : undefined,
     repeatedNonces: simulation.encryption?.repeated ?? [],
     delays,
     retention: maintenance ? retention.record(operations.trims, sizes) : undefined,

@@ -1,7 +1,8 @@
-import { GROUP_NAME, GROUP_SOURCE } from "../clients/groups.ts";
-import type { AppendOperation, RunRecord } from "../history.ts";
+import { GROUP_NAME, GROUP_SOURCE, SOURCED_GROUP_NAME } from "../clients/groups.ts";
+import type { AppendOperation, NamedLogRecord, RunRecord } from "../history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { type FinalLog, finalLog, withoutFinalLog } from "./final-log.ts";
+import { titleOf } from "./named-logs.ts";
 
 export const conditions = defineCheck({
   name: "conditions",
@@ -45,6 +46,7 @@ export const names = defineCheck({
     for (const { kind, name, next } of first.names)
       if (kind === "producer") checkInputs(record, log, name, next, found);
       else if (name === GROUP_NAME) checkResults(record, log, next, found);
+    for (const named of record.namedLogs?.logs ?? []) checkSourced(record, log, named, found);
   },
 });
 
@@ -79,22 +81,60 @@ function checkInputs(
 }
 
 /** Every record of the source below the group's position has one result. */
-function checkResults(
-  { appends, logs }: RunRecord,
-  log: FinalLog,
-  position: number,
+function checkResults(record: RunRecord, log: FinalLog, position: number, found: Findings): void {
+  const results = resultsIn(record, log, (client) => client === GROUP_NAME);
+  for (const offset of inputsOf(log, firstIntact(record, log), position))
+    if (!results.has(offset)) found.add(`the group ${passed(log, offset)}`, { offset });
+}
+
+/** The same for the group of a named log. That log may have lost its oldest results. */
+function checkSourced(
+  ofSource: RunRecord,
+  source: FinalLog,
+  named: NamedLogRecord,
   found: Findings,
 ): void {
+  const { record } = named;
+  const log = finalLog(record);
+  const group = record.names?.[0]?.names.find(({ name }) => name === SOURCED_GROUP_NAME);
+  if (log === undefined || group === undefined) return;
+  const results = resultsIn(record, log, (client) => client.endsWith(`.${SOURCED_GROUP_NAME}`));
+  const intact = firstIntact(record, log);
+  const kept = [...results].filter(([, offset]) => offset >= intact).map(([input]) => input);
+  const from = Math.max(firstIntact(ofSource, source), intact === 0 ? 0 : Math.min(...kept));
+  const add = (what: string) => found.add(`the group of ${titleOf(named)} ${what}`);
+  for (const offset of inputsOf(source, from, group.next))
+    if (!results.has(offset)) add(passed(source, offset));
+  if (group.next > source.end) add(`is at ${group.next}, and its source ends at ${source.end}`);
+}
+
+/** The offsets of a group's results that are in the log, by the offsets of their inputs. */
+function resultsIn(
+  { appends }: RunRecord,
+  log: FinalLog,
+  isGroup: (client: string) => boolean,
+): ReadonlyMap<number, number> {
   const offsets = log.offsets(appends);
-  const results = new Set<number | undefined>();
-  for (const [at, { client, sequence }] of appends.entries())
-    if (client === GROUP_NAME && !Number.isNaN(offsets[at])) results.add(sequence);
+  const results = new Map<number, number>();
+  for (const [at, { client, sequence = 0 }] of appends.entries()) {
+    const offset = offsets[at] ?? Number.NaN;
+    if (isGroup(client) && !Number.isNaN(offset)) results.set(sequence, offset);
+  }
+  return results;
+}
+
+/** From here on no record is trimmed or compacted. */
+function firstIntact({ logs }: RunRecord, log: FinalLog): number {
   // The first entry may have records that are trimmed.
   const { snapshotEnd = 0 } = logs.find(({ nodeId }) => nodeId === log.nodeId) ?? {};
-  const first = Math.max(log.start, snapshotEnd, log.compactedTo);
-  for (let offset = first; offset < position; offset++) {
-    const value = log.valueAt(offset);
-    if (value?.startsWith(`${GROUP_SOURCE}-`) !== true || results.has(offset)) continue;
-    found.add(`the group has passed ${value} at ${offset}, and there is no result`, { offset });
-  }
+  return Math.max(log.start, snapshotEnd, log.compactedTo);
+}
+
+function* inputsOf(source: FinalLog, from: number, until: number): Iterable<number> {
+  for (let offset = from; offset < until; offset++)
+    if (source.valueAt(offset)?.startsWith(`${GROUP_SOURCE}-`) === true) yield offset;
+}
+
+function passed(source: FinalLog, offset: number): string {
+  return `has passed ${source.valueAt(offset)} at ${offset}, and there is no result`;
 }

@@ -1,4 +1,5 @@
-import { LogError } from "../../common/errors.ts";
+import { type ErrorCode, LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { AppendAck } from "../../client/append-buffer.ts";
 import type { GroupConsumer, GroupOptions } from "../../client/group.ts";
 import type { Processed } from "../../client/group-turn.ts";
@@ -14,6 +15,8 @@ import { Program, type Run } from "./program.ts";
 /** The client whose records the group processes. */
 export const GROUP_SOURCE = "a1";
 export const GROUP_NAME = "g";
+/** The group of a named log, whose source is the default log. */
+export const SOURCED_GROUP_NAME = "s";
 
 /** Shorter than the default, so that members are replaced often. */
 const LEASE_MS = 700;
@@ -28,11 +31,14 @@ interface Result {
 
 /** The results of a group, by the offset of the input: the same ones whoever appends them. */
 export class GroupResults {
+  /** Begins the name of each result. */
+  readonly client: string;
   readonly #operations: Operations;
   readonly #random: Random;
   readonly #results = new Map<number, Result>();
 
-  constructor(operations: Operations) {
+  constructor(client: string, operations: Operations) {
+    this.client = client;
     this.#operations = operations;
     this.#random = operations.simulation.fork();
   }
@@ -40,8 +46,8 @@ export class GroupResults {
   of(offset: number): Result {
     const known = this.#results.get(offset);
     if (known !== undefined) return known;
-    const drawn = drawBatch(GROUP_NAME, offset, this.#random, this.#operations.keys);
-    const result = { drawn, operation: this.#operations.beginAppend(GROUP_NAME, drawn, offset) };
+    const drawn = drawBatch(this.client, offset, this.#random, this.#operations.keys);
+    const result = { drawn, operation: this.#operations.beginAppend(this.client, drawn, offset) };
     this.#results.set(offset, result);
     return result;
   }
@@ -50,20 +56,22 @@ export class GroupResults {
 /**
  * A member of a group. It appends one result for each record of another client, together with its
  * new position, record by record or in arrays. It crashes, and is sometimes silent for longer than
- * its lease.
+ * its lease. In a named log it reads the default log.
  */
 export class Processor extends Program {
   readonly #results: GroupResults;
 
   constructor(results: GroupResults, operations: Operations, thinkMsMax: () => number) {
-    super(GROUP_NAME, operations, thinkMsMax);
+    super(results.client, operations, thinkMsMax);
     this.#results = results;
   }
 
   protected async main(run: Run): Promise<void> {
     const { operations } = this;
     this.crashWithin(run, CRASH_WITHIN_MS);
-    const group = run.client.group(GROUP_NAME, {
+    const hasSource = operations.log.named !== undefined;
+    const group = run.log.group(hasSource ? SOURCED_GROUP_NAME : GROUP_NAME, {
+      source: hasSource ? DEFAULT_LOG_NAME : undefined,
       leaseMs: LEASE_MS,
       autoCommit: this.oneOf<GroupOptions["autoCommit"]>(true, false, { everyMs: 200 }),
       onTrimmed: "skip-to-start",
@@ -81,6 +89,11 @@ export class Processor extends Program {
       if (this.random.next() < SILENT_SHARE) await run.host.stall(2 * LEASE_MS);
       await this.#process(group, inputs, got);
     }
+  }
+
+  /** A source that is only behind on some node must not stop the group. */
+  protected override isSurprise(code: ErrorCode): boolean {
+    return code === "OFFSET_BEYOND_END" || super.isSurprise(code);
   }
 
   async #process(

@@ -83,7 +83,7 @@ export abstract class Program {
     const error = LogError.from(thrown);
     const { operations } = this;
     if (error.code === "CLUSTER_MISMATCH") operations.report("otherCluster");
-    if (!(thrown instanceof LogError) || SURPRISES.has(error.code) || this.#isWronglyMissed(error))
+    if (!(thrown instanceof LogError) || this.isSurprise(error.code))
       operations.programs.surprises.push({
         client: this.name,
         timeMs: operations.nowMs,
@@ -92,8 +92,12 @@ export abstract class Program {
     return error;
   }
 
+  protected isSurprise(code: ErrorCode): boolean {
+    return SURPRISES.has(code) || this.#isWronglyMissed(code);
+  }
+
   /** Whether the error denies a log that nobody has asked to delete. */
-  #isWronglyMissed({ code }: LogError): boolean {
+  #isWronglyMissed(code: ErrorCode): boolean {
     const { log, simulation } = this.operations;
     const id = log.named?.id;
     if (code !== "LOG_NOT_FOUND" || id === undefined) return false;

@@ -5,7 +5,7 @@ import type { SimLog } from "../sim-log.ts";
 import type { Simulation } from "../simulation.ts";
 import { Appender, Session } from "./appender.ts";
 import { Importer, Printer } from "./commands.ts";
-import { GROUP_SOURCE, GroupResults, Processor } from "./groups.ts";
+import { GROUP_NAME, GROUP_SOURCE, GroupResults, Processor, SOURCED_GROUP_NAME } from "./groups.ts";
 import { LogKeeper } from "./log-keeper.ts";
 import { Operations } from "./operations.ts";
 import { Operator } from "./operator.ts";
@@ -84,12 +84,15 @@ export class Workload {
   #createFew(pace: Pace): readonly Worker[] {
     const { calls, operations } = this;
     const slow = () => 4 * pace.maxPauseMs;
-    return [
+    const clients = [
       new PlainWriter(`${this.#prefix}p1`, operations, () => pace.maxPauseMs),
       new Follower(`${this.#prefix}t1`, operations, slow),
       new Appender(`${this.#prefix}c1`, operations, calls, slow),
       new Reader(`${this.#prefix}r1`, "linearizable", operations, calls, slow),
     ];
+    if (operations.simulation.options.names !== true) return clients;
+    const results = new GroupResults(`${this.#prefix}${SOURCED_GROUP_NAME}`, operations);
+    return [...clients, ...[1, 2].map(() => new Processor(results, operations, slow))];
   }
 
   /** Programs on the production client. */
@@ -109,7 +112,7 @@ export class Workload {
     if (hasViews) programs.push(new KeyClient("k1", operations, slower));
     if (logs === true) programs.push(new LogKeeper("keeper", operations, slower));
     if (names !== true) return programs;
-    const results = new GroupResults(operations);
+    const results = new GroupResults(GROUP_NAME, operations);
     return [
       ...programs,
       new NamedWriter("n1", operations, fast),

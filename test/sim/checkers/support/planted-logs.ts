@@ -22,8 +22,44 @@ function withLiveLog(change: (record: RunRecord) => Partial<RunRecord>): () => R
   }));
 }
 
+/** The group of `orders` has no results, and is at `next` of the default log. */
+function withGroupAt(next: number): () => RunRecord {
+  const entry = (index, baseOffset, value) => ({
+    index,
+    term: 2,
+    chain: 702,
+    baseOffset,
+    values: [value],
+  });
+  const plant = withLiveLog(() => ({
+    logs: [{ nodeId: "n2", entries: [entry(1, 0, `${LIVE_LOG} a`)] }],
+    names: [{ nodeId: "n2", appliedIndex: 1, names: [{ kind: "group", name: "s", next }] }],
+  }));
+  return () => {
+    const run = plant();
+    const input = { client: "a1", values: ["a1-1-0"], invokedMs: 4600, settledMs: 4610 };
+    return {
+      ...run,
+      appends: [...run.appends, { ...input, outcome: "acknowledged", offset: 5 }],
+      logs: run.logs.map((log) => ({ ...log, entries: [...log.entries, entry(7, 5, "a1-1-0")] })),
+    };
+  };
+}
+
 /** What can go wrong with named logs. */
 export const LOGS: readonly Planted[] = [
+  {
+    check: "names",
+    title: "a group has passed a record of its source without a result",
+    plant: withGroupAt(6),
+    message: `the group of orders (${LIVE_LOG}) has passed a1-1-0 at 5, and there is no result`,
+  },
+  {
+    check: "names",
+    title: "a group is beyond the end of its source",
+    plant: withGroupAt(7),
+    message: "is at 7, and its source ends at 6",
+  },
   {
     check: "own-log",
     title: "a tail gets a record of the log that had the name before",

@@ -40,13 +40,12 @@ const ALL_VOTE = { n1: "voter", n2: "voter", n3: "voter" };
 
 it("brings a node back whose removal has not ended when the fault does", async () => {
   const fault = removeFault(cluster, "n3");
-  let begun;
-  await eventually("the removal has begun", async () => {
-    begun ??= fault.begin().then(() => (begun = undefined));
-    return (await roles()).n3 !== "voter";
-  });
-  await fault.end();
-  await begun;
+  let hasBegun = false;
+  // A cluster without a leader refuses the call.
+  const asking = eventually("the removal has begun", () => hasBegun || fault.begin());
+  await eventually("n3 is no voter", async () => (await roles()).n3 !== "voter");
+  hasBegun = true;
+  await Promise.all([asking, fault.end()]);
   expect(await roles()).toEqual(ALL_VOTE);
 });
 

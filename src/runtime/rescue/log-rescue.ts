@@ -3,7 +3,7 @@ import { hasMajority } from "../../common/membership.ts";
 import type { Control } from "../../statemachine/control.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
-import type { FaultyEntry, Voter } from "../../storage/types.ts";
+import type { Voter } from "../../storage/types.ts";
 import {
   type LogPlace,
   type OpenedLog,
@@ -38,8 +38,6 @@ export class LogRescue {
   readonly place: LogPlace;
   /** After the last entry that stays. */
   readonly state: LogState;
-  /** A corrupt entry that `state` lacks. */
-  readonly unapplied: FaultyEntry | undefined;
   readonly #ports: RescuePorts;
   /** The other usable copies. */
   #others: readonly LogPlace[];
@@ -48,14 +46,13 @@ export class LogRescue {
     ports: RescuePorts,
     choice: LogChoice,
     [place, ...others]: readonly [LogPlace, ...LogPlace[]],
-    { state, unapplied }: RepairedLog,
+    { state }: RepairedLog,
   ) {
     this.#ports = ports;
     this.choice = choice;
     this.place = place;
     this.#others = others;
     this.state = state;
-    this.unapplied = unapplied;
   }
 
   /**

@@ -6,7 +6,7 @@ import { hasDeleted, type LogDescriptor } from "../../statemachine/catalogue.ts"
 import { settingsOf } from "../../statemachine/settings.ts";
 import { LOG_DIRECTORY, join, namedLogPath, nameOf } from "../../storage/disk/layout.ts";
 import { type StoredLog, storedLogs } from "../../storage/recovery/stored-logs.ts";
-import type { FaultyEntry, Voter } from "../../storage/types.ts";
+import type { Voter } from "../../storage/types.ts";
 import { newCluster } from "./identities.ts";
 import { LogRescue } from "./log-rescue.ts";
 import type { RescuePorts } from "./opened-log.ts";
@@ -68,10 +68,7 @@ async function tryCopy(
   return tryStart(ports, { path, identity: { ...identity, cluster } }, note);
 }
 
-/**
- * Decides on every log that the catalogue of `main` names, or that a directory has.
- * @throws FatalError("corruption") when a log may only seem to be deleted
- */
+/** Decides on every log that the catalogue of `main` names, or that a directory has. */
 export async function planNamedLogs(
   ports: RescuePorts,
   main: LogRescue,
@@ -89,7 +86,6 @@ export async function planNamedLogs(
     // Of two logs with one sequence, only one can be in a catalogue.
     const last = kept.at(-1)?.id;
     if (hasDeleted(catalogue, id) || (last !== undefined && sequenceOf(last) === sequenceOf(id))) {
-      if (main.unapplied !== undefined) throw perhapsDeleted(name, main.place.path, main.unapplied);
       deleted.push({ id, name, why: "the best default log has deleted it" });
       continue;
     }
@@ -107,15 +103,6 @@ export async function planNamedLogs(
 }
 
 /** The corrupt entry may be the one that created the log. */
-function perhapsDeleted(name: string, path: string, { file, index }: FaultyEntry): FatalError {
-  return new FatalError(
-    "corruption",
-    `${join(join(path, LOG_DIRECTORY), file)}: entry ${index} is corrupt, no other directory has ` +
-      `it, and so it is not known whether the log ${name} was deleted; ` +
-      "next: name more directories, or restore a backup",
-  );
-}
-
 function whyLost(trials: readonly Trial[]): string {
   const notes = trials.map(({ survivor }) => `${survivor.path}: ${survivor.note}`);
   return notes.length === 0 ? "no directory has it" : `no copy can be used (${notes.join("; ")})`;

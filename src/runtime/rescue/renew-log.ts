@@ -27,13 +27,14 @@ export interface RepairedLog {
   readonly result: RescuedLog;
   /** After its last entry. */
   readonly state: LogState;
-  /** The first corrupt entry that stays, and that no checkpoint covers: `state` lacks it. */
-  readonly unapplied: FaultyEntry | undefined;
   /** Ends it with `controls`, and with an entry that names `nodeId` alone. */
   end(term: Term, nodeId: NodeId, controls: readonly Control[]): void;
 }
 
-/** Repairs the `corrupt` entries of the log from the others, and cuts it where it must end. */
+/**
+ * Repairs the `corrupt` entries of the log from the others, and cuts it where it must end.
+ * @throws FatalError("corruption") when no node could go on with the result
+ */
 export async function repairEntries(
   opened: OpenedLog,
   corrupt: readonly FaultyEntry[],
@@ -50,18 +51,28 @@ export async function repairEntries(
   const { log } = opened;
   if (cutAt !== undefined) log.truncateSuffix(cutAt.index);
   const { committed, state } = await stateAtEnd(opened);
-  const { index: lastIndex } = log.tail.last;
+  // It has read what a start reads. A node applies nothing behind corruption that it finds then.
+  const unapplied = log.faulty.find(({ index }) => index > committed);
+  if (unapplied !== undefined) throw cannotApply(opened, unapplied);
   // A segment that was sealed keeps its end.
   const rolling = { segmentBytes: wasSealed ? 1 : Number.MAX_SAFE_INTEGER, segmentMs: undefined };
   return {
     result: { nextOffset: log.tail.nextOffset, repaired, unreadable, cutAt },
     state,
-    unapplied: unreadable.find(({ index }) => index > committed && index <= lastIndex),
     end(term, nodeId, controls) {
       // The clock of this machine may be wrong; the log's last time is not.
       log.append(stampBlock(log.tail, rolling, term, 0, lastEntries(state, nodeId, controls)));
     },
   };
+}
+
+function cannotApply({ place }: OpenedLog, { file, index }: FaultyEntry): FatalError {
+  return new FatalError(
+    "corruption",
+    `${join(join(place.path, LOG_DIRECTORY), file)}: entry ${index} is corrupt, no other ` +
+      "directory has it, and no checkpoint covers it, so the log could take no appends; next: " +
+      "name more directories, copy this file from a backup, or restore a backup",
+  );
 }
 
 /**

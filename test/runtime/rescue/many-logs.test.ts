@@ -146,7 +146,7 @@ describe("a rescue of many logs", () => {
     await covered.close();
     for (const path of disk.files()) if (path.startsWith("n1/snapshots/")) disk.remove(path);
     const uncovered = await alone();
-    await expect(uncovered.run()).rejects.toThrow("whether the log orders was deleted");
+    await expect(uncovered.run()).rejects.toThrow("the log could take no appends");
     await uncovered.close();
     expect(await rescued(cluster, disk)).toMatchObject({ deleted: [], logs: [{}, {}] });
   });

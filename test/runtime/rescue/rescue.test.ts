@@ -296,6 +296,30 @@ describe("a rescue", () => {
     expect(await cluster.append("k", "after")).toMatchObject({ offset: 31 });
   });
 
+  it("keeps it without checkpoints too, if the state does not depend on the entry", async () => {
+    const { cluster, ahead, disk } = await twoLogs(16);
+    corrupt(disk, ahead.nodeId, "11|xx");
+    for (const path of disk.files()) if (path.endsWith(".checkpoint")) disk.remove(path);
+    await rescued(disk, [ahead.nodeId]);
+    putBack(disk, ahead);
+    await cluster.restarted(ahead);
+    expect(await cluster.append("k", "after")).toMatchObject({ offset: 31 });
+  });
+
+  it("is refused where the log could never take an append, and changes nothing", async () => {
+    const { ahead, behind, disk } = await twoLogs(16);
+    corrupt(disk, ahead.nodeId, '"segmentBytes"');
+    for (const path of disk.files()) if (path.endsWith(".checkpoint")) disk.remove(path);
+    const contents = () => disk.files().map((path) => Buffer.from(disk.readFile(path)).join());
+    const before = contents();
+    const alone = await rescueOf(disk, [ahead.nodeId]);
+    await expect(alone.run()).rejects.toThrow("the log could take no appends");
+    await alone.close();
+    expect(contents()).toEqual(before);
+    const { log } = await rescued(disk, [ahead.nodeId, behind.nodeId]);
+    expect(log).toMatchObject({ nextOffset: 31, repaired: [{}], unreadable: [] });
+  });
+
   it("keeps a compacted log, and prefers one whose files are intact", async () => {
     const compacting = { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } as const;
     const cluster = await SmallCluster.started(18, compacting);

@@ -1,20 +1,11 @@
 import type { NodeId } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
-import type { Fault, Link } from "../sim/history.ts";
+import type { Link } from "../sim/history.ts";
 import type { ChaosCluster } from "./cluster.ts";
 import type { DiskFault } from "./disk-switch.ts";
 import { newDiskFault, removeFault, transferFault } from "./member-faults.ts";
+import type { PreparedFault } from "./prepared-fault.ts";
 import type { FaultPlan } from "./scenario.ts";
-
-/** A fault that is ready to begin. */
-export interface PreparedFault {
-  /** Nodes on which no other fault may act meanwhile. */
-  readonly nodes: readonly NodeId[];
-  /** What the checkers need to know of it, besides its times. */
-  readonly facts: Omit<Fault, "kind" | "atMs" | "untilMs">;
-  readonly begin: () => Promise<void>;
-  readonly end: () => Promise<void>;
-}
 
 /** Interval at which the `reset` fault resets connections. */
 const RESET_EVERY_MS = 250;

@@ -3,7 +3,7 @@ import type { Admin, ClusterMember } from "../client/admin.ts";
 import { connect, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";
-import type { PreparedFault } from "./faults.ts";
+import type { PreparedFault } from "./prepared-fault.ts";
 
 const CHANGE_LIMIT_MS = 60_000;
 const CALL_LIMIT_MS = 5000;

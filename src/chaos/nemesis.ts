@@ -3,7 +3,8 @@ import type { NodeId } from "../common/brand.ts";
 import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
 import type { Fault } from "../sim/history.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";
-import { type PreparedFault, prepareFault } from "./faults.ts";
+import { prepareFault } from "./faults.ts";
+import type { PreparedFault } from "./prepared-fault.ts";
 import { type FaultPlan, FAULTS, type RangeMs, type Scenario } from "./scenario.ts";
 
 /** Pause before the next attempt when there is no leader, or another fault acts on the node. */

@@ -2,15 +2,39 @@ import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 
 /**
- * Other unknown options do no harm. With this one, a call would write to the wrong log, or trim it.
+ * Other unknown options do no harm. With a log among them or in their place, a call would write to
+ * the wrong log, or trim it.
  * @param own the log that the call concerns
  * @throws LogError INVALID_ARGUMENT
  */
 export function refuseOtherLog(options: object | undefined, own: string = DEFAULT_LOG_NAME): void {
-  const given: { readonly log?: unknown } | undefined = options;
-  const log = given?.log;
+  const given: { readonly log?: unknown; readonly 0?: unknown } | undefined = options;
+  // Also true of a string that was spread into other options on its way here.
+  if (typeof given?.[0] === "string" || isHandle(given))
+    throw new LogError("INVALID_ARGUMENT", "the options are a string or a log, not an object", {
+      hint: 'write them as { name: value }; client.log("orders") is the handle for another log',
+    });
+  const log = isHandle(given?.log) ? given.log.name : given?.log;
   if (typeof log !== "string" || log === own) return;
   throw new LogError("INVALID_ARGUMENT", 'there is no option "log"', {
     hint: `client.log(${JSON.stringify(log)}) is the handle for that log`,
+  });
+}
+
+function isHandle(value: unknown): value is { readonly name: string } {
+  return typeof value === "object" && value !== null && "producer" in value && "offsets" in value;
+}
+
+const LIKE_SOURCE = /^(s[ou]*r[ou]*[cs]e?s?|source.+|(from|input)_?log|input|topic)$/i;
+
+/**
+ * With its source misspelt, a group would read its own results.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function refuseMisspeltSource(options: object): void {
+  const name = Object.keys(options).find((key) => key !== "source" && LIKE_SOURCE.test(key));
+  if (name === undefined) return;
+  throw new LogError("INVALID_ARGUMENT", `a group has no option "${name}"`, {
+    hint: '{ source: "orders" } names the log that it reads',
   });
 }

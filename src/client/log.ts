@@ -1,10 +1,11 @@
 import { LogError } from "../common/errors.ts";
 import { type Admin, createAdmin } from "./admin.ts";
+import { checkProducerOptions } from "./append-arguments.ts";
 import type { ProducerOptions } from "./append-buffer.ts";
 import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
 import type { LeaderInfo } from "./endpoints.ts";
 import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
-import { refuseOtherLog } from "./log-option.ts";
+import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import type { TailOptions } from "./read-options.ts";
 import { type Tail, TailIterator } from "./tail.ts";
@@ -72,6 +73,7 @@ export class LogHandle implements Log {
   }
 
   producer<V = string | Uint8Array>(options: ProducerOptions<V> = {}): Producer<V> {
+    checkProducerOptions(options);
     this.#check(options);
     const { all } = this.#writers;
     const producer = new LogProducer<V>(this.#context, options, () => void all.delete(producer));
@@ -81,6 +83,7 @@ export class LogHandle implements Log {
 
   group<V = Uint8Array>(name: string, options: GroupOptions<V> = {}): GroupConsumer<V> {
     this.#check(options);
+    refuseMisspeltSource(options);
     const { all } = this.#writers;
     const group = new LogGroup<V>(this.#context, name, options, () => all.delete(group));
     all.add(group);

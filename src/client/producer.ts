@@ -1,12 +1,7 @@
 import { countHolding } from "../common/binary-search.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
-import {
-  checkAppendOptions,
-  checkedExpectation,
-  checkProducerOptions,
-  kindOf,
-} from "./append-arguments.ts";
+import { checkAppendOptions, checkedExpectation, kindOf } from "./append-arguments.ts";
 import {
   type AppendAck,
   type AppendExpectation,
@@ -112,7 +107,6 @@ export class LogProducer<V> implements Producer<V> {
   #cancelTimer: Cancel | undefined;
 
   constructor(context: ClientContext, options: ProducerOptions<V>, onClosed: () => void) {
-    checkProducerOptions(options);
     this.#context = context;
     this.#slice = new TimeSlice(context);
     this.#onClosed = onClosed;

@@ -238,13 +238,17 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
   async append(input: AppendInput, options?: TestLogOptions): Promise<AppendAck> {
     const { log, ...call } = withLog(options);
+    const isKnown = this.#producers.has(log);
     const producer = this.#producerOf(log);
     try {
       const { offset, term } = await producer.append(input, call);
       return { offset, term };
     } catch (thrown) {
-      // The next append looks the name up again.
-      if (LogError.from(thrown).code === "LOG_NOT_FOUND") this.#producers.delete(log);
+      const { code, outcome } = LogError.from(thrown);
+      if (code !== "LOG_NOT_FOUND") throw thrown;
+      // The name may mean a later log by now.
+      if (this.#producers.get(log) === producer) this.#producers.delete(log);
+      if (isKnown && outcome === "failed") return await this.append(input, options);
       throw thrown;
     }
   }

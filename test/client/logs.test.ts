@@ -105,6 +105,54 @@ describe("A named log", () => {
     expect(() => cluster.leader("orders" as never)).toThrow("are a string");
   });
 
+  it("is not chosen by a name or a handle where another log's call takes options", async () => {
+    const { client } = await started(1, 1);
+    const orders = await client.logs.create("orders");
+    await client.producer().append("stays");
+    const { admin } = client;
+    for (const options of ["orders", orders, { log: orders }] as never[]) {
+      const calls = [
+        () => admin.trim(1, options),
+        () => admin.changeSettings({ retentionMs: 1 }, options),
+        () => admin.roll(options),
+        () => admin.settings(options),
+        () => admin.status(options),
+        () => admin.seekGroup("g", "end", options),
+        () => admin.forgetName("group", "g", options),
+        () => admin.transferLeadership("n1", options),
+        () => client.offsets(options),
+        () => client.tail(options),
+        () => client.view(options),
+        () => client.group("g", options),
+        () => client.view().get("k", options),
+        () => client.view().put("k", Buffer.from("v"), options),
+        () => client.view().del("k", options),
+      ];
+      for (const call of calls)
+        await expect((async () => call())(), String(call)).rejects.toMatchObject({
+          code: "INVALID_ARGUMENT",
+        });
+    }
+    expect(await client.offsets()).toEqual({ logStartOffset: 0, highWatermark: 1 });
+  });
+
+  it("is not chosen by a property of a record, nor as a source that is misspelt", async () => {
+    const { client } = await started(1, 1);
+    const record = { value: "x", log: "orders" };
+    await expect(client.producer().append(record)).rejects.toThrow('a record has no "log"');
+    for (const name of ["sorce", "soruce", "Source", "src", "sources", "sourceLog", "fromLog"])
+      expect(() => client.group("g", { [name]: "orders" })).toThrow(`no option "${name}"`);
+  });
+
+  it("is found again by the test cluster after it was deleted and created", async () => {
+    const { cluster, client } = await started(1, 1);
+    for (const value of ["old", "new"]) {
+      await client.logs.create("orders");
+      expect(await cluster.append({ value }, { log: "orders" })).toMatchObject({ offset: 0 });
+      await client.logs.delete("orders");
+    }
+  });
+
   it.each([[""], ["a b"], ["../x"], ["x".repeat(300)], [undefined], [7]])(
     "cannot have the name %j",
     async (name) => {

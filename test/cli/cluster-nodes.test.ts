@@ -81,7 +81,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     expect(refused.stderr).toContain("n4 leads, and was started elsewhere");
   });
 
-  it("stops no node for a rolling restart while another one is down", async () => {
+  it("restarts in turn as the Procfile says now, but not while another node is down", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     await cluster.balsa(["cluster", "kill", "n3"]);
@@ -92,6 +92,15 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     expect(restarted.stdout.toString()).toMatch(
       /^n3 is started again\n(n[12] is started again\n){2}$/,
     );
+
+    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
+    const changed = procfile.replaceAll(/^n\d:.*/gm, "$& --heartbeat-interval 90ms");
+    writeFileSync(cluster.path("Procfile"), changed);
+    expect(await cluster.balsa(["cluster", "restart", "--rolling"])).toMatchObject({ code: 0 });
+    for (const { process } of cluster.file().nodes) {
+      const args = execFileSync("ps", ["-ww", "-o", "args=", "-p", `${process?.pid}`]);
+      expect(args.toString()).toContain("90ms");
+    }
   });
 
   it("ends commands with exit code 7 while there is no majority", async () => {

@@ -132,10 +132,11 @@ function pauseCommand(verb: "pause" | "resume", details: string): Command {
 
 export const restart = defineCommand({
   details:
-    "A named node that runs is stopped gracefully first. It is started as the Procfile says\n" +
-    "now, where its line may also be new.\n" +
-    "With --rolling no client notices: the next node is stopped when the one before has caught\n" +
-    "up, and the leader, which comes last, hands over first.",
+    "A node that runs is stopped gracefully first. It is started as the Procfile says now,\n" +
+    "where the line of a named node may also be new.\n" +
+    "With --rolling no client notices: the next node is stopped when the others have caught up\n" +
+    "and no member is changing. The leader comes last, and hands over first. The restart goes\n" +
+    "on if this command is interrupted.",
   positionals: {
     node: {
       many: true,

@@ -6,6 +6,7 @@ import { logsText } from "../health/named-logs.ts";
 import { askLogsOnNodes, type LogOnNodes } from "../node-logs.ts";
 import type { ProcessReport } from "./cluster-file.ts";
 import type { ManagedNode } from "./managed-node.ts";
+import { whyMembersChange } from "./member-changes.ts";
 import type { Narrator } from "./messages.ts";
 
 const LEADER_PATIENCE_MS = 10_000;
@@ -95,17 +96,24 @@ export class NodeActions {
   /**
    * Restarts nodes under load. Those that are down or paused come first, because no other may be
    * stopped before they are back. The leader comes last, so the leadership moves only once.
+   * @param renewed the node as the Procfile has it now
    */
-  async restartRolling(selectors: readonly string[]): Promise<readonly string[]> {
+  async restartRolling(
+    selectors: readonly string[],
+    renewed: (node: ManagedNode) => Promise<ManagedNode>,
+  ): Promise<readonly string[]> {
     const chosen = new Set(await this.select(selectors.length === 0 ? ["all"] : selectors));
     const { node: leader } = await this.leader();
     const others = [...chosen].filter((node) => node !== leader);
     const inOrder = [...others.filter((node) => !isRunning(node)), ...others.filter(isRunning)];
     if (leader !== undefined && chosen.has(leader)) inOrder.push(leader);
     const lines: string[] = [];
-    for (const node of inOrder) {
-      if (isRunning(node))
-        for (const other of this.#nodes) if (other !== node) await this.#untilCaughtUp(other);
+    for (const old of inOrder) {
+      if (isRunning(old)) {
+        for (const other of this.#nodes) if (other !== old) await this.#untilCaughtUp(other);
+        await this.#untilMembersRest(old);
+      }
+      const node = await renewed(old);
       lines.push(await this.restart(node));
       await this.#supervisor.publish();
       await this.#untilCaughtUp(node);
@@ -141,6 +149,20 @@ export class NodeActions {
       await sleep(POLL_MS);
     }
     throw refusal(`${name} has not caught up${where}; the other nodes were not restarted`);
+  }
+
+  /** A node that is about to vote has caught up, but does not count yet in every log. */
+  async #untilMembersRest(next: ManagedNode): Promise<void> {
+    const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
+    let why: string | undefined;
+    while (Date.now() < deadline && !this.#supervisor.isStopping()) {
+      const now = await whyMembersChange(this.#supervisor.endpoints(), POLL_TIMEOUT_MS);
+      if (now === undefined) return;
+      if (why === undefined) this.#narrator.sayOf(next.name, `is restarted later: ${now}`);
+      why = now;
+      await sleep(POLL_MS);
+    }
+    throw refusal(`${next.name} and the nodes after it were not restarted: ${why}`);
   }
 
   /** So the next command finds it, and a restart of all nodes never stops two at once. */

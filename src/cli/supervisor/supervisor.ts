@@ -177,9 +177,10 @@ export class Supervisor {
       const { name, term } = await this.#actions.leader();
       return this.#answer([`${name} leads term ${term}`]);
     }
+    const specs = verb === "restart" ? await this.#readProcfile(request.nodes) : [];
+    const renewed = (node: ManagedNode) => this.#renewed(node, specs);
     if (verb === "restart" && request.rolling === true)
-      return this.#answer(await this.#actions.restartRolling(request.nodes));
-    if (verb === "restart") await this.#readProcfile(request.nodes);
+      return this.#answer(await this.#actions.restartRolling(request.nodes, renewed));
     const lines: string[] = [];
     // `restart` without names restarts all nodes that are down.
     const chosen =
@@ -191,7 +192,7 @@ export class Supervisor {
       if (verb === "kill") lines.push(await this.#actions.kill(node, signal));
       if (verb === "pause") lines.push(this.#actions.pause(node));
       if (verb === "resume") lines.push(this.#actions.resume(node));
-      if (verb === "restart") lines.push(await this.#actions.restart(node));
+      if (verb === "restart") lines.push(await this.#actions.restart(await renewed(node)));
       await this.#publish();
     }
     return this.#answer(lines);
@@ -223,19 +224,29 @@ export class Supervisor {
     return this.#nodes.find(({ spec }) => spec.nodeId === nodeId);
   }
 
-  /** Lines of the Procfile that are new, or have changed, count from the next restart on. */
-  async #readProcfile(names: readonly string[]): Promise<void> {
-    if (names.every((name) => name === "leader" || name === "all")) return;
+  /** The lines of the Procfile now. A new one becomes a node when it is among `names`. */
+  async #readProcfile(names: readonly string[]): Promise<readonly NodeProcess[]> {
     const { processes } = await this.#readAgain();
-    for (const spec of processes.filter(({ name }) => names.includes(name))) {
-      const at = this.#nodes.findIndex(({ name }) => name === spec.name);
-      const old = this.#nodes[at];
-      if (old?.spec.command === spec.command && old.spec.dataDirectory === spec.dataDirectory)
-        continue;
-      await old?.stop();
+    for (const spec of processes) {
+      const isNew = !this.#nodes.some(({ name }) => name === spec.name);
+      if (!isNew || !names.includes(spec.name)) continue;
       await requireFreePorts([spec]);
-      this.#nodes.splice(old === undefined ? this.#nodes.length : at, 1, this.#manage(spec));
+      this.#nodes.push(this.#manage(spec));
     }
+    return processes;
+  }
+
+  /** If its line has changed, the node is stopped, and one that is not started takes its place. */
+  async #renewed(old: ManagedNode, specs: readonly NodeProcess[]): Promise<ManagedNode> {
+    const spec = specs.find(({ name }) => name === old.name) ?? old.spec;
+    if (old.spec.command === spec.command && old.spec.dataDirectory === spec.dataDirectory)
+      return old;
+    await old.stop();
+    await requireFreePorts([spec]);
+    const node = this.#manage(spec);
+    const at = this.#nodes.findIndex(({ name }) => name === old.name);
+    this.#nodes.splice(at, 1, node);
+    return node;
   }
 
   #answer(lines: readonly string[]): ControlAnswer {

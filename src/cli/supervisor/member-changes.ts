@@ -1,0 +1,29 @@
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
+import { LogError } from "../../common/errors.ts";
+import type { WireMember } from "../../wire/admin-messages.ts";
+import { askStatus, clusterAccess, leaderOf } from "../cluster-client.ts";
+
+/** What keeps the members from being at rest; absent: no change is under way in any log. */
+export async function whyMembersChange(
+  endpoints: readonly string[],
+  timeoutMs: number,
+): Promise<string | undefined> {
+  const { callNode } = await import("../../wire/calls.ts");
+  const { adminService } = await import("../../wire/protos.ts");
+  try {
+    const leader = leaderOf(await askStatus(endpoints, timeoutMs));
+    if (leader === undefined) return "no node leads";
+    if (leader.clusterVersion < SINCE_VERSION.members) return undefined;
+    const [method, access] = [adminService().Members, await clusterAccess()];
+    const { members } = await callNode(leader.clientAddress, method, {}, timeoutMs, access);
+    return members.map(changeOf).find((change) => change !== undefined);
+  } catch (thrown) {
+    return LogError.from(thrown).message;
+  }
+}
+
+/** A learner that does not answer may never get its vote: nothing waits for that. */
+export function changeOf({ becomesVoter, catchUp, nodeId, role }: WireMember): string | undefined {
+  if (role !== "voter" && role !== "learner") return `${nodeId} ${role}`;
+  return becomesVoter && catchUp?.connected === true ? `${nodeId} becomes a voter` : undefined;
+}

@@ -148,7 +148,8 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
         `- LOST: the log ${name}: ${reason}. The new cluster does not have it.`,
     ),
     ...plan.deleted.map(
-      ({ name, why: reason }) => `- The log ${name} does not come back: ${reason}.`,
+      ({ id, name, why: reason }) =>
+        `- The earlier log ${name} (${id}) does not come back: ${reason}.`,
     ),
     ...plan.stopped.map((text) => `- STOPPED: ${text}.`),
     ...(others.length === 0 ? [] : [`- No node starts in ${others.join(" or ")} any more.`]),

@@ -55,17 +55,17 @@ export async function findNamedCopies(
 
 async function tryCopy(
   ports: RescuePorts,
-  { place: root, survivor }: Trial,
+  ofRoot: Trial,
   { identity, path, state }: StoredLog,
 ): Promise<Trial | undefined> {
+  const { place: root } = ofRoot;
   const { cluster, log } = identity ?? {};
   if (identity === undefined || cluster === undefined || log === undefined) return undefined;
   // An interrupted rescue has given some logs the id of a cluster that never came to be.
   const isOurs = cluster.clusterId === root.identity.cluster.clusterId || root.identity.retired;
   const hasBegun = (await ports.fileSystem.list(join(path, LOG_DIRECTORY))) !== undefined;
   if (!isOurs || !hasBegun || state === "deleting") return undefined;
-  const note = survivor.log === undefined ? "its default log cannot be used" : survivor.note;
-  return tryStart(ports, { path, identity: { ...identity, cluster } }, note);
+  return tryStart(ports, { path, identity: { ...identity, cluster } }, ofRoot);
 }
 
 /** Decides on every log that the catalogue of `main` names, or that a directory has. */

@@ -7,7 +7,7 @@ import { join, LOG_DIRECTORY } from "../../storage/disk/layout.ts";
 import { scanIndexEntries } from "../../storage/log/index-scan.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
-import type { FaultyEntry } from "../../storage/types.ts";
+import type { DiskIdentity, FaultyEntry } from "../../storage/types.ts";
 import { factOf } from "./identities.ts";
 import {
   type LogPlace,
@@ -48,21 +48,22 @@ export type UsableSurvivor = Survivor & { readonly log: SurvivingLog };
 export interface Trial {
   readonly survivor: Survivor;
   readonly place: LogPlace;
+  /** Of the data directory; absent: its default log cannot be used. */
+  readonly disk?: Pick<DiskIdentity, "diskId" | "forgot" | "retired"> | undefined;
 }
 
-/** A start that leaves the disk as it is. `note` is what is known against its data directory. */
-export async function tryStart(ports: RescuePorts, place: LogPlace, note?: string): Promise<Trial> {
+/** A start that leaves the disk as it is. A named log gets the trial of its `root`. */
+export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial): Promise<Trial> {
   const { path, identity } = place;
   const { nodeId, retired } = identity;
   let opened: OpenedLog | undefined;
   try {
     opened = await openOnOverlay(ports, place);
     const log = await describe(opened.ports.fileSystem, path, opened);
-    const { forgot } = opened.data.identity.current;
-    const own = retired === undefined ? forgot : factOf(retired);
+    const disk = root === undefined ? { ...opened.data.identity.current, retired } : root.disk;
     const unsure = identity.log !== undefined && !opened.data.hardState.trusted;
-    const said = note ?? own ?? (unsure ? "its hard state was lost" : undefined);
-    return { survivor: { path, nodeId, log, note: said }, place };
+    const note = noteOn(disk, log, place) ?? (unsure ? "its hard state was lost" : undefined);
+    return { survivor: { path, nodeId, log, note }, place, disk };
   } catch (thrown) {
     const isCorrupt = thrown instanceof LogError || thrown instanceof FatalError;
     if (!isCorrupt || (thrown instanceof FatalError && thrown.kind !== "corruption")) throw thrown;
@@ -70,6 +71,18 @@ export async function tryStart(ports: RescuePorts, place: LogPlace, note?: strin
   } finally {
     await opened?.data.close();
   }
+}
+
+/** Why the disk does not count in this log. One that forgot does once the log names its new id. */
+function noteOn(
+  disk: Trial["disk"],
+  { members }: SurvivingLog,
+  { identity }: LogPlace,
+): string | undefined {
+  if (disk === undefined) return "its default log cannot be used";
+  if (disk.retired !== undefined) return factOf(disk.retired);
+  const named = members.nodes ?? identity.cluster.voters;
+  return named.some(({ diskId }) => diskId === disk.diskId) ? undefined : disk.forgot;
 }
 
 const SCRUB_BYTES = 16 << 20;

@@ -8,6 +8,8 @@ import { ALL_LOST, everyBoundary, type SimDisk } from "../../../src/sim/disk/ind
 import type { SimHost } from "../../../src/sim/host.ts";
 import { openDataDirectory } from "../../../src/storage/data-directory.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { IDENTITY_FORMAT } from "../../../src/storage/disk/identity.ts";
+import { readRecordPair, winnerOf, writeRecord } from "../../../src/storage/disk/paired-record.ts";
 import { Heard } from "../../storage/log/support/log-bench.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
@@ -318,6 +320,21 @@ describe("a rescue", () => {
     expect(contents()).toEqual(before);
     const { log } = await rescued(disk, [ahead.nodeId, behind.nodeId]);
     expect(log).toMatchObject({ nextOffset: 31, repaired: [{}], unreadable: [] });
+  });
+
+  it("counts a disk that once forgot only if the log names it", async () => {
+    const { ahead, behind, disk } = await twoLogs(16);
+    const majorityWith = async (changed: object) => {
+      const fileSystem = disk.mount();
+      const { value } = winnerOf(await readRecordPair(fileSystem, behind.nodeId, IDENTITY_FORMAT));
+      await writeRecord(fileSystem, behind.nodeId, IDENTITY_FORMAT, { ...value, ...changed });
+      const rescue = await rescueOf(disk, [ahead.nodeId, behind.nodeId]);
+      const { majority } = await rescue.preview();
+      await rescue.close();
+      return majority;
+    };
+    expect(await majorityWith({ forgot: "it lacked an entry" })).toHaveLength(2);
+    expect(await majorityWith({ diskId: "0123456789abcdef" })).toBeUndefined();
   });
 
   it("keeps a compacted log, and prefers one whose files are intact", async () => {

@@ -88,6 +88,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found corrupt data on its disk"
           fix: It repairs this from other nodes; replace the disk if it happens again
+      - alert: BalsaGroupStopped
+        expr: max by (log) (balsa_group_stopped) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: A group cannot go on, because its source has lost records or was deleted
+          fix: "`balsa group list` names it; seek or delete it"
       - alert: BalsaCertificateExpires
         expr: balsa_certificate_expiry_seconds < 30 * 24 * 3600
         labels: { severity: warning }

@@ -28,6 +28,7 @@ export interface LogHost {
   diskForgot(reason: string): Promise<void>;
   /** The high watermark of a log, with "" for the default one; absent: it is not open here. */
   readonly endOf: (logId: LogId) => number | undefined;
+  readonly isDeleted: (logId: LogId) => boolean;
   fail(thrown: unknown): void;
 }
 
@@ -86,7 +87,7 @@ export class LocalLog implements NodeLogApi {
     });
     addStatusGauges(registry, () => this.status());
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
-    addReplicaGauges(registry, () => this.#replica?.statistics(host.endOf));
+    addReplicaGauges(registry, () => this.#replica?.statistics(host));
     this.validation = new PeerValidation(this.context, directory, {
       admissionChanged: (peer, admitted) =>
         this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),

@@ -4,6 +4,7 @@ import { FatalError, LogError } from "../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
+import { hasDeleted } from "../statemachine/catalogue.ts";
 import { type DataDirectory, openDataDirectory, withNewDisk } from "../storage/data-directory.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
 import type { LogOptions } from "../storage/log-directory.ts";
@@ -78,6 +79,10 @@ export class LogNode implements NodeApi {
       diskForgot: (reason) => this.#diskForgot(reason),
       endOf: (id) =>
         (id === "" ? this.#default : this.#named.find(id))?.replica?.state.highWatermark,
+      isDeleted: (id) => {
+        const { catalogue } = this.#default.replica?.state ?? {};
+        return id !== "" && catalogue !== undefined && hasDeleted(catalogue, id);
+      },
       fail: (thrown) => this.#halt(thrown),
     };
     this.nodeId = options.nodeId;

@@ -57,8 +57,20 @@ function found(name: string, observed: Observed): string | readonly string[] | u
   return result.map(({ level, what }) => `${level}: ${what}`);
 }
 
-/** Only nodes that run inside a program have a state to check. */
-const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter((name) => name !== "state");
+/** Only nodes that run inside a program have a state to check; groups are named when stopped. */
+const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter((name) => !["state", "groups"].includes(name));
+
+it("names each log with a stopped group once", () => {
+  const page = [
+    'balsa_group_stopped{id="7"} 1',
+    'balsa_group_stopped{log="bills",id="1"} 1',
+    'balsa_group_stopped{id="2",log="mail"} 1',
+    'balsa_group_stopped{log="audit",id="1"} 0',
+  ].join("\n");
+  expect(found("groups", cluster({ metrics: { n1: page, n2: page } }))).toEqual(
+    ["default", "bills", "mail"].map((log) => expect.stringContaining(`log ${log}: a group is`)),
+  );
+});
 
 describe("a cluster in which all is well", () => {
   it.each(OF_EVERY_CLUSTER)("passes the check %s, which says so in a sentence", (name) => {

@@ -8,9 +8,9 @@ import { asPlugin } from "../health/nagios.ts";
 
 export const check = defineCommand({
   details:
-    "Looks at the leader, the members, their lag, disks, corruption and certificates, and\n" +
-    "says what to do, for every log. Exit code 0 when all is well, 5 when not. With --stop it\n" +
-    "answers one question: do the others go on without this node?\n\n" +
+    "Looks at the leader, the members, their lag, disks, corruption, stopped groups and\n" +
+    "certificates, and says what to do, for every log. Exit code 0 when all is well, 5 when\n" +
+    "not. With --stop it answers one question: do the others go on without this node?\n\n" +
     "--format nagios is for Nagios, Icinga and others: one line with performance data, and exit\n" +
     "code 0 (ok), 1 (warning), 2 (critical) or 3 (unknown).",
   flags: {

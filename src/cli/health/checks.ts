@@ -1,5 +1,6 @@
 import { listed } from "../../common/event-text.ts";
 import type { LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { ageText, bytesText } from "../../runtime/config/quantity.ts";
 import { type ClusterArguments, leaderOf } from "../cluster-client.ts";
@@ -107,6 +108,19 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     });
   },
 
+  groups({ metrics }) {
+    const stopped = [...metrics.values()].flatMap((page) =>
+      typeof page === "string" ? [...page.matchAll(STOPPED_GROUP)] : [],
+    );
+    const logs = new Set(stopped.map(([, log = DEFAULT_LOG_NAME]) => log));
+    return [...logs].map((log) =>
+      warning(
+        `log ${log}: a group is stopped, because its source has lost records or was deleted`,
+        `\`balsa group list --log ${log}\` names it; seek or delete it`,
+      ),
+    );
+  },
+
   state(cluster) {
     const isEmbedded = (page: string | LogError) =>
       typeof page === "string" && valuesIn(page, "balsa_embedded_state_lost").length > 0;
@@ -140,7 +154,9 @@ export const CHECKS: Readonly<Record<string, Check>> = {
 };
 
 /** The other checks concern each log. */
-const OF_NODES: ReadonlySet<string> = new Set(["disk", "state", "certificates"]);
+const OF_NODES: ReadonlySet<string> = new Set(["disk", "groups", "state", "certificates"]);
+
+const STOPPED_GROUP = /^balsa_group_stopped\{(?:[^}]*log="([^"]+)")?[^}]*\} 1$/gm;
 
 const RESCUE =
   "most voters run on new disks: stop them and start the old disks, or, if these are lost for " +

@@ -56,6 +56,8 @@ export interface ReplicaStatistics {
   readonly peers: readonly { readonly peer: NodeId; readonly matchIndex: LogIndex }[];
   /** Everything that reads the log together, by its producer id. */
   readonly groups: readonly { readonly id: number; readonly lag: number }[];
+  /** Those among them that read another log. */
+  readonly sourcedGroups: readonly { readonly id: number; readonly isStopped: boolean }[];
 }
 
 /** Adds the gauges of a replica; `statistics` is absent before the log is recovered. */
@@ -74,6 +76,15 @@ export function addReplicaGauges(
   // Whoever reaches the page may read it, so it has no names of groups.
   gauge("group_lag", "Records that a group has not committed yet.", ({ groups }) =>
     groups.map(({ id, lag }) => ({ labels: { id: String(id) }, value: lag })),
+  );
+  gauge(
+    "group_stopped",
+    "1 if a group cannot go on, because its source has lost records or was deleted.",
+    ({ sourcedGroups }) =>
+      sourcedGroups.map(({ id, isStopped }) => ({
+        labels: { id: String(id) },
+        value: Number(isStopped),
+      })),
   );
   gauge(
     "peer_match_offset",

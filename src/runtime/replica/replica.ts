@@ -284,7 +284,10 @@ export class Replica implements LogApi {
   }
 
   /** What the metrics of the replica are computed from. */
-  statistics(endOf: (source: SourceId) => number | undefined): ReplicaStatistics {
+  statistics(sources: {
+    readonly endOf: (source: SourceId) => number | undefined;
+    readonly isDeleted: (source: SourceId) => boolean;
+  }): ReplicaStatistics {
     const { core, log, state } = this.#context;
     const { peers, commitIndex, appliedIndex } = core.status();
     const groups = state.cursors.all().filter(({ kind }) => kind === "group");
@@ -293,9 +296,12 @@ export class Replica implements LogApi {
       log,
       peers,
       groups: groups.flatMap(({ id, next, source }) => {
-        const end = source === undefined ? state.highWatermark : endOf(source);
+        const end = source === undefined ? state.highWatermark : sources.endOf(source);
         return end === undefined ? [] : [{ id, lag: Math.max(0, end - next) }];
       }),
+      sourcedGroups: groups.flatMap(({ id, source, stopped = false }) =>
+        source === undefined ? [] : [{ id, isStopped: stopped || sources.isDeleted(source) }],
+      ),
       pendingProposals: this.proposals.pending,
       committed: Math.max(0, commitIndex - atStart),
       applied: Math.max(0, appliedIndex - atStart),

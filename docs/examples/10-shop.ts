@@ -10,7 +10,8 @@ interface Order {
 //   10-shop.js bill           writes bills; further copies stand by
 const [task, count = "1000"] = process.argv.slice(2);
 
-await using client = await connect(process.env["BALSA_ENDPOINTS"] ?? "127.0.0.1:7101");
+const LOCAL = "127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103";
+await using client = await connect(process.env["BALSA_ENDPOINTS"] ?? LOCAL);
 const once = { ifNotExists: true };
 const orders = await client.logs.create("orders", {}, once);
 const bills = await client.logs.create("bills", {}, once);

@@ -29,7 +29,7 @@ export function checkedSource(
     if (source === undefined) throw deletedSource(group);
     const name = nameOf(source);
     if (!grants(rights, "read", name))
-      throw denied("read", isShown(source, rights) ? name : undefined);
+      throw denied("read", isShown(source, rights) ? name : undefined, "the group's source");
   }
   return other;
 }

@@ -174,7 +174,10 @@ export class HttpRecords {
       throw new LogError("LOG_NOT_FOUND", "the request has the id of a named log", {
         hint: "/records is the default log; a named one is at /logs/NAME/records",
       });
-    if (expected !== id) throw deletedLog(log);
+    if (expected !== id) {
+      const { hint, message } = deletedLog(log);
+      throw new LogError("LOG_NOT_FOUND", `${message}, or the id is another log's`, { hint });
+    }
     if (id !== undefined) response.setHeader(LOG_ID_KEY, id);
     return logs.of(id);
   }

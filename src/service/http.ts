@@ -107,7 +107,8 @@ function answer(
 
 /** Never throws: an error while a page is made is answered with status 500. */
 function pageOf(node: NodeApi, method: string | undefined, url: string): Page {
-  if (method !== "GET" && method !== "HEAD") return text(405, "only GET and HEAD");
+  if (method !== "GET" && method !== "HEAD")
+    return text(405, `only GET and HEAD; records are appended at ${RECORDS.join(" and ")}`);
   const [path = "/"] = url.split("?", 1);
   try {
     return PAGES.get(path)?.(node) ?? text(404, `no such page; there are ${paths()}`);

@@ -37,8 +37,12 @@ interface Caller {
 }
 
 /** @param log absent: the caller must not learn the name */
-export function denied(need: RightKind | "any", log: string | undefined): LogError {
-  const which = log === undefined ? "this log" : `the log ${log}`;
+export function denied(
+  need: RightKind | "any",
+  log: string | undefined,
+  unnamed = "this log",
+): LogError {
+  const which = log === undefined ? unnamed : `the log ${log}`;
   const right = need === "any" ? "a right" : `the right ${need}`;
   const example = `${need === "any" ? "read" : need}:${log ?? "NAME"}`;
   return new LogError("PERMISSION_DENIED", `this call needs ${right} to ${which}`, {

@@ -61,7 +61,7 @@ export function members({ host, node }: ServiceContext): Promise<MembersResponse
 
 /** Changes one member, or says what that would do. */
 export async function changeMember(
-  { node }: ServiceContext,
+  { host, node }: ServiceContext,
   request: ChangeMemberRequest,
 ): Promise<ChangeMemberResponse> {
   const log = node.log();
@@ -69,7 +69,8 @@ export async function changeMember(
   const present = log.members.present();
   const down = new Set(log.members.unavailable());
   if (isLost) down.add(request.nodeId);
-  const wanted = withChange(present, request, down);
+  const isRepeated = isNewDisk(request) && isBecomingVoter(host, present, request.nodeId, down);
+  const wanted = isRepeated ? undefined : withChange(present, request, down);
   const { refusal, ...effect } = effectOf(present, wanted ?? present, down);
   if (wanted === undefined) return { ...effect, changes: false, warnings: [] };
   const response = { ...effect, changes: true };
@@ -81,6 +82,20 @@ export async function changeMember(
   // Until then another log may need its vote.
   if (request.change === "remove") await log.members.left(request.nodeId);
   return response;
+}
+
+function isNewDisk({ by, change, nodeId }: ChangeMemberRequest): boolean {
+  return change === "replace" && (by === "" || by === nodeId);
+}
+
+/** Whether its disk votes in the default log, and the named logs have not all followed yet. */
+function isBecomingVoter(
+  host: ServiceContext["host"],
+  { voters }: Membership,
+  nodeId: string,
+  down: ReadonlySet<string>,
+): boolean {
+  return voters.includes(nodeId) && !down.has(nodeId) && host.logsAwaiting(nodeId).length > 0;
 }
 
 /**
@@ -236,7 +251,7 @@ function withReplacement(
 ): Membership | undefined {
   const { learners = [], voters } = present;
   const { by, nodeId } = request;
-  if (by === "" || by === nodeId) return withNewDisk(present, nodeId, down);
+  if (isNewDisk(request)) return withNewDisk(present, nodeId, down);
   if (voters.includes(by)) {
     if (!voters.includes(nodeId)) return undefined;
     throw invalid(

@@ -81,11 +81,14 @@ describe("a group with a source", () => {
     writeFileSync(file, "not-orders", { mode: 0o600 });
     expect(await group("list", "--token-file", file)).toMatch(/billing +5 +- .* \(hidden\)\n/);
     const seek = ["group", "seek", "billing", "--to", "1", "--log", "bills", "--token-file", file];
-    expect((await node.balsa(seek)).stderr).toContain("needs the right read to this log");
+    expect((await node.balsa(seek)).stderr).toContain("needs the right read to the group's source");
   });
 
-  it("has no lag once the source is deleted", async () => {
+  it("has no lag once the source is deleted, and is reported", async () => {
+    const check = async () => (await node.balsa(["check"])).stdout.toString();
+    expect(await check()).not.toContain("stopped");
     await node.balsa(["log", "delete", "orders", "--yes"]);
+    expect(await check()).toMatch(/groups +warning +log bills: a group is stopped/);
     expect(await group("list")).toMatch(/billing +5 +- .* \(deleted\)\n/);
     expect(await lagSeries()).toEqual([]);
   });

@@ -37,6 +37,8 @@ it("checks, restarts, replaces and removes the members of every log", async () =
   await run("cluster restart n3");
   await expect.poll(check, patiently).toMatch(/n3 does not vote/);
   expect(await check("--stop", "n1")).toMatch(/critical/);
+  const voter = await cluster.balsa(["wait", "--for", "voter=n3", "--timeout", "1s"]);
+  expect(voter.code).toBe(124);
   await run("members replace n3 --timeout 60s");
   await expect.poll(() => check("--stop", "n1"), patiently).toMatch(/stop +ok .*other logs/);
 

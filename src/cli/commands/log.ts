@@ -1,8 +1,16 @@
 import type { LogInfo, LogSettings } from "../../client/index.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { clusterFlags, withClient } from "../cluster-client.ts";
+import type { WireListedLog } from "../../wire/log-messages.ts";
+import {
+  askFullStatus,
+  type ClusterArguments,
+  clusterFlags,
+  leaderOf,
+  withClient,
+} from "../cluster-client.ts";
 import { askLogs } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { logNameIn } from "../log-flag.ts";
 import { counted, grouped } from "../numbers.ts";
 import { type Column, printObject, printRows } from "../output.ts";
@@ -65,10 +73,24 @@ export const list = defineCommand({
   async run(args) {
     const { hidden, logs } = await askLogs(args);
     const { logInfo } = await import("../../client/logs.ts");
-    await printRows(args.writeOut, logs.map(logInfo), COLUMNS);
+    const [only] = logs;
+    const isOld = logs.length === 1 && only?.id === "" && only.status === null;
+    const shown = isOld ? [{ ...only, ...(await statusOfOnlyLog(args)) }] : logs;
+    await printRows(args.writeOut, shown.map(logInfo), COLUMNS);
     if (hidden > 0) say(`balsa: ${counted(hidden, "log")} not shown: you have no right there`);
   },
 });
+
+/** Nodes from before named logs cannot list their one log. */
+async function statusOfOnlyLog({
+  endpoints,
+  timeout,
+}: ClusterArguments): Promise<Pick<WireListedLog, "bytes" | "status">> {
+  const nodes = await askFullStatus(resolveEndpoints(endpoints), timeout);
+  const status = leaderOf(nodes) ?? nodes.find(({ role }) => role !== "down") ?? null;
+  const local = status?.segments.filter(({ state }) => state !== "remote") ?? [];
+  return { status, bytes: local.reduce((sum, { bytes }) => sum + bytes, 0) };
+}
 
 export const describe = defineCommand({
   positionals: { name },

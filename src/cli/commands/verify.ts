@@ -183,9 +183,9 @@ function textOf({ path, log, ok, counts, findings }: Verdict): string {
 }
 
 /** `isRead`: the command was given the location. */
-function remoteText({ remote }: Verdict, isRead: boolean): string {
-  if (remote === undefined)
-    return isRead ? "  remote storage: not read: the log names no objects, or is corrupt\n" : "";
+function remoteText({ ok, remote }: Verdict, isRead: boolean): string {
+  const why = `the log names no objects${ok ? "" : ", or is corrupt"}`;
+  if (remote === undefined) return isRead ? `  remote storage: not read: ${why}\n` : "";
   const { segments, bytes, objectsRead } = remote;
   if (segments === 0 && !isRead) return "";
   const older = `${counted(segments, "older segment")} only there, ${megabytes(bytes)}`;

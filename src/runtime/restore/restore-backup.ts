@@ -87,12 +87,13 @@ async function readLogs(options: RestoreOptions): Promise<ReadonlyMap<string, Lo
     const { id = "", name = DEFAULT_LOG_NAME, start } = log;
     const to = (options.log ?? name) === name ? options.to : undefined;
     const contents = await readContents(options, log, to);
+    const since = start.timestamp === 0 ? "after that point" : timeText(start.timestamp);
     // A named log may be younger than `to`: it comes back empty.
     if (contents === undefined || (contents.end.index === 0 && id === ""))
       throw new FatalError(
         "config",
         `${id === "" ? "" : `the log ${name} in `}the backup ${backup.id} begins at offset ` +
-          `${start.offset}, ${timeText(start.timestamp)}: choose a later point, or an older backup`,
+          `${start.offset}, ${since}: choose a later point, or an older backup`,
       );
     all.set(id, contents);
   }

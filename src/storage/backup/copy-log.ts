@@ -46,6 +46,8 @@ interface CopyOptions {
   readonly fileSystem: FileSystem;
   readonly folder: string;
   readonly sources: BackupSources;
+  /** Absent: the default log. */
+  readonly name?: string;
   /** Receives one sentence for each corrupt file of a node. */
   readonly notes: string[];
 }
@@ -63,15 +65,32 @@ export async function copyLog(options: CopyOptions): Promise<BackupLog | undefin
     try {
       return await new Copy(options).run();
     } catch (thrown) {
-      if (!(thrown instanceof FileGone) || plans === MAX_PLANS) throw thrown;
+      if (!(thrown instanceof FileGone)) throw thrown;
+      if (plans === MAX_PLANS) throw await missing(options, thrown.file);
     }
 }
 
 /** The node has deleted the file since it was listed: retention or compaction went on. */
 class FileGone extends LogError {
+  readonly file: SourceFile;
+
   constructor(nodeId: string, file: SourceFile) {
     super("UNAVAILABLE", `${nodeId} has no ${file.kind} file any more that it listed before`);
+    this.file = file;
   }
+}
+
+/** The error for a file that no node gave in any attempt. */
+async function missing({ name, sources }: CopyOptions, file: SourceFile): Promise<LogError> {
+  const log = name === undefined ? "" : `log ${name}: `;
+  if (file.kind !== "segment")
+    return new LogError("UNAVAILABLE", `${log}no node gives a ${file.kind} file that it needs`);
+  const listed = (await sources[0].segments()).find(({ firstIndex }) => firstIndex === file.index);
+  const what = `${log}no node gives the segment that begins with entry ${file.index}`;
+  if (listed?.state !== "remote") return new LogError("UNAVAILABLE", what);
+  return new LogError("UNAVAILABLE", `${what}, which is only in remote storage`, {
+    hint: "do the nodes reach it? `balsa verify --remote-storage-location` names lost objects",
+  });
 }
 
 /** What the segments continue. */

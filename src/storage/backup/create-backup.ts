@@ -91,7 +91,7 @@ async function copyNamed(
   { id, name }: NamedLog,
 ): Promise<readonly (BackupLog & NamedLog)[]> {
   try {
-    const copied = await copyLog({ ...options, sources: await log.sources() });
+    const copied = await copyLog({ ...options, name, sources: await log.sources() });
     if (copied !== undefined) return [{ id, name, ...copied }];
     throw new LogError("UNAVAILABLE", `the log ${name} has no sealed segment`, {
       hint: "try again",

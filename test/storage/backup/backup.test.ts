@@ -127,6 +127,18 @@ describe("a backup", () => {
     expect(lists).toBe(2);
   });
 
+  it("names a segment that only the remote store should have", async () => {
+    const source = nodeOn(await writtenDisk());
+    const lost: BackupSource = {
+      nodeId: "n2",
+      segments: async () => (await source.segments()).map((one) => ({ ...one, state: "remote" })),
+      read: async () => undefined,
+    };
+    await expect(backUp(new SimDisk().mount(), [lost])).rejects.toThrow(
+      "no node gives the segment that begins with entry 1, which is only in remote storage",
+    );
+  });
+
   it("is refused in the folder of another cluster", async () => {
     const { disk } = await backedUp();
     const source = nodeOn(await writtenDisk());

@@ -21,8 +21,10 @@ export function refuseOtherLog(options: object | undefined, own: string = DEFAUL
   });
 }
 
+/** By its one own property, which is left of it when it is spread. */
 function isHandle(value: unknown): value is { readonly name: string } {
-  return typeof value === "object" && value !== null && "producer" in value && "offsets" in value;
+  const { admin } = Object(value) as { readonly admin?: { readonly trim?: unknown } };
+  return typeof admin === "object" && typeof admin?.trim === "function";
 }
 
 const LIKE_SOURCE = /^(s[ou]*r[ou]*[cs]e?s?|source.+|(from|input)_?log|input|topic)$/i;

@@ -85,8 +85,21 @@ async function change(
     if (!done.changes && !isPromised) say(`nothing to change: ${standingOf(done, nodeId)}`);
     if (args.dryRun) return printObject(args.writeOut, done, effectText(done));
     if (promotes) await untilVoter(client, nodeId, args.timeout);
-    await printMembers(args, await admin.members());
+    await printMembers(args, await membersAfterElection(admin, args.timeout));
   });
+}
+
+/** The change is made: an election that follows it must not fail the command. */
+async function membersAfterElection(
+  admin: Admin,
+  timeoutMs: number,
+): Promise<readonly ClusterMember[]> {
+  for (const endMs = Date.now() + timeoutMs; ; await sleep(LOOK_EVERY_MS))
+    try {
+      return await admin.members();
+    } catch (thrown) {
+      if (!LogError.from(thrown).retryable || Date.now() >= endMs) throw thrown;
+    }
 }
 
 function standingOf({ before }: MemberChange, nodeId: string): string {

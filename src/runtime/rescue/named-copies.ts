@@ -102,7 +102,6 @@ export async function planNamedLogs(
   return { kept: withOwnNames(kept), lost, deleted };
 }
 
-/** The corrupt entry may be the one that created the log. */
 function whyLost(trials: readonly Trial[]): string {
   const notes = trials.map(({ survivor }) => `${survivor.path}: ${survivor.note}`);
   return notes.length === 0 ? "no directory has it" : `no copy can be used (${notes.join("; ")})`;

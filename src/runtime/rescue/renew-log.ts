@@ -67,11 +67,14 @@ export async function repairEntries(
 }
 
 function cannotApply({ place }: OpenedLog, { file, index }: FaultyEntry): FatalError {
+  const { name } = place.identity.log ?? {};
+  const without =
+    name === undefined ? "" : `; or move ${place.path} away, which gives up this copy of ${name}`;
   return new FatalError(
     "corruption",
     `${join(join(place.path, LOG_DIRECTORY), file)}: entry ${index} is corrupt, no other ` +
       "directory has it, and no checkpoint covers it, so the log could take no appends; next: " +
-      "name more directories, copy this file from a backup, or restore a backup",
+      `name more directories, copy this file from a backup, or restore a backup${without}`,
   );
 }
 

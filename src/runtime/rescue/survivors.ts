@@ -81,8 +81,11 @@ function noteOn(
 ): string | undefined {
   if (disk === undefined) return "its default log cannot be used";
   if (disk.retired !== undefined) return factOf(disk.retired);
-  const named = members.nodes ?? identity.cluster.voters;
-  return named.some(({ diskId }) => diskId === disk.diskId) ? undefined : disk.forgot;
+  const known = [...(members.nodes ?? []), ...identity.cluster.voters].find(
+    ({ diskId, nodeId }) => nodeId === identity.nodeId && diskId !== undefined,
+  );
+  if (known?.diskId === disk.diskId) return undefined;
+  return disk.forgot ?? (known && "the log knows this node on another disk");
 }
 
 const SCRUB_BYTES = 16 << 20;

@@ -151,6 +151,25 @@ describe("a rescue of many logs", () => {
     expect(await rescued(cluster, disk)).toMatchObject({ deleted: [], logs: [{}, {}] });
   });
 
+  it("goes on without a log that could take no appends, once that is moved away", async () => {
+    const cluster = await new ManyLogsCluster(5, {}).start();
+    const orders = await cluster.create("orders");
+    await cluster.on(orders).fill(60);
+    await cluster.simulation.runFor(1000);
+    const disk = stopped(cluster);
+    const directory = `n1/logs/${orders.id}`;
+    const remove = (prefix: string) => {
+      for (const path of disk.files()) if (path.startsWith(prefix)) disk.remove(path);
+    };
+    disk.flip(...segmentWith(disk, `${directory}/log/`, '"segmentBytes"'));
+    remove(`${directory}/snapshots/`);
+    const alone = await Rescue.open({ fileSystem: disk.mount(), random: seededRandom(1) }, ["n1"]);
+    await expect(alone.run()).rejects.toThrow(`move ${directory} away, which gives up this copy`);
+    await alone.close();
+    remove(`${directory}/`);
+    expect(await rescue(disk.mount(), ["n1"])).toMatchObject({ lost: [orders] });
+  });
+
   it("can be repeated wherever it was interrupted", async () => {
     const { disk } = await twoDisks(4, 1);
     for (const path of disk.files()) if (path.startsWith("n3/")) disk.remove(path);

@@ -335,6 +335,7 @@ describe("a rescue", () => {
     };
     expect(await majorityWith({ forgot: "it lacked an entry" })).toHaveLength(2);
     expect(await majorityWith({ diskId: "0123456789abcdef" })).toBeUndefined();
+    expect(await majorityWith({ forgot: undefined })).toBeUndefined();
   });
 
   it("keeps a compacted log, and prefers one whose files are intact", async () => {

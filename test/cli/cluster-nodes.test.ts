@@ -96,7 +96,19 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     const procfile = readFileSync(cluster.path("Procfile"), "utf8");
     const changed = procfile.replaceAll(/^n\d:.*/gm, "$& --heartbeat-interval 90ms");
     writeFileSync(cluster.path("Procfile"), changed);
-    expect(await cluster.balsa(["cluster", "restart", "--rolling"])).toMatchObject({ code: 0 });
+    const rolling = () => cluster.balsa(["cluster", "restart", "--rolling"]);
+    const both = await Promise.all([rolling(), rolling()]);
+    expect(both.map(({ code }) => code)).toContain(0);
+    for (const { code, stderr } of both)
+      if (code !== 0) expect(stderr).toContain("a rolling restart is under way");
+
+    // Half an edit keeps no node down, and a missing file changes none.
+    for (const text of ["n1 balsa start", "web: other program"]) {
+      writeFileSync(cluster.path("Procfile"), text);
+      await cluster.balsa(["cluster", "kill", "n3"]);
+      const started = await cluster.balsa(["cluster", "restart"]);
+      expect(started.stdout.toString()).toBe("n3 is started again\n");
+    }
     for (const { process } of cluster.file().nodes) {
       const args = execFileSync("ps", ["-ww", "-o", "args=", "-p", `${process?.pid}`]);
       expect(args.toString()).toContain("90ms");

@@ -53,6 +53,8 @@ export interface LocalCluster {
   readonly processes: readonly NodeProcess[];
   /** Whether the directory has a Procfile that starts other programs, and no node. */
   readonly isProcfileForeign: boolean;
+  /** Whether these are the nodes that come with Balsa. */
+  readonly isBuiltIn: boolean;
 }
 
 /**
@@ -93,7 +95,7 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
       );
     processes.push(node);
   }
-  return { directory, processes, isProcfileForeign: isForeign };
+  return { directory, processes, isProcfileForeign: isForeign, isBuiltIn: lines === BUILT_IN };
 }
 
 /** The nodes of `cluster/` in this package. Their data directories are relative. */
@@ -159,15 +161,23 @@ function misread(message: string, hint?: string): Failure {
   return new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", message, hint);
 }
 
-/** @throws Failure with the first address that another process uses */
-export async function requireFreePorts(processes: readonly NodeProcess[]): Promise<void> {
+/**
+ * @param givenUpBy a node that stops before these start
+ * @throws Failure with the first address that another process uses
+ */
+export async function requireFreePorts(
+  processes: readonly NodeProcess[],
+  givenUpBy?: NodeProcess,
+): Promise<void> {
+  const { listenClient: client, listenHttp: http, listenPeer: peer } = givenUpBy ?? {};
+  const givenUp = [client, http, peer].flatMap((one) => (one === undefined ? [] : portOf(one)));
   for (const { name, listenClient, listenPeer, listenHttp } of processes)
     for (const [what, address] of [
       ["listen.client", listenClient],
       ["listen.peer", listenPeer],
       ["listen.http", listenHttp],
     ] as const) {
-      if (address === undefined) continue;
+      if (address === undefined || givenUp.includes(portOf(address))) continue;
       const code = await bindError(address);
       if (code === undefined) continue;
       const reason = code === "EADDRINUSE" ? "another process listens there" : code;

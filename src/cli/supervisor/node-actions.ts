@@ -14,6 +14,8 @@ const LEADER_PATIENCE_MS = 10_000;
 /** How long `restart` waits for a node to serve clients. */
 const SERVING_PATIENCE_MS = 30_000;
 const POLL_MS = 50;
+/** A look at all logs costs more, and a change of members takes seconds. */
+const CHANGE_POLL_MS = 500;
 export const POLL_TIMEOUT_MS = 2_000;
 /** How long a rolling restart waits for a node that fetches what it missed. */
 const CATCH_UP_PATIENCE_MS = 300_000;
@@ -47,11 +49,15 @@ interface Supervision {
   publish(): Promise<void>;
 }
 
+/** Gives the node as the Procfile has it now. */
+type Renewal = (node: ManagedNode) => Promise<ManagedNode>;
+
 /** What commands do to supervised nodes. An action answers with what it did, in words. */
 export class NodeActions {
   readonly #nodes: readonly ManagedNode[];
   readonly #narrator: Narrator;
   readonly #supervisor: Supervision;
+  #isRolling = false;
 
   /** `nodes` is the supervisor's own list, which changes with the Procfile. */
   constructor(nodes: readonly ManagedNode[], narrator: Narrator, supervisor: Supervision) {
@@ -96,12 +102,22 @@ export class NodeActions {
   /**
    * Restarts nodes under load. Those that are down or paused come first, because no other may be
    * stopped before they are back. The leader comes last, so the leadership moves only once.
-   * @param renewed the node as the Procfile has it now
    */
-  async restartRolling(
-    selectors: readonly string[],
-    renewed: (node: ManagedNode) => Promise<ManagedNode>,
-  ): Promise<readonly string[]> {
+  async restartRolling(selectors: readonly string[], renewed: Renewal): Promise<readonly string[]> {
+    if (this.#isRolling)
+      throw refusal(
+        "a rolling restart is under way",
+        "the cluster's output says what it waits for",
+      );
+    this.#isRolling = true;
+    try {
+      return await this.#roll(selectors, renewed);
+    } finally {
+      this.#isRolling = false;
+    }
+  }
+
+  async #roll(selectors: readonly string[], renewed: Renewal): Promise<readonly string[]> {
     const chosen = new Set(await this.select(selectors.length === 0 ? ["all"] : selectors));
     const { node: leader } = await this.leader();
     const others = [...chosen].filter((node) => node !== leader);
@@ -109,10 +125,7 @@ export class NodeActions {
     if (leader !== undefined && chosen.has(leader)) inOrder.push(leader);
     const lines: string[] = [];
     for (const old of inOrder) {
-      if (isRunning(old)) {
-        for (const other of this.#nodes) if (other !== old) await this.#untilCaughtUp(other);
-        await this.#untilMembersRest(old);
-      }
+      if (isRunning(old)) await this.#untilItMayStop(old);
       const node = await renewed(old);
       lines.push(await this.restart(node));
       await this.#supervisor.publish();
@@ -152,17 +165,21 @@ export class NodeActions {
   }
 
   /** A node that is about to vote has caught up, but does not count yet in every log. */
-  async #untilMembersRest(next: ManagedNode): Promise<void> {
+  async #untilItMayStop(next: ManagedNode): Promise<void> {
     const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
     let why: string | undefined;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {
+      for (const other of this.#nodes) if (other !== next) await this.#untilCaughtUp(other);
       const now = await whyMembersChange(this.#supervisor.endpoints(), POLL_TIMEOUT_MS);
       if (now === undefined) return;
       if (why === undefined) this.#narrator.sayOf(next.name, `is restarted later: ${now}`);
       why = now;
-      await sleep(POLL_MS);
+      await sleep(CHANGE_POLL_MS);
     }
-    throw refusal(`${next.name} and the nodes after it were not restarted: ${why}`);
+    throw refusal(
+      `${next.name} and the nodes after it were not restarted: ${why ?? "the cluster stops"}`,
+      "`balsa members list` shows how far a change is",
+    );
   }
 
   /** So the next command finds it, and a restart of all nodes never stops two at once. */

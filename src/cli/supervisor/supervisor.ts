@@ -177,7 +177,7 @@ export class Supervisor {
       const { name, term } = await this.#actions.leader();
       return this.#answer([`${name} leads term ${term}`]);
     }
-    const specs = verb === "restart" ? await this.#readProcfile(request.nodes) : [];
+    const specs = verb === "restart" ? await this.#readProcfile(request) : [];
     const renewed = (node: ManagedNode) => this.#renewed(node, specs);
     if (verb === "restart" && request.rolling === true)
       return this.#answer(await this.#actions.restartRolling(request.nodes, renewed));
@@ -225,8 +225,15 @@ export class Supervisor {
   }
 
   /** The lines of the Procfile now. A new one becomes a node when it is among `names`. */
-  async #readProcfile(names: readonly string[]): Promise<readonly NodeProcess[]> {
-    const { processes } = await this.#readAgain();
+  async #readProcfile({ nodes: names, rolling }: ControlRequest): Promise<readonly NodeProcess[]> {
+    const now = await this.#readAgain().catch((thrown: unknown) => {
+      // A node that is down should not wait until somebody has finished an edit.
+      if (rolling === true || names.length > 0) throw thrown;
+      this.#narrator.say(`the Procfile is not read again: ${(thrown as Error).message}`);
+    });
+    // Without its Procfile, the cluster does not become the one that comes with Balsa.
+    if (now === undefined || now.isBuiltIn) return [];
+    const { processes } = now;
     for (const spec of processes) {
       const isNew = !this.#nodes.some(({ name }) => name === spec.name);
       if (!isNew || !names.includes(spec.name)) continue;
@@ -241,8 +248,8 @@ export class Supervisor {
     const spec = specs.find(({ name }) => name === old.name) ?? old.spec;
     if (old.spec.command === spec.command && old.spec.dataDirectory === spec.dataDirectory)
       return old;
+    await requireFreePorts([spec], old.spec);
     await old.stop();
-    await requireFreePorts([spec]);
     const node = this.#manage(spec);
     const at = this.#nodes.findIndex(({ name }) => name === old.name);
     this.#nodes.splice(at, 1, node);

@@ -245,6 +245,20 @@ function violationsOf({ options, violations }: RunResult): readonly string[] {
   return violations.map(({ check, message }) => `${replayLine(options)}: ${check}: ${message}`);
 }
 
+describe("a simulation of everything", () => {
+  it("has a group with a source whose results are judged", async () => {
+    const hasResults = ({ record }) =>
+      record.names?.[0]?.names.some(({ name, next }) => name === "s" && next > 0) === true &&
+      record.appends.some(({ client, offset }) => client.endsWith(".s") && offset !== undefined);
+    let isFound = false;
+    for (let seed = 1; seed <= 30 && !isFound; seed++) {
+      const { record } = await runSimulation({ ...DEFAULT_RUN, seed, faults: "everything" });
+      isFound = record.namedLogs?.logs.some(hasResults) === true;
+    }
+    expect(isFound).toBe(true);
+  });
+});
+
 describe("a simulation of three nodes", () => {
   it(
     `violates no check under crashes, partitions and failing disks (${SEEDS} seeds)`,

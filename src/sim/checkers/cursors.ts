@@ -98,13 +98,15 @@ function checkSourced(
   const log = finalLog(record);
   const group = record.names?.[0]?.names.find(({ name }) => name === SOURCED_GROUP_NAME);
   if (log === undefined || group === undefined) return;
-  const results = resultsIn(record, log, (client) => client.endsWith(`.${SOURCED_GROUP_NAME}`));
+  const isGroup = (client: string) => client.endsWith(`.${SOURCED_GROUP_NAME}`);
+  const results = resultsIn(record, log, isGroup);
   const intact = firstIntact(record, log);
   const kept = [...results].filter(([, offset]) => offset >= intact).map(([input]) => input);
-  const from = Math.max(firstIntact(ofSource, source), intact === 0 ? 0 : Math.min(...kept));
+  const sent = new Set(record.appends.flatMap((one) => (isGroup(one.client) ? one.sequence : [])));
+  const mayBeGone = (input: number) => intact > 0 && sent.has(input) && input < Math.min(...kept);
   const add = (what: string) => found.add(`the group of ${titleOf(named)} ${what}`);
-  for (const offset of inputsOf(source, from, group.next))
-    if (!results.has(offset)) add(passed(source, offset));
+  for (const offset of inputsOf(source, firstIntact(ofSource, source), group.next))
+    if (!results.has(offset) && !mayBeGone(offset)) add(passed(source, offset));
   if (group.next > source.end) add(`is at ${group.next}, and its source ends at ${source.end}`);
 }
 

@@ -23,7 +23,7 @@ function withLiveLog(change: (record: RunRecord) => Partial<RunRecord>): () => R
 }
 
 /** The group of `orders` has no results, and is at `next` of the default log. */
-function withGroupAt(next: number): () => RunRecord {
+function withGroupAt(next: number, snapshotEnd = 0): () => RunRecord {
   const entry = (index, baseOffset, value) => ({
     index,
     term: 2,
@@ -32,7 +32,7 @@ function withGroupAt(next: number): () => RunRecord {
     values: [value],
   });
   const plant = withLiveLog(() => ({
-    logs: [{ nodeId: "n2", entries: [entry(1, 0, `${LIVE_LOG} a`)] }],
+    logs: [{ nodeId: "n2", snapshotEnd, entries: [entry(1, 0, `${LIVE_LOG} a`)] }],
     names: [{ nodeId: "n2", appliedIndex: 1, names: [{ kind: "group", name: "s", next }] }],
   }));
   return () => {
@@ -53,6 +53,12 @@ export const LOGS: readonly Planted[] = [
     title: "a group has passed a record of its source without a result",
     plant: withGroupAt(6),
     message: `the group of orders (${LIVE_LOG}) has passed a1-1-0 at 5, and there is no result`,
+  },
+  {
+    check: "names",
+    title: "it has done so in a log that is trimmed",
+    plant: withGroupAt(6, 1),
+    message: "has passed a1-1-0 at 5, and there is no result",
   },
   {
     check: "names",

@@ -93,7 +93,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A group cannot go on, because its source has lost records or was deleted
-          fix: "`balsa group list` names it; seek or delete it"
+          fix: "`balsa group list --log` with this log names it; seek it, or delete it if its source is gone"
       - alert: BalsaCertificateExpires
         expr: balsa_certificate_expiry_seconds < 30 * 24 * 3600
         labels: { severity: warning }

@@ -27,15 +27,18 @@ function isHandle(value: unknown): value is { readonly name: string } {
   return typeof admin === "object" && typeof admin?.trim === "function";
 }
 
-const LIKE_SOURCE = /^(s[ou]*r[ou]*[cs]e?s?|source.+|(from|input)_?log|input|topic)$/i;
+const LIKE_SOURCE = /^(s[ou]*r[ou]*[cs]e?s?|source_?name|(source|from|input)_?log)$/i;
 
 /**
  * With its source misspelt, a group would read its own results.
  * @throws LogError INVALID_ARGUMENT
  */
-export function refuseMisspeltSource(options: object): void {
-  const name = Object.keys(options).find((key) => key !== "source" && LIKE_SOURCE.test(key));
-  if (name === undefined) return;
+export function refuseMisspeltSource(options: { readonly source?: unknown }): void {
+  const [name] =
+    Object.entries(options).find(
+      ([key, value]) => typeof value === "string" && LIKE_SOURCE.test(key),
+    ) ?? [];
+  if (name === undefined || options.source !== undefined) return;
   throw new LogError("INVALID_ARGUMENT", `a group has no option "${name}"`, {
     hint: '{ source: "orders" } names the log that it reads',
   });

@@ -102,7 +102,7 @@ const RECORD_HINT = "a record is { key, value, headers }; only the value is need
  * Other properties are ignored, such as the offset of a record that was read. These are not: they
  * are misspelt, or belong to the options.
  */
-const MISPLACED = /^(keys?|headers?|sequence|expect|ifOffset|log)$/i;
+const MISPLACED = /^(keys?|headers?|sequence|expect|ifOffset)$/i;
 
 /** @throws LogError INVALID_ARGUMENT unless the log would hold what the caller gave */
 export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRecord {
@@ -116,17 +116,14 @@ export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRe
   if (value === undefined) throw noValue(input);
   for (const name in input)
     if (name !== "value" && name !== "key" && name !== "headers" && MISPLACED.test(name))
-      throw invalid(`a record has no "${name}"`, `${RECORD_HINT}; ${placeOf(name)}`);
+      throw invalid(`a record has no "${name}"`, `${RECORD_HINT}; options are the second argument`);
+  if (typeof (input as { readonly log?: unknown }).log === "string")
+    throw invalid('a record has no "log"', `${RECORD_HINT}; client.log(name) chooses the log`);
   return {
     key: key === undefined || key === null ? undefined : bytesOf(key, "the key"),
     value: value === null ? undefined : encode(value, codec),
     headers: wireHeaders(headers),
   };
-}
-
-function placeOf(misplaced: string): string {
-  const isLog = misplaced.toLowerCase() === "log";
-  return isLog ? "client.log(name) chooses the log" : "options are the second argument";
 }
 
 function noValue(input: object): LogError {

@@ -142,6 +142,8 @@ describe("A named log", () => {
     await expect(client.producer().append(record)).rejects.toThrow('a record has no "log"');
     for (const name of ["sorce", "soruce", "Source", "src", "sources", "sourceLog", "fromLog"])
       expect(() => client.group("g", { [name]: "orders" })).toThrow(`no option "${name}"`);
+    const config = { topic: "shop", sourceMap: true, src: 1 };
+    expect(client.group("g", config).generation).toBe(0);
   });
 
   it("is found again by the test cluster after it was deleted and created", async () => {

@@ -158,7 +158,7 @@ function whyNot(
   const found = members.find((one) => one.nodeId === nodeId);
   if (found === undefined) return `${nodeId} is no member`;
   if (found.role !== role) return `${nodeId}: ${[found.role, noteOn(found)].join(", ")}`;
-  if (nodes.some((node) => node.nodeId === nodeId && node.role === "nonVoter"))
+  if (role === "voter" && nodes.some((one) => one.nodeId === nodeId && one.role === "nonVoter"))
     return `${nodeId} runs on another disk than the cluster knows`;
   return role === "voter" || found.catchUp?.close === true
     ? undefined

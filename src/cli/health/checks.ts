@@ -116,7 +116,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     return [...logs].map((log) =>
       warning(
         `log ${log}: a group is stopped, because its source has lost records or was deleted`,
-        `\`balsa group list --log ${log}\` names it; seek or delete it`,
+        `\`balsa group list --log ${log}\` names it; seek it, or delete it if its source is gone`,
       ),
     );
   },

@@ -27,7 +27,7 @@ export interface ChaosCluster {
   leader(): Promise<NodeId | undefined>;
   /** SIGKILL; resolves when the process has ended. */
   kill(nodeId: NodeId): Promise<void>;
-  /** Does nothing if the node runs. One that is halting starts again when it has ended. */
+  /** Does nothing if the node runs. */
   start(nodeId: NodeId): Promise<void>;
   /** Shuts the node down and starts it again. */
   restart(nodeId: NodeId): Promise<void>;

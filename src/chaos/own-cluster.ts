@@ -162,7 +162,6 @@ class OwnNode {
   #isEnding = false;
   /** When the process logged that it halts. It may take seconds more to end. */
   #haltedMs: number | undefined;
-  #startsAgain = false;
   /** The last line of output that is not a log line: the reason of a crash. */
   #lastText = "";
 
@@ -182,7 +181,6 @@ class OwnNode {
   }
 
   start(): void {
-    this.#startsAgain = this.#haltedMs !== undefined;
     if (this.#child !== undefined) return;
     const config = configPath(this.#directory, this.#nodeId);
     const args = ["--import", SHIM, MAIN, "start", "--config", config, "--log-format", "json"];
@@ -239,7 +237,6 @@ class OwnNode {
         this.#trace.ended(this.#nodeId);
         const how = this.#lastText === "" ? reason : `${reason}: ${this.#lastText}`;
         if (!this.#isEnding) this.#exits.push({ nodeId: this.#nodeId, atMs, how });
-        if (this.#startsAgain && !this.#isEnding) this.start();
         resolve();
       };
       child.once("error", (error) => over(error.message));

@@ -6,6 +6,7 @@ import { judge, type Verdict, type Violation } from "../sim/checkers/index.ts";
 import type { Fault, RunRecord } from "../sim/history.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";
 import { RunHistory } from "./history.ts";
+import { LATE_HALT_MS, restartLateHalts } from "./late-halts.ts";
 import { LoadedLog, type LoadOptions } from "./loaded-log.ts";
 import { NamedLogs } from "./named-logs.ts";
 import { Nemesis } from "./nemesis.ts";
@@ -39,6 +40,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const end = () => over.abort();
   signal.addEventListener("abort", end);
   const nemesis = new Nemesis({ ...options, signal: over.signal });
+  using _restarts = restartLateHalts(options.cluster, nemesis.faults);
   try {
     return await judgeUnderLoad({ ...options, namedLogs: options.scenario.logs }, async () => {
       setTimeout(end, durationMs).unref();
@@ -110,7 +112,7 @@ function unexplainedExits(cluster: ChaosCluster, { faults = [] }: RunRecord): Vi
       (fault) =>
         fault.mayHalt?.includes(nodeId) === true &&
         fault.atMs <= atMs &&
-        atMs <= (fault.untilMs ?? Infinity) + 1000,
+        atMs <= (fault.untilMs ?? Infinity) + LATE_HALT_MS,
     );
   return cluster
     .unexpectedExits()

@@ -31,6 +31,11 @@ const OLD_BUGS: readonly {
   readonly nodes?: number;
 }[] = [
   {
+    seed: 10_905_050,
+    faults: "everything",
+    bug: "a leader on a replaced disk removed itself, crashed, and then neither voted nor stood",
+  },
+  {
     seed: 10_891_574,
     faults: "everything",
     bug: "a compaction filled a disk that was low, which ended the node",

@@ -2,6 +2,7 @@ import type { NodeId, Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { type DiskMark, type DiskProgress, isBehind } from "../../common/disk-mark.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
+import type { Configuration } from "../../raft/types.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { KnownDisks } from "../../storage/types.ts";
 import type { Handshake, PeerIdentity } from "../../transport/peer-transport.ts";
@@ -55,6 +56,8 @@ export class DiskMarks {
   readonly #compared = new Map<NodeId, string | undefined>();
   /** Answers that may not be counted yet, in order. */
   readonly #waiting = new Map<NodeId, WaitingAnswer[]>();
+  /** See {@link mayVoteAtStart}. A disk that votes must notice when it has forgotten. */
+  #votesAsRemoved = false;
 
   /** @param answering the process that answered last at each member's address */
   constructor(
@@ -76,6 +79,18 @@ export class DiskMarks {
     return this.#isVotersDisk(this.#identity.current);
   }
 
+  /**
+   * As {@link ownDiskIsVoter}, also where the newest configuration removes this node. That may not
+   * be committed, and the others may need its vote: then the one before it says which disk counts.
+   */
+  mayVoteAtStart(configurations: readonly Configuration[]): boolean {
+    const { diskId, nodeId } = this.#identity.current;
+    const isRemoved = this.#context.members.node(nodeId) === undefined;
+    const before = configurations.at(-2)?.membership.nodes?.find((one) => one.nodeId === nodeId);
+    this.#votesAsRemoved = isRemoved && before?.diskId === diskId;
+    return this.ownDiskIsVoter || this.#votesAsRemoved;
+  }
+
   /** The mark that this node keeps of the peer's disk. */
   of(peer: NodeId): DiskMark | undefined {
     return this.#disks.current.marks.get(peer);
@@ -95,7 +110,7 @@ export class DiskMarks {
     const { identity: peer, mark } = theirs;
     const ours = this.#identity.current;
     const held = this.#heldBefore(peer.nodeId);
-    if (mark?.diskId === ours.diskId && this.ownDiskIsVoter) {
+    if (mark?.diskId === ours.diskId && (this.ownDiskIsVoter || this.#votesAsRemoved)) {
       const behind = held !== undefined && isBehind(held, mark);
       if (behind || mark.forgot !== undefined) {
         // Before the whole cluster follows this rule, the numbers are kept for when it does.

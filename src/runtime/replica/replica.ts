@@ -148,7 +148,7 @@ export class Replica implements LogApi {
     const ignored = members.ignoredVoters;
     if (ignored !== undefined) tracer.trace("voters.ignored", ignored);
     // A disk that lost its votes has an id since then that nobody counts before the log names it.
-    const mayVote = validation.marks.ownDiskIsVoter;
+    const mayVote = validation.marks.mayVoteAtStart(restored.configurations);
     const config = { ...options, mayVote, membership: founding };
     const core = new CoreLoop(node, new Raft(config, random));
     const context: ReplicaContext = {

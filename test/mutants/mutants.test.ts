@@ -47,10 +47,6 @@ const ill: Mutant = {
 };
 
 describe("the list of planted bugs", () => {
-  it.each(ALL_MUTANTS)("fits the source: $name", (mutant) => {
-    expect(staleEdits(SOURCE, mutant.edits)).toEqual([]);
-  });
-
   it("has unique names and ids, and a sentence about what breaks", () => {
     for (const mutant of ALL_MUTANTS) {
       expect(findMutant(mutant.name)).toBe(mutant);

@@ -4,7 +4,7 @@ import { parseArgs } from "node:util";
 import { EXIT, Failure } from "#dist/cli/failure.js";
 import { printFailure } from "#dist/cli/print-failure.js";
 import { leaveWhenOutputFails } from "#dist/cli/terminal.js";
-import { nearest } from "#dist/runtime/config/quantity.js";
+import { nearest } from "#dist/common/nearest.js";
 import { ALL_LABS, findLab } from "./lab/all-labs.ts";
 import { check } from "./lab/check.ts";
 import type { Lab } from "./lab/lab.ts";

@@ -4,7 +4,8 @@ import { fileURLToPath } from "node:url";
 import { z } from "zod";
 import { LogError } from "../common/errors.ts";
 import { readTextFileSync } from "../common/system-text-file.ts";
-import { InvalidValue, nearest, parseDurationMs, quoted } from "../runtime/config/quantity.ts";
+import { nearest } from "../common/nearest.ts";
+import { InvalidValue, parseDurationMs, quoted } from "../runtime/config/quantity.ts";
 import { parseYamlAs } from "../runtime/config/yaml-file.ts";
 
 /** What the driver must control for a fault to be possible. */

@@ -1,6 +1,7 @@
 import yargs, { type Argv, type Options } from "yargs";
 import { assert } from "../common/assert.ts";
-import { InvalidValue, nearest } from "../runtime/config/quantity.ts";
+import { nearest } from "../common/nearest.ts";
+import { InvalidValue } from "../runtime/config/quantity.ts";
 import {
   argumentName,
   badUsage,

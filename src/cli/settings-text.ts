@@ -1,10 +1,10 @@
 import type { LogSettings } from "../client/index.ts";
 import { CONFIG_KEYS, type ConfigKey, SETTING_KEYS } from "../runtime/config/keys.ts";
+import { nearest } from "../common/nearest.ts";
 import {
   formatDuration,
   formatSize,
   InvalidValue,
-  nearest,
   parseChoice,
   parseDurationMs,
   parseRatio,

@@ -8,7 +8,7 @@ import {
   type NamedLog,
 } from "../common/log-id.ts";
 import { deferred } from "../common/promises.ts";
-import { nearest } from "../runtime/config/quantity.ts";
+import { nearest } from "../common/nearest.ts";
 import { ALL_RIGHTS, grants, type RightKind } from "../runtime/config/rights.ts";
 import type { CatalogueConsistency, NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import type {

@@ -9,7 +9,8 @@ import {
   type TraceEventName,
   type TraceFacts,
 } from "../../common/trace.ts";
-import { nearest, parseDurationMs } from "../../runtime/config/quantity.ts";
+import { nearest } from "../../common/nearest.ts";
+import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { SimulationEvent } from "../../sim/simulation.ts";
 import type { TraceResponse } from "../../wire/log-messages.ts";
 import type { Access } from "../../wire/identity.ts";

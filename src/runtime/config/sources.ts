@@ -1,5 +1,6 @@
 import { CONFIG_KEYS, type ConfigKey } from "./keys.ts";
-import { InvalidValue, nearest, parseAddressList, parseSwitch } from "./quantity.ts";
+import { nearest } from "../../common/nearest.ts";
+import { InvalidValue, parseAddressList, parseSwitch } from "./quantity.ts";
 import { adviceFor, COMPACTION_SWITCH, isSection, meaningOf } from "./spellings.ts";
 import { variablesIn } from "./variables.ts";
 import { parseYaml, type YamlEntry, YamlMistake, type YamlNode } from "./yaml-file.ts";

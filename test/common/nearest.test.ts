@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { editDistance, nearest } from "../../../src/runtime/config/quantity.ts";
+import { editDistance, nearest } from "../../src/common/nearest.ts";
 
 const KNOWN = ["log.segment.bytes", "log.segment.ms", "listen", "format", "from-node"];
 

@@ -3,11 +3,12 @@ import type { Batch } from "../client/import.ts";
 import type { AppendInput } from "../client/index.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import type { JsonRecords } from "../wire/json-records.ts";
-import { asUtf8 } from "../wire/input-encoding.ts";
+import { asUtf8, TextMarks } from "../wire/input-encoding.ts";
 import { recordSize } from "../wire/record-batch.ts";
 import { batchRecordOf, type RecordInput as Input } from "../wire/record-lines.ts";
 import { LineSplitter } from "../wire/line-splitter.ts";
 import { EXIT, Failure } from "./failure.ts";
+import { counted } from "./numbers.ts";
 
 /** Batches are large enough for speed and far below the limits. */
 const BATCH_RECORDS = 2_000;
@@ -24,6 +25,30 @@ interface InputOptions {
   readonly tombstone?: boolean;
   /** At most so many records in one batch. */
   readonly maxRecords?: number | undefined;
+  readonly notes?: InputNotes | undefined;
+}
+
+/** Collects what is stored as it came, but probably not as the user meant it. */
+export class InputNotes {
+  readonly marks: TextMarks;
+  #withoutKey = 0;
+  #firstWithoutKey = "";
+
+  constructor(delimiter: number | "none") {
+    this.marks = new TextMarks(delimiter === "none" ? "whole" : "lines");
+  }
+
+  get warnings(): readonly string[] {
+    const withoutKey =
+      `${counted(this.#withoutKey, "record")} got no key, first ${this.#firstWithoutKey}: ` +
+      String.raw`the --key-delimiter is not in it (a tab is written $'\t')`;
+    return [this.marks.warning ?? [], this.#withoutKey === 0 ? [] : withoutKey].flat();
+  }
+
+  /** @param name `line 3` */
+  lacksKeyDelimiter(name: string): void {
+    if (this.#withoutKey++ === 0) this.#firstWithoutKey = name;
+  }
 }
 
 /** The given values as batches. */
@@ -55,15 +80,19 @@ export async function* batchesOfLines(
     throw tooLarge(`line ${lineNumber}`);
   };
   const splitter = new LineSplitter(maxBytes, refuse, delimiter);
+  const marks = options.json === undefined ? options.notes?.marks : undefined;
   let lines = 0;
+  const add = (line: Buffer): Generator<Batch> => {
+    marks?.note(line);
+    return gather.add(line, `line ${++lines}`);
+  };
   try {
     for await (const chunk of options.json === undefined ? stream : asUtf8(stream)) {
-      for (const line of splitter.split(chunk as Buffer))
-        yield* gather.add(line, `line ${++lines}`);
+      for (const line of splitter.split(chunk as Buffer)) yield* add(line);
       yield* gather.rest();
     }
     const last = splitter.rest();
-    if (last !== undefined) yield* gather.add(last, `line ${++lines}`);
+    if (last !== undefined) yield* add(last);
   } catch (error) {
     yield* gather.rest();
     throw error;
@@ -78,6 +107,7 @@ class Gatherer {
   readonly #headers: Input["headers"];
   readonly #tombstone: boolean;
   readonly #maxRecords: number;
+  readonly #notes: InputNotes | undefined;
   #batch: AppendInput[] = [];
   #bytes = 0;
 
@@ -85,6 +115,7 @@ class Gatherer {
     const { key, keyDelimiter, headers = [], tombstone = false } = options;
     const { maxRecords = BATCH_RECORDS, json } = options;
     this.#json = json;
+    this.#notes = options.notes;
     this.#key = key === undefined ? undefined : Buffer.from(key);
     this.#headers = headers.length === 0 ? undefined : new Map(headers);
     this.#tombstone = tombstone;
@@ -97,6 +128,7 @@ class Gatherer {
     const input = this.#json === undefined ? this.#split(line) : this.#json.read(line, name);
     if (input === undefined) return;
     const { key, value, headers } = input;
+    if (key === undefined && this.#delimiter !== undefined) this.#notes?.lacksKeyDelimiter(name);
     const size = recordSize(batchRecordOf({ key, value, headers }));
     if (size > MAX_RECORD_BYTES) {
       yield* this.rest();

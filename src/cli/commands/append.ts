@@ -2,7 +2,7 @@ import type { Batch, BatchSize, ImportResult } from "../../client/import.ts";
 import type { AppendAck, Log } from "../../client/index.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
 import { JsonRecords } from "../../wire/json-records.ts";
-import { batchesOfLines, batchesOfValues } from "../append-input.ts";
+import { batchesOfLines, batchesOfValues, InputNotes } from "../append-input.ts";
 import { importFailure, importWarning } from "../append-report.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { logFlags, logIdOf, withLog } from "../cluster-logs.ts";
@@ -122,12 +122,14 @@ const EXIT_OF_SIGNAL = { SIGINT: EXIT.interrupted, SIGTERM: EXIT.terminated } as
 class AppendRun {
   readonly #args: Arguments;
   readonly #json = new JsonRecords();
+  readonly #notes: InputNotes;
   #progress = new AppendProgress();
   #result: ImportResult | undefined;
   #printing: boolean;
 
   constructor(args: Arguments) {
     this.#args = args;
+    this.#notes = new InputNotes(args.delimiter);
     this.#printing = args.printAcks;
     // The append continues when the reader of the acknowledgements goes away.
     process.stdout.removeAllListeners("error").on("error", () => (this.#printing = false));
@@ -179,6 +181,7 @@ class AppendRun {
     const { skipped, unacknowledged, beyondInput } = result;
     const { ignoredFields } = this.#json;
     const warnings = [importWarning(result, this.#args) ?? [], this.#json.warning ?? []].flat();
+    warnings.push(...this.#notes.warnings);
     if (this.#asJson) {
       const line = JSON.stringify({
         ...this.#progress.summary(),
@@ -209,7 +212,8 @@ class AppendRun {
     const { value: values, key, keyDelimiter, header, tombstone, rate } = this.#args;
     const maxRecords = rate === undefined ? undefined : Math.max(1, Math.floor(rate / 20));
     const json = this.#args.fromJson ? this.#json : undefined;
-    const options = { json, key, keyDelimiter, headers: header, tombstone, maxRecords };
+    const notes = this.#notes;
+    const options = { json, key, keyDelimiter, headers: header, tombstone, maxRecords, notes };
     if (values.length > 0) return batchesOfValues(values, options);
     if (process.stdin.isTTY === true) say("reading lines from the terminal; Ctrl-D ends");
     return batchesOfLines(process.stdin, options, this.#args.delimiter);

@@ -8,7 +8,8 @@ import { GatheredOutput } from "../gathered-output.ts";
 import { type OutputFormat, printObject, write } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
 import { printable } from "../../common/printable.ts";
-import { forStdout } from "../terminal.ts";
+import { TextMarks } from "../../wire/input-encoding.ts";
+import { forStdout, say } from "../terminal.ts";
 
 const key = { required: true, describe: "The key" } as const;
 const changeFlags = {
@@ -61,6 +62,7 @@ export const put = defineCommand({
     const value = args.value === undefined ? await readStdin() : Buffer.from(args.value);
     const ack = await withView(args, (view) => view.put(key, value, { ifOffset }));
     await printObject(writeOut, ack, offsetText(writeOut, ack.offset));
+    if (args.value === undefined) warnOfTextMarks(value);
   },
 });
 
@@ -155,6 +157,12 @@ async function readStdin(): Promise<Buffer> {
       throw invalidValue("<value>", `stdin is too large; the limit is ${MAX_RECORD_BYTES}`);
   }
   return Buffer.concat(chunks);
+}
+
+function warnOfTextMarks(value: Buffer): void {
+  const marks = new TextMarks("whole");
+  marks.note(value);
+  if (marks.warning !== undefined) say(`warning: ${marks.warning}`);
 }
 
 /** Prints many small objects, each as a line or as JSON. */

@@ -74,9 +74,9 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     `removed entries that were never committed, from index ${text(from)}`,
   "leader.repairing": ({ firstFaulty }) =>
     `first asks the others for corrupt entries, from index ${text(firstFaulty)} on`,
-  "entry.damaged": ({ index, file, position }) =>
-    `CORRUPT: entry ${text(index)}, ${text(file)} at byte ${text(position)}; ` +
-    "asks the others for it",
+  "entry.damaged": (facts) =>
+    `CORRUPT: entry ${text(facts["index"])}, ${fileText(facts)} ` +
+    `at byte ${text(facts["position"])}; asks the others for it`,
   "entry.repaired": ({ index, from }) => `entry ${text(index)} is repaired, from ${text(from)}`,
   "entry.unrepaired": ({ reason, fix }) => `CORRUPT: ${text(reason)}; ${text(fix)}`,
   "entry.discarded": ({ index }) =>
@@ -105,7 +105,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "log.listRepaired": ({ note }) => text(note),
   "log.opened": ({ note }) => (note === undefined ? "" : text(note)),
   "log.trimmed": ({ logStartOffset }) => `the log starts at offset ${text(logStartOffset)} now`,
-  "snapshot.damaged": ({ file, reason }) => `CORRUPT: ${text(file)}: ${text(reason)}`,
+  "snapshot.damaged": (facts) => `CORRUPT: ${fileText(facts)}: ${text(facts["reason"])}`,
   "snapshot.mended": ({ from, lastIndex }) =>
     `repaired the beginning of its log up to index ${text(lastIndex)}, from ${text(from)}`,
   "period.started": ({ timestamp }) =>
@@ -139,6 +139,11 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
       : `could not send ${text(to)} a snapshot: ${text(reason)}`,
   "peer.refused": ({ peer, reason }) => `refused ${text(peer)}: ${text(reason)}`,
 };
+
+/** The files of all logs have the same names, so those of a named log come with its folder. */
+function fileText({ file, logId }: EventFacts): string {
+  return logId === undefined ? text(file) : `${text(file)} in logs/${text(logId)}`;
+}
 
 function text(fact: unknown): string {
   return fact === undefined ? "?" : String(fact);

@@ -1,3 +1,6 @@
+import { LogError } from "./errors.ts";
+import { DEFAULT_LOG_NAME } from "./log-id.ts";
+
 /** Commands that mean the default log unless they have `--log`. */
 export const COMMANDS_OF_A_LOG: readonly string[] = [
   "append",
@@ -26,4 +29,26 @@ export function namingLog(text: string, log: string | undefined): string {
   return text.replaceAll(COMMAND, (whole, command: string) =>
     / --(log|help)\b/.test(command) ? whole : `\`${command} --log ${log}\``,
   );
+}
+
+/**
+ * A message about a named log: it names the log once, however many layers pass it on, and so do
+ * the commands in it.
+ */
+export function messageAbout(log: string | undefined, message: string): string {
+  if (log === undefined || log === DEFAULT_LOG_NAME) return message;
+  const isNamed = new RegExp(`(?<!-)\\blog ${log.replaceAll(".", "\\.")}(?![\\w.-])`).test(message);
+  return namingLog(isNamed ? message : `log ${log}: ${message}`, log);
+}
+
+/** The same error, with the name of its log in the message and in every command that it advises. */
+export function errorAbout(log: string | undefined, error: LogError): LogError {
+  if (log === undefined || log === DEFAULT_LOG_NAME) return error;
+  const { actualOffset, cause, code, leader, logStartOffset, outcome, retryAfterMs, term } = error;
+  // This message says itself which log is missing, and that may be the source of a group.
+  const message = code === "LOG_NOT_FOUND" ? error.message : messageAbout(log, error.message);
+  const hint = error.hint && namingLog(error.hint, log);
+  if (message === error.message && hint === error.hint) return error;
+  const same = { actualOffset, cause, leader, logStartOffset, outcome, retryAfterMs, term };
+  return new LogError(code, message, { ...same, hint });
 }

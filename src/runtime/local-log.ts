@@ -6,8 +6,8 @@ import type { LogDirectory } from "../storage/log-directory.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
 import type { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
-import { logContext } from "./log-context.ts";
-import type { NodeMetrics } from "./metrics/metrics.ts";
+import { asFatal, logContext } from "./log-context.ts";
+import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type { NodeLogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
 import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
@@ -83,7 +83,8 @@ export class LocalLog implements NodeLogApi {
       closed: this.#closing.signal,
       transport: parts.connect(this.peerHandler),
       // Work that was under way finds the files of a deleted log closed or gone.
-      fail: (thrown) => (this.deleted.aborted ? undefined : host.fail(thrown)),
+      fail: (thrown) =>
+        this.deleted.aborted ? undefined : host.fail(asFatal(thrown, named?.name)),
     });
     addStatusGauges(registry, () => this.status());
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
@@ -139,6 +140,15 @@ export class LocalLog implements NodeLogApi {
         return replica?.segments() ?? [];
       },
     };
+  }
+
+  /** The metrics of this log, without those of removed members, whose alerts would never end. */
+  metrics(): readonly MetricFamily[] {
+    const peers = new Set<string | undefined>([undefined, ...this.context.members.peers]);
+    return this.registry.collect().map((family) => ({
+      ...family,
+      samples: family.samples.filter(({ labels }) => peers.has(labels["peer"])),
+    }));
   }
 
   trace(afterSeq?: number): readonly TraceEvent[] {

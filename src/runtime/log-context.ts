@@ -1,3 +1,6 @@
+import { AssertionError } from "../common/assert.ts";
+import { FatalError, LogError } from "../common/errors.ts";
+import { messageAbout } from "../common/log-hints.ts";
 import type { NamedLog } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
@@ -56,6 +59,23 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     metrics,
     fail,
   };
+}
+
+/**
+ * The error that ends the node, with the exit code for its kind.
+ * @param log the named log in which it happened
+ */
+export function asFatal(thrown: unknown, log?: string): FatalError {
+  if (log !== undefined) {
+    const { cause, kind, message } = asFatal(thrown);
+    return new FatalError(kind, messageAbout(log, message), cause);
+  }
+  if (thrown instanceof FatalError) return thrown;
+  if (thrown instanceof LogError && thrown.code === "CORRUPT")
+    return new FatalError("corruption", thrown.message, thrown);
+  const message = thrown instanceof Error ? thrown.message : String(thrown);
+  const kind = thrown instanceof AssertionError ? "a safety invariant does not hold" : "a bug";
+  return new FatalError("invariant", `${kind}: ${message}`, thrown);
 }
 
 /** The process outlives a deleted log: no timer that sets itself again may keep it in memory. */

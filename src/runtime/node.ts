@@ -1,4 +1,3 @@
-import { AssertionError } from "../common/assert.ts";
 import type { NodeId, Term } from "../common/brand.ts";
 import { FatalError, LogError } from "../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
@@ -14,6 +13,7 @@ import { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { LocalLog, type LogHost } from "./local-log.ts";
+import { asFatal } from "./log-context.ts";
 import { CatalogueChanges } from "./logs/catalogue-changes.ts";
 import { LogMembers } from "./logs/log-members.ts";
 import { NamedLogs } from "./logs/named-logs.ts";
@@ -116,6 +116,9 @@ export class LogNode implements NodeApi {
       this.#default.replica?.diskSpaceChanged(low);
       this.#named.diskSpaceChanged(low);
     });
+    this.registry.gauge("balsa_node_info", "Always 1; the label has the name of the node.", () => [
+      { labels: { node_id: this.nodeId }, value: 1 },
+    ]);
     addNodeGauges(
       this.registry,
       () => this.status(),
@@ -190,9 +193,9 @@ export class LogNode implements NodeApi {
 
   metrics(): readonly MetricFamily[] {
     const ofLogs = new Map<string, readonly MetricFamily[]>();
-    for (const { named, registry } of this.#named.all())
-      if (named !== undefined) ofLogs.set(named.name, registry.collect());
-    return withNamedLogs(this.registry.collect(), ofLogs);
+    for (const log of this.#named.all())
+      if (log.named !== undefined) ofLogs.set(log.named.name, log.metrics());
+    return withNamedLogs(this.#default.metrics(), ofLogs);
   }
 
   trace(afterSeq?: number): readonly TraceEvent[] {
@@ -400,14 +403,4 @@ function logOptions(
     scheduler,
     cacheBytes: Math.min(2 * options.maxAppendEntriesBytes, MAX_TAIL_CACHE_BYTES),
   };
-}
-
-/** The error that ends the node, with the exit code for its kind. */
-function asFatal(thrown: unknown): FatalError {
-  if (thrown instanceof FatalError) return thrown;
-  if (thrown instanceof LogError && thrown.code === "CORRUPT")
-    return new FatalError("corruption", thrown.message, thrown);
-  const message = thrown instanceof Error ? thrown.message : String(thrown);
-  const kind = thrown instanceof AssertionError ? "a safety invariant does not hold" : "a bug";
-  return new FatalError("invariant", `${kind}: ${message}`, thrown);
 }

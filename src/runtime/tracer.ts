@@ -1,4 +1,5 @@
 import { LogIndex, type NodeId, Term } from "../common/brand.ts";
+import { namingLog } from "../common/log-hints.ts";
 import type { NamedLog } from "../common/log-id.ts";
 import type { Membership } from "../common/membership.ts";
 import type { Clock } from "../common/ports.ts";
@@ -53,7 +54,7 @@ export class Tracer {
       time,
       term: this.term,
       event,
-      facts,
+      facts: this.#log === undefined ? facts : withLogOption(facts, this.#log.log),
       ...this.#log,
     };
     this.#recorder[traced.seq % this.#size] = traced;
@@ -69,6 +70,14 @@ export class Tracer {
     }
     return events;
   }
+}
+
+/** A reason or a fix may advise a command, which must not act on the default log. */
+function withLogOption(facts: TraceFacts, log: string | undefined): TraceFacts {
+  const named = { ...facts };
+  for (const [key, fact] of Object.entries(facts))
+    if (typeof fact === "string") named[key] = namingLog(fact, log);
+  return named;
 }
 
 /**

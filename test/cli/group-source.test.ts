@@ -67,7 +67,7 @@ describe("a group with a source", () => {
 
   it("is shown with its source, and with the lag there", async () => {
     expect(await group("list")).toMatch(/SOURCE\nbilling +1 +2 .* orders\n/);
-    expect(await lagSeries()).toEqual([expect.stringMatching(/log="bills".* 2$/)]);
+    expect(await lagSeries()).toEqual([expect.stringMatching(/log="bills".*"billing"\} 2$/)]);
     expect(await group("seek", "billing", "--to", "5")).toContain("the log ends at offset 3");
     await group("seek", "audit", "--source", "orders", "--to", "-1");
     expect(await group("describe", "audit")).toMatch(/source +orders\nnext offset +2\nlag +1\n/);

@@ -598,8 +598,8 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/maintenance/checkpoints.ts",
-        find: "  if (newest === undefined && start > 0) throw lost(start, corrupt);\n",
-        replace: "",
+        find: "if (newest === undefined && start > 0) throw lost(",
+        replace: "if (false) throw lost(",
       },
     ],
     simulation: { faults: "checkpoint-rot,missing-snapshot,power-loss,kill", fixed: TRIMMED },

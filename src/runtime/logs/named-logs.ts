@@ -18,6 +18,7 @@ import { settingsOf } from "../../statemachine/settings.ts";
 import type { LogFounding, NamedDirectories } from "../../storage/named-directories.ts";
 import type { LogChannel } from "../../transport/peer-transport.ts";
 import { LocalLog, type LogHost } from "../local-log.ts";
+import { asFatal } from "../log-context.ts";
 import { NodeMetrics } from "../metrics/metrics.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { foundingOf } from "./log-founding.ts";
@@ -209,6 +210,15 @@ export class NamedLogs {
   }
 
   async #openLog(id: LogId, founding?: LogFounding): Promise<void> {
+    try {
+      await this.#openAndStart(id, founding);
+    } catch (thrown) {
+      const named = this.find(id)?.named ?? this.#catalogue.logs.find((log) => log.id === id);
+      throw asFatal(thrown, named?.name ?? id);
+    }
+  }
+
+  async #openAndStart(id: LogId, founding?: LogFounding): Promise<void> {
     const { transport } = this.#host.ports;
     const directory = await this.#directories.open(id, founding);
     if (this.#stopped) return directory.close();

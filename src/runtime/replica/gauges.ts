@@ -1,5 +1,6 @@
 import type { LogIndex, NodeId } from "../../common/brand.ts";
 import type { RaftStatus } from "../../raft/status.ts";
+import type { Cursor } from "../../statemachine/cursors.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
@@ -44,6 +45,13 @@ export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus): 
 
 type Peer = RaftStatus["peers"][number];
 
+type Group = Pick<Cursor, "id" | "name" | "encrypted">;
+
+/** Whoever reaches the page may read it, so a name that is encrypted on the disk stays secret. */
+function groupLabels({ encrypted, id, name }: Group): Record<string, string> {
+  return { id: String(id), ...(!encrypted && { group: name }) };
+}
+
 /** What the gauges of a replica are computed from, each time that they are read. */
 export interface ReplicaStatistics {
   readonly log: Pick<WriteAheadLog, "tail" | "segments" | "offsetAfter">;
@@ -55,9 +63,9 @@ export interface ReplicaStatistics {
   /** The followers, where this node leads. */
   readonly peers: readonly { readonly peer: NodeId; readonly matchIndex: LogIndex }[];
   /** Everything that reads the log together, by its producer id. */
-  readonly groups: readonly { readonly id: number; readonly lag: number }[];
+  readonly groups: readonly (Group & { readonly lag: number })[];
   /** Those among them that read another log. */
-  readonly sourcedGroups: readonly { readonly id: number; readonly isStopped: boolean }[];
+  readonly sourcedGroups: readonly (Group & { readonly isStopped: boolean })[];
 }
 
 /** Adds the gauges of a replica; `statistics` is absent before the log is recovered. */
@@ -73,17 +81,16 @@ export function addReplicaGauges(
     ({ committed }) => committed,
   );
   counted("proposals_applied_total", "Entries applied since the start.", ({ applied }) => applied);
-  // Whoever reaches the page may read it, so it has no names of groups.
   gauge("group_lag", "Records that a group has not committed yet.", ({ groups }) =>
-    groups.map(({ id, lag }) => ({ labels: { id: String(id) }, value: lag })),
+    groups.map((group) => ({ labels: groupLabels(group), value: group.lag })),
   );
   gauge(
     "group_stopped",
     "1 if a group cannot go on, because its source has lost records or was deleted.",
     ({ sourcedGroups }) =>
-      sourcedGroups.map(({ id, isStopped }) => ({
-        labels: { id: String(id) },
-        value: Number(isStopped),
+      sourcedGroups.map((group) => ({
+        labels: groupLabels(group),
+        value: Number(group.isStopped),
       })),
   );
   gauge(

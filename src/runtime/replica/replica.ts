@@ -295,12 +295,14 @@ export class Replica implements LogApi {
     return {
       log,
       peers,
-      groups: groups.flatMap(({ id, next, source }) => {
+      groups: groups.flatMap(({ encrypted, id, name, next, source }) => {
         const end = source === undefined ? state.highWatermark : sources.endOf(source);
-        return end === undefined ? [] : [{ id, lag: Math.max(0, end - next) }];
+        return end === undefined ? [] : [{ encrypted, id, name, lag: Math.max(0, end - next) }];
       }),
-      sourcedGroups: groups.flatMap(({ id, source, stopped = false }) =>
-        source === undefined ? [] : [{ id, isStopped: stopped || sources.isDeleted(source) }],
+      sourcedGroups: groups.flatMap(({ encrypted, id, name, source, stopped = false }) =>
+        source === undefined
+          ? []
+          : [{ encrypted, id, name, isStopped: stopped || sources.isDeleted(source) }],
       ),
       pendingProposals: this.proposals.pending,
       committed: Math.max(0, commitIndex - atStart),

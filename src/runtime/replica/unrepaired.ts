@@ -1,11 +1,13 @@
 import type { LogIndex, NodeId, Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { listed } from "../../common/event-text.ts";
+import { namingLog } from "../../common/log-hints.ts";
+import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { majorityOf } from "../../common/membership.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { CompactedLog } from "../../storage/compaction/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
-import { LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
+import { LOG_DIRECTORY, LOGS_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { FaultyEntry, RecordLocation } from "../../storage/types.ts";
@@ -23,6 +25,7 @@ export interface FailedSearch {
 
 interface Parts {
   readonly nodeId: NodeId;
+  readonly named?: NamedLog | undefined;
   readonly members: ClusterMembers;
   readonly directory: LogDirectory;
   readonly log: WriteAheadLog;
@@ -142,7 +145,7 @@ export class Unrepaired {
   #describe(entry: FaultyEntry, search: FailedSearch): CorruptionStatus {
     const { index, file, position } = entry;
     const { unanswered, records } = search;
-    const path = `${LOG_DIRECTORY}/${file}`;
+    const path = `${this.#folder(LOG_DIRECTORY)}${file}`;
     const what = `entry ${index}${offsetsText(records)} is corrupt (${path}, byte ${position})`;
     const stopsLog = !this.#isCovered(entry);
     if (unanswered.length > 0)
@@ -160,8 +163,9 @@ export class Unrepaired {
         stopsLog,
       };
     const fix = stopsLog
-      ? "the log cannot go on: restore a backup, or end it before the entry with `balsa rescue`"
-      : fixOf(path, records.baseOffset + records.recordCount, this.#endOfSegment(entry));
+      ? "the log cannot go on: restore a backup, or end it before the entry with `balsa rescue`; " +
+        "either way the later records are lost"
+      : this.#fixOf(path, records.baseOffset + records.recordCount, this.#endOfSegment(entry));
     return { what: `${what}, and no other node has it intact`, fix, isLost: true, stopsLog };
   }
 
@@ -191,15 +195,22 @@ export class Unrepaired {
 
   #fixOfFiles(): string {
     const { nextOffset } = this.#parts.compacted.upTo;
-    return fixOf(`the file in ${SNAPSHOT_DIRECTORY}/`, nextOffset, nextOffset);
+    return this.#fixOf(`the file in ${this.#folder(SNAPSHOT_DIRECTORY)}`, nextOffset, nextOffset);
   }
-}
 
-function fixOf(file: string, readFrom: number, trimBefore: Offset): string {
-  return (
-    `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a ` +
-    `backup; or delete all older records: \`balsa segments trim --before-offset ${trimBefore}\``
-  );
+  /** The command names the default log too, because `BALSA_LOG` could make it trim another one. */
+  #fixOf(file: string, readFrom: number, trimBefore: Offset): string {
+    const fix =
+      `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a ` +
+      `backup; or delete all older records: \`balsa segments trim --before-offset ${trimBefore}\``;
+    return namingLog(fix, this.#parts.named?.name ?? DEFAULT_LOG_NAME);
+  }
+
+  /** The path of a folder of this log within the data directory. */
+  #folder(name: string): string {
+    const { named } = this.#parts;
+    return named === undefined ? `${name}/` : `${LOGS_DIRECTORY}/${named.id}/${name}/`;
+  }
 }
 
 function offsetsText({ baseOffset, recordCount }: FailedSearch["records"]): string {

@@ -29,8 +29,8 @@ export function isIntact(checkpoints: Pick<CheckpointStore, "list">, index: LogI
  * the directory.
  */
 export class CheckpointStore {
+  readonly directory: string;
   readonly #fileSystem: FileSystem;
-  readonly #directory: string;
   readonly #known = new Map<LogIndex, CheckpointStatus>();
   /** All work runs one job after the other: no file is deleted while it is read. */
   readonly #jobs = new Sequencer();
@@ -38,7 +38,7 @@ export class CheckpointStore {
 
   private constructor(fileSystem: FileSystem, directory: string) {
     this.#fileSystem = fileSystem;
-    this.#directory = directory;
+    this.directory = directory;
   }
 
   /**
@@ -125,7 +125,7 @@ export class CheckpointStore {
   }
 
   #path(index: LogIndex): string {
-    return join(this.#directory, checkpointName(index));
+    return join(this.directory, checkpointName(index));
   }
 
   async #readAndCheck(index: LogIndex): Promise<ReadCheckpoint> {
@@ -155,7 +155,7 @@ export class CheckpointStore {
     )
       return;
     const fileSystem = this.#fileSystem;
-    await fileSystem.makeDirectory(this.#directory);
+    await fileSystem.makeDirectory(this.directory);
     const path = this.#path(index);
     await replaceFile(fileSystem, path, unfinishedName(path), (file) => file.write([bytes], 0));
     this.#know(index, bytes.length, undefined);
@@ -169,7 +169,7 @@ export class CheckpointStore {
       this.#known.delete(index);
       await this.#fileSystem.unlink(this.#path(index));
     }
-    if (going.length > 0) await this.#fileSystem.syncDirectory(this.#directory);
+    if (going.length > 0) await this.#fileSystem.syncDirectory(this.directory);
   }
 
   /** After a failed write, every later one fails as well. */

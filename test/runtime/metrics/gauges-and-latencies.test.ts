@@ -46,9 +46,15 @@ describe("the gauges of a replica", () => {
     });
   });
 
-  it("show how far groups are, by number: anybody may read the page, and names are data", () => {
-    const groups = [{ id: 1_099_511_627_781, lag: 12 }];
-    expect(gauges({ groups })).toMatchObject({ "balsa_group_lag{id=1099511627781}": 12 });
+  it("show how far groups are, with their names unless these are encrypted", () => {
+    const groups = [
+      { id: 7, name: "billing", encrypted: false, lag: 12 },
+      { id: 8, name: "c2VjcmV0", encrypted: true, lag: 3 },
+    ];
+    expect(gauges({ groups })).toMatchObject({
+      "balsa_group_lag{id=7,group=billing}": 12,
+      "balsa_group_lag{id=8}": 3,
+    });
   });
 
   it.each([

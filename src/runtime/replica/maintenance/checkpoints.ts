@@ -184,7 +184,7 @@ export async function restoreState(
   // This ignores the checkpoint of a snapshot whose installation had not begun before a crash.
   const newest = await newestInLog(store, log);
   const corrupt = store.list().filter(({ corruption }) => corruption !== undefined);
-  if (newest === undefined && start > 0) throw lost(start, corrupt);
+  if (newest === undefined && start > 0) throw lost(start, store.directory, corrupt);
   const base = newest && (await replayFrom(log, store, newest, corrupt));
   const replayedTo = newest?.start.last.index ?? LogIndex(0);
   let state = base === undefined ? new LogState(origin) : stateAt(base);
@@ -320,15 +320,20 @@ function notBefore(found: Checkpoint | undefined, start: LogIndex): Checkpoint |
   return found !== undefined && found.start.last.index >= start ? found : undefined;
 }
 
-function lost(start: LogIndex, corrupt: readonly CheckpointStatus[]): FatalError {
+function lost(
+  start: LogIndex,
+  directory: string,
+  corrupt: readonly CheckpointStatus[],
+): FatalError {
   const files = corrupt
-    .map(({ file, corruption }) => `snapshots/${file} (${corruption})`)
+    .map(({ file, corruption }) => `${directory}/${file} (${corruption})`)
     .join(", ");
   return new FatalError(
     "corruption",
     `the log begins after entry ${start} and no checkpoint from there on is intact: ` +
-      `${files === "" ? "none is there" : files}; copy one of the same name from another node, ` +
-      "or wipe this node and let the leader send it a snapshot (docs/guide/troubleshooting.md)",
+      `${files === "" ? `${directory} has none` : files}; copy one of the same name from that ` +
+      "folder of another node, or wipe this node, which deletes its copy of every log, and let " +
+      "the leaders send it snapshots (docs/guide/troubleshooting.md)",
   );
 }
 

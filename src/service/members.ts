@@ -10,6 +10,7 @@ import {
   withoutMember,
 } from "../common/membership.ts";
 import { InvalidValue, isReachable, parseAddress, parseName } from "../runtime/config/quantity.ts";
+import { chosenLeaders } from "../runtime/logs/preferred-leaders.ts";
 import type { MembersApi } from "../runtime/replica/members/members-api.ts";
 import type {
   ChangeMemberRequest,
@@ -72,8 +73,15 @@ export async function changeMember(
   const isRepeated = isNewDisk(request) && isBecomingVoter(host, present, request.nodeId, down);
   const wanted = isRepeated ? undefined : withChange(present, request, down);
   const { refusal, ...effect } = effectOf(present, wanted ?? present, down);
-  if (wanted === undefined) return { ...effect, changes: false, warnings: [] };
-  const response = { ...effect, changes: true };
+  const earlier = earlierPromotions(present, wanted ?? present, request);
+  if (wanted === undefined) {
+    // The log has no addresses before the first change, but the node knows those of the founders.
+    const nodeId = request.by || request.nodeId;
+    if (request.change !== "update" && request.peerAddress !== "")
+      refuseOtherAddress(nodeId, node.status().peerAddresses.get(nodeId), request.peerAddress);
+    return { ...effect, changes: false, warnings: earlier };
+  }
+  const response = { ...effect, changes: true, warnings: [...effect.warnings, ...earlier] };
   if (request.dryRun) return response;
   if (refusal !== undefined) throw isLost ? notThere(request) : refusal;
   // A leader that is removed hands over first: the next one makes the change, and no client waits.
@@ -130,8 +138,9 @@ export async function preferLeaders(
     throw new LogError("INVALID_ARGUMENT", `there is no voter ${stranger}`, {
       hint: `voters: ${voters.join(", ")}`,
     });
-  if (nodeIds.join() !== preferred.join())
-    await node.log().members.change({ ...present, preferred: [...new Set(nodeIds)] });
+  const wanted = node.named === undefined ? [...new Set(nodeIds)] : chosenLeaders(nodeIds);
+  if (wanted.join() !== preferred.join())
+    await node.log().members.change({ ...present, preferred: wanted });
   return members(context);
 }
 
@@ -150,11 +159,7 @@ export function withChange(
   switch (change) {
     case "add": {
       const known = present.nodes?.find((node) => node.nodeId === nodeId)?.peerAddress;
-      if (known !== undefined && known !== request.peerAddress)
-        throw invalid(
-          `${nodeId} is a member already, at ${known}`,
-          `if it has moved: \`balsa members update ${nodeId} ${request.peerAddress}\``,
-        );
+      refuseOtherAddress(nodeId, known, request.peerAddress);
       if (voters.includes(nodeId)) return undefined;
       if (present.leaving?.includes(nodeId) === true)
         throw new LogError("UNAVAILABLE", `${nodeId} is being removed`, {
@@ -181,6 +186,14 @@ export function withChange(
     default:
       throw invalid(`"${change}" is no change of a member`);
   }
+}
+
+function refuseOtherAddress(nodeId: string, known: string | undefined, given: string): void {
+  if (known === undefined || known === given) return;
+  throw invalid(
+    `${nodeId} is a member already, at ${known}`,
+    `if it has moved, or that address is wrong: \`balsa members update ${nodeId} ${given}\``,
+  );
 }
 
 function withLearner(
@@ -217,7 +230,8 @@ function newAddress(others: readonly Member[], peerAddress: string): string {
   if (there !== undefined)
     throw invalid(
       `${there.nodeId} is at ${address} already`,
-      `if it has a new disk, it keeps its name: \`balsa members replace ${there.nodeId}\``,
+      `if it has a new disk, it keeps its name: \`balsa members replace ${there.nodeId}\`; ` +
+        `if that name was a mistake, first run \`balsa members remove ${there.nodeId}\``,
     );
   if (isReachable(address)) return address;
   throw invalid(
@@ -235,13 +249,38 @@ function valid(read: () => string): string {
   }
 }
 
-/** A learner that is to become a voter; absent if the log says so already. */
+/**
+ * A learner that is to become a voter; absent if the log says so already. A voter has only one
+ * successor: a learner that was to take the same place stays a learner.
+ */
 function withPromotion(present: Membership, promotion: Promotion): Membership | undefined {
   const { promotions = [] } = present;
   const { nodeId, replaces } = promotion;
   const old = promotions.find((one) => one.nodeId === nodeId);
   if (old !== undefined && old.replaces === replaces) return undefined;
-  return { ...present, promotions: [...promotions.filter((one) => one !== old), promotion] };
+  const isRival = (one: Promotion) => replaces !== undefined && one.replaces === replaces;
+  const others = promotions.filter((one) => one !== old && !isRival(one));
+  return { ...present, promotions: [...others, promotion] };
+}
+
+/** Warnings where the request contradicts a promotion that an earlier command has asked for. */
+export function earlierPromotions(
+  present: Membership,
+  wanted: Membership,
+  request: ChangeMemberRequest,
+): readonly string[] {
+  if (request.change === "remove") return [];
+  return (present.promotions ?? []).flatMap(({ nodeId, replaces }) => {
+    const plan = replaces === undefined ? "become one more voter" : `replace ${replaces}`;
+    const next = wanted.promotions?.find((one) => one.nodeId === nodeId);
+    if (next === undefined) return `${nodeId} was to ${plan}, and will stay a learner instead`;
+    if (next.replaces !== replaces) return `${nodeId} was to ${plan}; this command cancels that`;
+    if (request.change !== "add" || request.autoPromote || request.nodeId !== nodeId) return [];
+    return (
+      `${nodeId} will still ${plan}, as an earlier command asked; ` +
+      `to keep it a learner, run \`balsa members remove ${nodeId}\` and add it again`
+    );
+  });
 }
 
 function withReplacement(
@@ -251,7 +290,8 @@ function withReplacement(
 ): Membership | undefined {
   const { learners = [], voters } = present;
   const { by, nodeId } = request;
-  if (isNewDisk(request)) return withNewDisk(present, nodeId, down);
+  if (isNewDisk(request))
+    return withGivenAddress(present, withNewDisk(present, nodeId, down), request);
   if (voters.includes(by)) {
     if (!voters.includes(nodeId)) return undefined;
     throw invalid(
@@ -261,7 +301,18 @@ function withReplacement(
   }
   if (!voters.includes(nodeId)) throw invalid(`${nodeId} is no voter: there is nothing to replace`);
   const added = learners.includes(by) ? present : withLearner(present, { ...request, nodeId: by });
-  return withPromotion(added, { nodeId: by, replaces: nodeId });
+  return withGivenAddress(added, withPromotion(added, { nodeId: by, replaces: nodeId }), request);
+}
+
+/** The new node does not vote yet, so a repeated `replace` may correct its address. */
+function withGivenAddress(
+  present: Membership,
+  wanted: Membership | undefined,
+  request: ChangeMemberRequest,
+): Membership | undefined {
+  if (request.peerAddress === "") return wanted;
+  const nodeId = request.by || request.nodeId;
+  return withAddress(wanted ?? present, { ...request, nodeId }) ?? wanted;
 }
 
 /**

@@ -3,7 +3,7 @@ import { Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { MAX_MEMBERS } from "../../src/common/limits.ts";
 import type { Membership } from "../../src/common/membership.ts";
-import { effectOf, withChange } from "../../src/service/members.ts";
+import { earlierPromotions, effectOf, withChange } from "../../src/service/members.ts";
 import { KNOWN_DISKS_FORMAT } from "../../src/storage/disk/known-disks.ts";
 import { encodeRecord } from "../../src/storage/disk/paired-record.ts";
 import type { ChangeMemberRequest } from "../../src/wire/admin-messages.ts";
@@ -93,6 +93,45 @@ describe("a change of the members", () => {
     });
     // A voter that works is not replaced by itself.
     expect(() => withChange(THREE, wanted)).toThrow(/n2 votes/);
+  });
+
+  describe("after `replace n2 n4` with a wrong address", () => {
+    const replace = (given: Partial<ChangeMemberRequest>) =>
+      request("replace", { nodeId: "n2", by: "n4", ...given });
+    const present = withChange(THREE, replace({ peerAddress: "wrong:1" })) as Membership;
+    const warningsOf = (asked: ChangeMemberRequest) =>
+      earlierPromotions(present, withChange(present, asked) ?? present, asked);
+
+    it("takes the address of a repeated command", () => {
+      const corrected = replace({ peerAddress: N4.peerAddress });
+      expect(withChange(present, corrected)).toEqual({ ...present, nodes: [N4] });
+      expect(warningsOf(corrected)).toEqual([]);
+      expect(withChange(present, replace({ peerAddress: "wrong:1" }))).toBeUndefined();
+      expect(withChange(present, replace({}))).toBeUndefined();
+    });
+
+    it("gives the place to the node that was named last, and says so", () => {
+      const other = replace({ by: "n5", peerAddress: "n5:1" });
+      expect(withChange(present, other)?.promotions).toEqual([{ nodeId: "n5", replaces: "n2" }]);
+      expect(warningsOf(other)).toEqual(["n4 was to replace n2, and will stay a learner instead"]);
+    });
+
+    it("warns when the node is given another role", () => {
+      expect(warningsOf(request("promote", { nodeId: "n4" }))).toEqual([
+        "n4 was to replace n2; this command cancels that",
+      ]);
+      expect(warningsOf(request("add", { nodeId: "n4", peerAddress: "wrong:1" }))).toEqual([
+        expect.stringContaining("n4 will still replace n2"),
+      ]);
+    });
+  });
+
+  it("takes the address of a node that has a new disk and has moved", () => {
+    const moved = request("replace", { nodeId: "n2", by: "n2", peerAddress: "new:1" });
+    expect(changed(THREE, moved, "n2").next).toMatchObject({
+      learners: ["n2"],
+      nodes: [{ nodeId: "n2", peerAddress: "new:1" }],
+    });
   });
 
   it("gives the place of a removed voter to nobody else later", () => {

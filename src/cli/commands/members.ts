@@ -135,10 +135,12 @@ async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Pr
   let progressMs = Date.now();
   let saidMs = Date.now();
   let last = "no leader answers";
+  let address = "its peer address";
   let logsLeft = Number.POSITIVE_INFINITY;
   while (Date.now() - progressMs < timeoutMs) {
     const found = await memberNow(client.admin, nodeId);
     if (found?.role === "voter") break;
+    address = found?.peerAddress || address;
     // It votes in the default log first, and then copies the others.
     const [log, ...more] = found?.awaitedBy ?? [];
     const copying = log === undefined ? found : await memberNow(client.log(log).admin, nodeId);
@@ -162,7 +164,8 @@ async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Pr
     "TIMEOUT",
     `${nodeId} does not vote yet: ${last}`,
     last.endsWith(NO_ANSWER)
-      ? `start it at its peer address; if it runs, its log says why it refuses the leader`
+      ? `start it at ${address}, or correct that: \`balsa members update ${nodeId} HOST:PORT\`; ` +
+          "if it runs there, its log says why it refuses the leader"
       : "the leader makes it a voter when it has the log; " +
           `\`balsa members remove ${nodeId}\` prevents that`,
   );
@@ -271,7 +274,7 @@ export const replace = defineCommand({
     "Another node takes the place of a voter in one change: the number of voters stays.\n" +
     `${PROMOTED_LATER}\n\n` +
     "Without a second name the same node votes again, on a new disk: first start it as before,\n" +
-    "with an empty directory.",
+    "with an empty directory. To correct the address of the new node, repeat the command.",
   positionals: {
     ...nodePositional,
     by: { describe: "The node that takes its place: a learner, or a new one with its address" },

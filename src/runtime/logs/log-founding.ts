@@ -2,6 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import type { LogDescriptor } from "../../statemachine/catalogue.ts";
 import { settingsFields } from "../../statemachine/settings.ts";
 import type { LogFounding } from "../../storage/named-directories.ts";
+import { voterInTurn } from "./preferred-leaders.ts";
 
 /** What the identity in the directory of this log says. */
 export function foundingOf(log: LogDescriptor, clusterId: string): LogFounding {
@@ -12,8 +13,10 @@ export function foundingOf(log: LogDescriptor, clusterId: string): LogFounding {
   };
 }
 
-/** The voters take turns in leading logs. A single one needs no preference. */
+/** The preferred leader of a log that begins with these voters. */
 export function leaderInTurn(turn: number, voters: LogDescriptor["voters"]): readonly NodeId[] {
-  const names = voters.map(({ nodeId }) => nodeId).sort();
-  return names.length === 1 ? [] : names.filter((_, at) => at === turn % names.length);
+  return voterInTurn(
+    turn,
+    voters.map(({ nodeId }) => nodeId),
+  );
 }

@@ -100,13 +100,18 @@ export class LogMembers {
   }
 
   /** Absent unless this node leads the log, and can take a step now. */
-  #next({ core, members, proposals }: Replica): Membership | undefined {
+  #next(replica: Replica): Membership | undefined {
+    const { core, members, proposals } = replica;
     const cluster = this.#cluster;
     const { commitIndex, configuration } = core.status();
     const { index, membership } = configuration;
     const isChanging = index > commitIndex || membership.outgoing !== undefined;
     if (cluster === undefined || !proposals.open || isChanging) return undefined;
+    const { logs } = this.#defaultLog.log().state.catalogue;
+    const log = logs.find(({ id }) => this.#named.find(id)?.replica === replica);
+    if (log === undefined) return undefined;
     return nextMembers(membership, cluster, {
+      log,
       leader: this.#defaultLog.nodeId,
       diskOf: (nodeId) => members.diskOf(nodeId),
       close: new Set(members.learners().flatMap(({ isClose, nodeId }) => (isClose ? nodeId : []))),

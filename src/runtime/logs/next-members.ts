@@ -1,8 +1,11 @@
 import type { NodeId } from "../../common/brand.ts";
 import { majorityOf, type Member, type Membership, membersOf } from "../../common/membership.ts";
+import type { LogDescriptor } from "../../statemachine/catalogue.ts";
+import { nextPreferred } from "./preferred-leaders.ts";
 
 /** What the leader of a named log knows of its members. */
 export interface LeaderView {
+  readonly log: Pick<LogDescriptor, "id" | "preferred">;
   readonly leader: NodeId;
   /** The disk with which this log names a member. */
   readonly diskOf: (nodeId: NodeId) => string | undefined;
@@ -28,8 +31,8 @@ export function nextMembers(
   const nodes = (cluster.nodes ?? []).map(
     ({ nodeId, peerAddress }): Member => ({ nodeId, peerAddress, diskId: view.diskOf(nodeId) }),
   );
-  const preferred = present.preferred?.filter((nodeId) => wanted.has(nodeId));
-  return { voters, learners, nodes, preferred };
+  const next = { voters, learners, nodes };
+  return { ...next, preferred: nextPreferred(view.log, present, next) };
 }
 
 /** Whether a log has the voters, disks and learners of the cluster. */

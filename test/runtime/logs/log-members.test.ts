@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type Membership, withoutMember } from "../../../src/common/membership.ts";
 import { type LeaderView, nextMembers } from "../../../src/runtime/logs/next-members.ts";
+import { chosenLeaders, nextPreferred } from "../../../src/runtime/logs/preferred-leaders.ts";
 import { LogsCluster, membersIn } from "./logs-cluster.ts";
 
 const replacing = (replaces: string, nodeId: string) => (present: Membership) => ({
@@ -73,10 +74,62 @@ describe("the members of the cluster", () => {
   });
 });
 
+describe("the leaders of nine logs", () => {
+  it("are spread evenly after a replacement, an addition and a removal", async () => {
+    const cluster = await LogsCluster.withLogs(5, { nodes: 5, founders: 3 });
+    for (const name of "abcdefghi") await cluster.create(name);
+    const ledBy = (nodeId: string) =>
+      (cluster.host(nodeId).node?.logs() ?? []).filter(
+        (log) => log.named !== undefined && log.status().raft?.role === "leader",
+      ).length;
+    const untilLed = async (counts: Readonly<Record<string, number>>) => {
+      const voters = Object.keys(counts);
+      await cluster.untilAllVote(10, ...voters);
+      await cluster.simulation.runFor(13_000);
+      expect(Object.fromEntries(voters.map((nodeId) => [nodeId, ledBy(nodeId)]))).toEqual(counts);
+    };
+    await cluster.changeMembers(replacing("n3", "n4"));
+    await untilLed({ n1: 3, n2: 3, n4: 3 });
+    await cluster.changeMembers((present) => ({
+      ...replacing("", "n5")(present),
+      promotions: [{ nodeId: "n5" }],
+    }));
+    await untilLed({ n1: 3, n2: 2, n4: 2, n5: 2 });
+    const { nodeId: removed } = await cluster.follower("n3");
+    await cluster.changeMembers((present) => withoutMember(present, removed));
+    const rest = ["n1", "n2", "n4", "n5"].filter((nodeId) => nodeId !== removed);
+    await untilLed(Object.fromEntries(rest.map((nodeId) => [nodeId, 3])));
+  });
+});
+
+describe("the preferred leader of the second log, when n4 replaces n1,", () => {
+  const log = { id: "2-0000000000000000", preferred: ["n2"] };
+  const after = (preferred: readonly string[], voters = ["n1", "n2", "n3"]) =>
+    nextPreferred(log, { voters, preferred }, { voters: ["n2", "n3", "n4"] });
+
+  it("is the second voter if the log has its turn, or the one with which it began", () => {
+    expect(after(["n2"])).toEqual(["n3"]);
+    expect(after([], ["n1"])).toEqual(["n3"]);
+    expect(after(["n2"], ["n0", "n1", "n2"])).toEqual(["n3"]);
+  });
+
+  it("stays the choice of an operator, also one that equals the turn, or is nobody", () => {
+    expect(after(chosenLeaders(["n2"]))).toEqual(chosenLeaders(["n2"]));
+    expect(after(["n1", "n2"])).toEqual(chosenLeaders(["n2"]));
+    expect(after(["n3"])).toEqual(chosenLeaders(["n3"]));
+    expect(after([])).toEqual([]);
+  });
+
+  it("is the second voter if the chosen node has left", () => {
+    expect(after(chosenLeaders(["n1"]))).toEqual(["n3"]);
+  });
+});
+
 describe("the next step of a log", () => {
   const named = (...disks: readonly string[]) =>
     disks.map((diskId) => ({ nodeId: diskId.slice(0, 2), diskId, peerAddress: "x" }));
   const view = (changes: Partial<LeaderView> = {}): LeaderView => ({
+    log: { id: "1-0000000000000000", preferred: ["n1"] },
     leader: "n1",
     diskOf: (nodeId) => nodeId,
     close: new Set(),

@@ -23,6 +23,8 @@ export interface PeerProgressStatus {
 interface Inflight {
   readonly last: LogIndex;
   readonly bytes: number;
+  /** It was sent before the follower had answered, so it may never have arrived. */
+  readonly isProbe: boolean;
 }
 
 /**
@@ -159,6 +161,9 @@ export class Progress {
   /** Bytes that the next message with frames may hold; 0 while the follower has to wait. */
   room(config: RaftConfig): number {
     if (this.#sendingFrom !== undefined || this.#paused) return 0;
+    // If the probe was lost, the follower rejects all that follows it. On a slow link, a window of
+    // such frames would have to drain before the leader could send them again.
+    if (this.#inflight[0]?.isProbe === true) return 0;
     if (this.#inflight.length >= config.maxInflightMessages) return 0;
     const windowBytes = Math.max(0, config.maxInflightBytes - this.#inflightBytes);
     return Math.min(config.maxAppendEntriesBytes, windowBytes);
@@ -177,7 +182,7 @@ export class Progress {
     if (from !== this.#nextIndex || this.#state === "snapshot") return;
     this.#paused = this.#state === "probe" || last < from;
     if (last < from) return;
-    this.#inflight.push({ last, bytes });
+    this.#inflight.push({ last, bytes, isProbe: this.#state === "probe" });
     this.#inflightBytes += bytes;
     if (this.#state === "replicate") this.#nextIndex = next(last);
   }
@@ -265,7 +270,7 @@ export class Progress {
     this.#clearInflight();
   }
 
-  /** Frames of the matching probe count as in flight: they followed on the same stream. */
+  /** The frames of the probe stay in flight. If they were lost, the next heartbeat is rejected. */
   #startReplicating(): void {
     const probe = this.#nextIndex <= next(this.#matchIndex) ? this.#inflight.at(-1) : undefined;
     if (probe === undefined) this.#clearInflight();

@@ -41,6 +41,17 @@ describe("a follower that is probed", () => {
     expect(follower.room(CONFIG)).toBe(0);
   });
 
+  it("gets no further entries until it has acknowledged those of the probe", () => {
+    const follower = probing();
+    send(follower, 12, 2);
+    // This answers a heartbeat: the entries may have been sent while the follower was down.
+    follower.matched(at(10), 0);
+    follower.resume();
+    expect(follower.room(CONFIG)).toBe(0);
+    follower.matched(at(12), 0);
+    expect(follower.room(CONFIG)).toBe(10 * ENTRY_BYTES);
+  });
+
   it("replicates after a match; the probe's own entries count as sent", () => {
     const follower = probing();
     send(follower, 12);

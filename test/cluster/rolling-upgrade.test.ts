@@ -7,6 +7,8 @@ import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
 
+/** The cluster version since which a release has named logs. */
+const NAMED_LOGS_VERSION = 7;
 /** New acknowledgements to see before the next node is restarted: the cluster works again. */
 const PROGRESS = 50;
 /** Less than the progress: the older program ends at a checkpoint from after the upgrade. */
@@ -34,17 +36,30 @@ async function seenBy({ connect, codecs }: Library, cluster: TestCluster) {
   return { records, ids, segmentBytes, retentionMs, cleanupPolicy };
 }
 
+/** A client of each release appends all the time, to old nodes and to new ones. */
+async function loadOn(cluster: TestCluster, library: Library, log = "default") {
+  const load = { ...LOAD, log: log === "default" ? undefined : log };
+  const clients = [
+    await AppendingClients.start(1, cluster.endpoints, load),
+    await AppendingClients.start(1, cluster.endpoints, { ...load, library }),
+  ];
+  return { log, clients };
+}
+
 describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersion }) => {
   it("is upgraded node by node under load, can go back, and reaches the next version", async () => {
     // `.ci/run` says so where this clone lacks that commit, and leaves this file out.
     const previous = new PreviousRelease(commit);
     const library = await previous.library();
     await using cluster = await TestCluster.start(SEGMENT_BYTES, {}, previous.program);
-    // A client of each release appends all the time, to old nodes and to new ones.
-    const clients = [
-      await AppendingClients.start(1, cluster.endpoints, LOAD),
-      await AppendingClients.start(1, cluster.endpoints, { ...LOAD, library }),
-    ];
+    const hasNamedLogs = clusterVersion >= NAMED_LOGS_VERSION;
+    const loads = [await loadOn(cluster, library)];
+    if (hasNamedLogs) {
+      await using old = await library.connect({ endpoints: [...cluster.endpoints] });
+      for (const name of ["bills", "unused"]) await old.logs.create(name);
+      loads.push(await loadOn(cluster, library, "bills"));
+    }
+    const clients = loads.flatMap((load) => load.clients);
     await progress(...clients);
     const seen = await seenBy(library, cluster);
     expect(await seenBy(present, cluster)).toEqual(seen);
@@ -58,14 +73,20 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     for (const nodeId of cluster.nodeIds) await restart(nodeId);
     // Nothing that it cannot read has been written: one node goes back, and comes again.
     await restart("n2", previous.program);
+    await using client = await present.connect({ endpoints: [...cluster.endpoints] });
+    if (hasNamedLogs) {
+      // Nodes of both releases take part in a deletion and a creation.
+      await client.logs.delete("unused");
+      await client.logs.create("later");
+    }
     await restart("n2");
 
-    await using client = await present.connect({ endpoints: [...cluster.endpoints] });
     const versions = async () => (await cluster.statuses()).map((status) => status.clusterVersion);
     expect(await versions()).toEqual([clusterVersion, clusterVersion, clusterVersion]);
-    await expect(client.logs.create("orders")).rejects.toMatchObject({
-      hint: expect.stringContaining("balsa upgrade"),
-    });
+    if (!hasNamedLogs)
+      await expect(client.logs.create("orders")).rejects.toMatchObject({
+        hint: expect.stringContaining("balsa upgrade"),
+      });
     expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
     await eventually("every node has reached the newest version", async () =>
       (await versions()).every((version) => version === CLUSTER_VERSION),
@@ -73,13 +94,15 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     await progress(...clients);
     expect(await seenBy(library, cluster)).toEqual(seen);
 
-    // Now the older program must not take part: it would not understand the log.
-    await cluster.stopNode("n3");
-    cluster.start("n3", previous.program);
-    await eventually("the older program has ended", () =>
-      cluster.casualties().some((told) => /n3 .*a newer version wrote it/s.test(told)),
-    );
-    await restart("n3");
+    if (clusterVersion < CLUSTER_VERSION) {
+      // Now the older program must not take part: it would not understand the log.
+      await cluster.stopNode("n3");
+      cluster.start("n3", previous.program);
+      await eventually("the older program has ended", () =>
+        cluster.casualties().some((told) => /n3 .*a newer version wrote it/s.test(told)),
+      );
+      await restart("n3");
+    }
 
     // Beside another log, the older client still means the default one.
     const orders = await client.logs.create("orders");
@@ -88,18 +111,19 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     expect(await seenBy(library, cluster)).toEqual(seen);
     expect((await orders.offsets()).highWatermark).toBe(1);
 
-    expect(await lost(cluster, ...clients)).toEqual([]);
+    await Promise.all(clients.map((one) => one.stop()));
+    await cluster.settled();
+    for (const load of loads) expect(await lost(cluster, load.log, load.clients)).toEqual([]);
   });
 });
 
-/** Stops the clients. Returns what is wrong with what they appended, in the copy of any node. */
+/** Returns what is wrong with what the clients appended to `log`, in the copy of any node. */
 async function lost(
   cluster: TestCluster,
-  ...all: readonly AppendingClients[]
+  log: string,
+  all: readonly AppendingClients[],
 ): Promise<readonly string[]> {
-  await Promise.all(all.map((clients) => clients.stop()));
-  await cluster.settled();
   const copies: Copy[] = [];
-  for (const id of cluster.nodeIds) copies.push(await cluster.copyOf(id));
+  for (const id of cluster.nodeIds) copies.push(await cluster.copyOf(id, log));
   return contradictions({ appends: all.flatMap(({ appends }) => appends), copies });
 }

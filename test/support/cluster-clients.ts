@@ -16,6 +16,8 @@ interface Load extends Pick<ClientOptions, "tls" | "token"> {
   readonly named?: boolean | undefined;
   /** The clients are those of another release. */
   readonly library?: Library | undefined;
+  /** The named log that gets the records, instead of the default log. */
+  readonly log?: string | undefined;
 }
 
 const PADDING = "x".repeat(200);
@@ -41,7 +43,8 @@ export class AppendingClients {
       const name = `${library === present ? "client" : "other"}${at}`;
       const isNamed = named && at % 2 === 1;
       const options = { codec: library.codecs.text, ...(isNamed && { name }) };
-      return this.#run(client.producer<string>(options), name, inFlight);
+      const log = load.log === undefined ? client : client.log(load.log);
+      return this.#run(log.producer<string>(options), name, inFlight);
     });
     this.#work = Promise.all(runs);
   }
@@ -49,12 +52,12 @@ export class AppendingClients {
   static async start(
     count: number,
     endpoints: readonly string[],
-    { inFlight, named, pauseMs, library = present, ...identity }: Load = {},
+    { inFlight, named, pauseMs, log, library = present, ...identity }: Load = {},
   ): Promise<AppendingClients> {
     const connecting = Array.from({ length: count }, () =>
       library.connect({ endpoints, ...identity }),
     );
-    const load = { inFlight, named, pauseMs, library };
+    const load = { inFlight, named, pauseMs, log, library };
     return new AppendingClients(await Promise.all(connecting), load);
   }
 

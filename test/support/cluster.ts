@@ -157,10 +157,10 @@ export class TestCluster {
     });
   }
 
-  /** All records as `nodeId` itself has them. */
-  async copyOf(nodeId: string): Promise<Copy> {
+  /** All records of a log as `nodeId` itself has them. */
+  async copyOf(nodeId: string, log = "default"): Promise<Copy> {
     const where = ["-o", "start", "-e", "-f", "%o %v\\n", "--from-node", nodeId];
-    const printed = await this.#cluster.balsa("tail", ...where);
+    const printed = await this.#cluster.balsa("tail", "--log", log, ...where);
     const lines = printed.split("\n").slice(0, -1);
     const records = lines.map((line) => {
       const space = line.indexOf(" ");

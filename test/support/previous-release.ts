@@ -8,6 +8,7 @@ import type * as library from "../../src/index.ts";
 export const RELEASES = [
   { commit: "da35ebd", clusterVersion: 1 },
   { commit: "58ebfe4e", clusterVersion: 5 },
+  { commit: "daa994e0", clusterVersion: 7 },
 ] as const;
 
 /** What `import "balsa"` gives. An old release has only a part of it. */

@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { appendFileSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts } from "#dist/chaos/free-ports.js";
@@ -22,11 +22,38 @@ const WRITING = [
   "snapshot trigger",
   "append five",
 ];
+/** Metrics get the label `log` once a named log exists, so the pages are read before and after. */
+const WRITING_NAMED = [
+  "log create orders cleanup.policy=compact",
+  "log create unused",
+  "append --log orders -k a one",
+  "tail --log orders --group shipping -o start -n 1",
+  "wait --for healthy --timeout 4m",
+];
+const READING_NAMED = [
+  "log list",
+  "log describe orders",
+  "tail --log orders -o start -e",
+  "kv get --log orders a",
+  "group list --log orders",
+  "status --log orders",
+  "segments list --log orders",
+  "config get --log orders",
+  "members list",
+  "check",
+  "verify ./n1",
+  "backup create ./named-backups",
+  "backup list ./named-backups",
+  "backup verify ./named-backups",
+  "restore ./named-backups --data-dir ./named-restored",
+  "log delete unused --yes",
+];
 const READING = [
   "tail -o start -e",
   "tail --group billing -o start -n 1",
   "get 0",
   "group list",
+  "producer list",
   "group describe billing",
   "group seek billing --to start",
   "status",
@@ -64,6 +91,7 @@ const READING = [
   "version",
   "upgrade",
   "group delete billing",
+  "producer delete import",
   "leader prefer --none",
   "segments trim --before-offset 1 --yes",
   "config set cleanup.policy=compact",
@@ -101,6 +129,11 @@ const REQUESTS = [
   "GET /records?from=0&limit=1&consistency=local",
   "GET /records?from=abc",
 ];
+const REQUESTS_NAMED = [
+  "GET /metrics",
+  "GET /logs/orders/records?from=0&limit=1",
+  "GET /logs/orders/records?from=abc",
+];
 
 /** What three nodes of the program in `root` and its commands answer: JSON, pages and metrics. */
 export async function addAnswers(surface: Surface, root: string): Promise<void> {
@@ -117,8 +150,12 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   await cluster.balsa("wait", "--for", "healthy");
   await run(WRITING);
   await cluster.settled();
-  for (const address of addresses) await addPages(surface, address);
+  for (const address of addresses) await addPages(surface, address, REQUESTS);
   await run([...FAILING, ...READING]);
+  if (!existsSync(join(root, "src/cli/commands/log.ts"))) return;
+  await run(WRITING_NAMED);
+  for (const address of addresses) await addPages(surface, address, REQUESTS_NAMED);
+  await run(READING_NAMED);
 }
 
 /** What the commands answer that talk to the supervisor of the program in `root`. */
@@ -181,8 +218,12 @@ function valuesIn(text: string): unknown[] {
   }
 }
 
-async function addPages(surface: Surface, address: string): Promise<void> {
-  for (const request of REQUESTS) {
+async function addPages(
+  surface: Surface,
+  address: string,
+  requests: readonly string[],
+): Promise<void> {
+  for (const request of requests) {
     const [method = "", path] = request.split(" ");
     const body = method === "POST" ? "six\n" : null;
     const response = await fetch(`http://${address}${path}`, { method, body });

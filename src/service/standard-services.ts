@@ -1,5 +1,11 @@
 import { createRequire } from "node:module";
 import type { MethodDefinition, Server, UntypedHandleCall } from "@grpc/grpc-js";
+import {
+  fromJSON,
+  loadSync,
+  type MessageTypeDefinition,
+  type PackageDefinition,
+} from "@grpc/proto-loader";
 import type * as reflectionLibrary from "@grpc/reflection";
 import type * as healthLibrary from "grpc-health-check";
 import type { NodeApi } from "../runtime/node-api.ts";
@@ -80,12 +86,65 @@ export function serveReflection(server: Server): void {
     const { protoPath } = load("grpc-health-check");
     const health = loadProto(protoPath, { keepCase: true });
     const { ReflectionService } = load("@grpc/reflection");
-    new ReflectionService({ ...publicPackages(), ...health }).addToServer(host);
+    const foreign = withValidMaps({ ...health, ...fromJSON(ERROR_DETAILS) });
+    new ReflectionService({ ...publicPackages(), ...foreign }).addToServer(host);
   });
 }
 
-/** `""` and the log's own service: both serve while the node does. */
-const SERVICES = ["", "balsa.log.v1.Log"];
+/** With this schema, tools can print the details of an error. */
+const ERROR_INFO = {
+  fields: {
+    reason: { type: "string", id: 1 },
+    domain: { type: "string", id: 2 },
+    metadata: { keyType: "string", type: "string", id: 3 },
+  },
+};
+const ERROR_DETAILS = {
+  nested: { google: { nested: { rpc: { nested: { ErrorInfo: ERROR_INFO } } } } },
+};
+
+/** The parts of a `FileDescriptorProto` that describe maps. */
+interface FileDescriptor {
+  readonly messageType?: readonly {
+    readonly field?: readonly { typeName?: string }[];
+    readonly nestedType?: readonly { name: string; readonly options?: { mapEntry?: boolean } }[];
+  }[];
+}
+
+/**
+ * The entries of a map `statuses` must have the type `StatusesEntry`. protobufjs calls it
+ * `Statuses`, and tools such as `grpcurl` then refuse the whole file.
+ */
+function withValidMaps(definitions: PackageDefinition): PackageDefinition {
+  const codec = loadSync("google/protobuf/descriptor.proto")["google.protobuf.FileDescriptorProto"];
+  const { deserialize, serialize } = codec as MessageTypeDefinition<object, FileDescriptor>;
+  const corrected = (bytes: Buffer): Buffer => {
+    const file = deserialize(bytes);
+    for (const { field: fields = [], nestedType = [] } of file.messageType ?? [])
+      for (const entry of nestedType) {
+        if (entry.options?.mapEntry !== true || entry.name.endsWith("Entry")) continue;
+        for (const field of fields) if (field.typeName === entry.name) field.typeName += "Entry";
+        entry.name += "Entry";
+      }
+    return serialize(file);
+  };
+  return Object.fromEntries(
+    Object.entries(definitions).map(([name, definition]) => {
+      const files = definition["fileDescriptorProtos"];
+      if (!Array.isArray(files)) return [name, definition];
+      return [name, { ...definition, fileDescriptorProtos: files.map(corrected) }];
+    }),
+  ) as PackageDefinition;
+}
+
+/** `""` means the whole server. All of these serve while the node does. */
+const SERVICES = [
+  "",
+  "balsa.log.v1.Log",
+  "balsa.log.v1.NamedLog",
+  "balsa.admin.v1.Admin",
+  "balsa.admin.v1.NamedLogAdmin",
+];
 
 /**
  * `grpc.health.v1.Health`: serving while the node is healthy.

@@ -1,6 +1,7 @@
 import { connect as connectHttp2 } from "node:http2";
 import { createServer } from "node:net";
 import { credentials, loadPackageDefinition } from "@grpc/grpc-js";
+import { loadSync, type MessageTypeDefinition } from "@grpc/proto-loader";
 import { service as healthService } from "grpc-health-check";
 import { describe, expect, it } from "vitest";
 import { LogIndex } from "../../src/common/brand.ts";
@@ -104,43 +105,47 @@ describe("Health", () => {
     expect(await check(log, "balsa.log.v1.Log")).toBe("NOT_SERVING");
     expect(await check(log, "another")).toBe(5);
   });
+
+  it("knows every service of Balsa that reflection lists", async () => {
+    await using cluster = await startFakeCluster(1);
+    using log = new RawLogClient(cluster.addressOf("n1"));
+    const services = await servicesAt(cluster.addressOf("n1"));
+    expect(services).toContain("balsa.log.v1.NamedLog");
+    for (const service of services.filter((name) => name.startsWith("balsa.")))
+      expect(await check(log, service), service).toBe("SERVING");
+  });
 });
 
 describe("The port", () => {
   it("serves reflection of its services", async () => {
     await using cluster = await startFakeCluster(1);
-    const { loadSync } = await import("@grpc/proto-loader");
-    const proto = "node_modules/@grpc/reflection/build/proto/grpc/reflection/v1/reflection.proto";
-    const loaded = loadPackageDefinition(loadSync(proto)) as unknown as {
-      grpc: {
-        reflection: { v1: { ServerReflection: new (...args: unknown[]) => ReflectionClient } };
-      };
-    };
-    const client = new loaded.grpc.reflection.v1.ServerReflection(
-      cluster.addressOf("n1"),
-      credentials.createInsecure(),
-    );
-    const ask = (request: object): Promise<unknown> => {
-      const call = client.ServerReflectionInfo();
-      const answer = new Promise<unknown>((resolve) => call.on("data", resolve));
-      call.write(request);
-      return answer.finally(() => call.end());
-    };
-    const names = JSON.stringify(await ask({ listServices: "" }));
+    const address = cluster.addressOf("n1");
+    const names = await servicesAt(address);
     for (const [name, method] of [
       ["balsa.log.v1.Log", "AppendStream"],
       ["balsa.admin.v1.Admin", "ChangeSettings"],
       ["grpc.health.v1.Health", "Watch"],
     ] as const) {
-      expect(names).toContain(`"${name}"`);
+      expect(names).toContain(name);
       // What grpcurl asks next; the descriptor must name the methods.
-      const file = JSON.stringify(await ask({ fileContainingSymbol: name }), (_key, value) =>
-        value?.type === "Buffer" ? Buffer.from(value.data).toString("latin1") : value,
-      );
-      expect(file).toContain(method);
+      expect(JSON.stringify(await fileWith(address, name))).toContain(method);
     }
-    expect(names).not.toContain("balsa.raft");
-    client.close();
+    expect(names.join()).not.toContain("balsa.raft");
+  });
+
+  it.each([
+    ["grpc.health.v1.HealthListResponse", "StatusesEntry"],
+    ["google.rpc.ErrorInfo", "MetadataEntry"],
+  ])("reflects the map in %s with the type name that protobuf demands", async (symbol, entry) => {
+    await using cluster = await startFakeCluster(1);
+    expect(await fileWith(cluster.addressOf("n1"), symbol)).toMatchObject({
+      messageType: expect.arrayContaining([
+        expect.objectContaining({
+          field: expect.arrayContaining([expect.objectContaining({ typeName: entry })]),
+          nestedType: [expect.objectContaining({ name: entry, options: { mapEntry: true } })],
+        }),
+      ]),
+    });
   });
 
   it("fails with one clear line when another program has it", async () => {
@@ -187,9 +192,44 @@ describe("The port", () => {
 
 interface ReflectionClient {
   ServerReflectionInfo(): {
-    on(event: "data", listener: (answer: unknown) => void): void;
+    on(event: "data", listener: (answer: Reflected) => void): void;
     write(request: object): void;
     end(): void;
   };
   close(): void;
+}
+
+interface Reflected {
+  readonly listServicesResponse: { readonly service: readonly { readonly name: string }[] };
+  readonly fileDescriptorResponse: { readonly fileDescriptorProto: readonly [Buffer] };
+}
+
+async function reflect(address: string, request: object): Promise<Reflected> {
+  const proto = "node_modules/@grpc/reflection/build/proto/grpc/reflection/v1/reflection.proto";
+  const { grpc } = loadPackageDefinition(loadSync(proto)) as unknown as {
+    grpc: {
+      reflection: { v1: { ServerReflection: new (...args: unknown[]) => ReflectionClient } };
+    };
+  };
+  const client = new grpc.reflection.v1.ServerReflection(address, credentials.createInsecure());
+  const call = client.ServerReflectionInfo();
+  const answer = new Promise<Reflected>((resolve) => call.on("data", resolve));
+  call.write(request);
+  return answer.finally(() => {
+    call.end();
+    client.close();
+  });
+}
+
+async function servicesAt(address: string): Promise<readonly string[]> {
+  const { listServicesResponse } = await reflect(address, { listServices: "" });
+  return listServicesResponse.service.map(({ name }) => name);
+}
+
+/** The descriptor of the file that defines `symbol`. */
+async function fileWith(address: string, symbol: string): Promise<object> {
+  const { fileDescriptorResponse } = await reflect(address, { fileContainingSymbol: symbol });
+  const codec = loadSync("google/protobuf/descriptor.proto")["google.protobuf.FileDescriptorProto"];
+  const [file] = fileDescriptorResponse.fileDescriptorProto;
+  return (codec as MessageTypeDefinition<object, object>).deserialize(file);
 }

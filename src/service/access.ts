@@ -4,7 +4,13 @@ import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import type { Clock } from "../common/ports.ts";
 import type { AccessRules } from "../runtime/config/access-file.ts";
-import { ALL_RIGHTS, grants, type Right, type RightKind } from "../runtime/config/rights.ts";
+import {
+  ALL_RIGHTS,
+  grants,
+  needText,
+  type Right,
+  type RightKind,
+} from "../runtime/config/rights.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { GuardedCall, PortGuard } from "../wire/grpc-port.ts";
 import type { Connection } from "../wire/connections.ts";
@@ -28,19 +34,19 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
   FindAppends: "append",
   OpenName: "append",
   JoinGroup: "read",
-  Names: "read",
+  Names: "inspect",
   SeekGroup: "read",
   ForgetName: "admin",
-  Read: "read",
-  Tail: "read",
-  Get: "read",
-  GetStream: "read",
-  Offsets: "read",
-  Locate: "read",
-  Entry: "read",
+  Read: "inspect",
+  Tail: "inspect",
+  Get: "inspect",
+  GetStream: "inspect",
+  Offsets: "inspect",
+  Locate: "inspect",
+  Entry: "inspect",
   Status: "any",
-  Watch: "read",
-  Trace: "read",
+  Watch: "inspect",
+  Trace: "inspect",
   ResolveLog: "any",
   ListLogs: "any",
 };
@@ -50,7 +56,7 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
  * what was trimmed.
  */
 const ADMIN_CALLS: Readonly<Record<keyof AdminService, Need>> = {
-  GetSettings: "read",
+  GetSettings: "inspect",
   ChangeSettings: "admin",
   Trim: "admin",
   TriggerSnapshot: "admin",
@@ -60,10 +66,10 @@ const ADMIN_CALLS: Readonly<Record<keyof AdminService, Need>> = {
   ChangeMember: "admin",
   TransferLeadership: "admin",
   PreferLeaders: "admin",
-  Segments: "read",
-  Snapshots: "read",
+  Segments: "inspect",
+  Snapshots: "inspect",
   ReadFile: "admin",
-  Diagnostics: "read",
+  Diagnostics: "inspect",
   CreateLog: "admin",
   DeleteLog: "admin",
 };
@@ -165,7 +171,7 @@ export class AccessControl implements PortGuard {
     if (log !== DEFAULT_LOG_NAME && rights.length > 0)
       return grants(rights, need, log) ? undefined : denied(need, log);
     if (suffice(rights, need, nameOf(call))) return undefined;
-    const missing = `this call needs ${need === "any" ? "a right" : `the right ${need}`}`;
+    const missing = `this call needs ${needText(need)}`;
     const message = fault === undefined ? missing : `${missing}, and the caller has none: ${fault}`;
     return new LogError("PERMISSION_DENIED", message);
   }

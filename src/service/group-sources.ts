@@ -28,7 +28,7 @@ export function checkedSource(
     const source = sourceLog(host, id);
     if (source === undefined) throw deletedSource(group);
     const name = nameOf(source);
-    if (!grants(rights, "read", name))
+    if (!grants(rights, "inspect", name))
       throw denied("read", isShown(source, rights) ? name : undefined, "the group's source");
   }
   return other;

@@ -9,7 +9,7 @@ import {
 } from "../common/log-id.ts";
 import { deferred } from "../common/promises.ts";
 import { nearest } from "../common/nearest.ts";
-import { ALL_RIGHTS, grants, type RightKind } from "../runtime/config/rights.ts";
+import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";
 import type { CatalogueConsistency, NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import type {
   CreateLogRequest,
@@ -43,9 +43,8 @@ export function denied(
   unnamed = "this log",
 ): LogError {
   const which = log === undefined ? unnamed : `the log ${log}`;
-  const right = need === "any" ? "a right" : `the right ${need}`;
   const example = `${need === "any" ? "read" : need}:${log ?? "NAME"}`;
-  return new LogError("PERMISSION_DENIED", `this call needs ${right} to ${which}`, {
+  return new LogError("PERMISSION_DENIED", `this call needs ${needText(need)} to ${which}`, {
     hint: `the nodes' access file gives it, as in ${example}`,
   });
 }

@@ -66,16 +66,25 @@ const namedPaths = paths.filter((path) => path.includes(".NamedLog"));
 const EXPECTED: Readonly<Record<string, readonly string[]>> = {
   any: ["Status", "Members", "ResolveLog", "ListLogs"],
   append: ["Append", "AppendStream", "FindAppends", "OpenName"],
-  read: [
-    ..."Read Tail Get GetStream Offsets Locate Entry Watch Trace JoinGroup Names SeekGroup".split(
-      " ",
-    ),
+  read: ["JoinGroup", "SeekGroup"],
+  inspect: [
+    ..."Read Tail Get GetStream Offsets Locate Entry Watch Trace Names".split(" "),
     ..."GetSettings Segments Snapshots Diagnostics".split(" "),
   ],
   admin: [
     ..."ChangeSettings Trim TriggerSnapshot Roll Upgrade CreateLog DeleteLog".split(" "),
     ..."ChangeMember TransferLeadership PreferLeaders ReadFile ForgetName".split(" "),
   ],
+};
+
+/** Whether a right of this kind allows the calls that need `need`. */
+function allowsKind(kind: string, need: string | undefined): boolean {
+  return need === "any" || need === kind || (need === "inspect" && kind === "read");
+}
+
+const NEED_TEXTS: Readonly<Record<string, string>> = {
+  any: "a right",
+  inspect: "the right read or inspect",
 };
 
 const subsets: readonly (readonly Right[])[] = RIGHTS.reduce<Right[][]>(
@@ -100,7 +109,7 @@ describe("every call", () => {
           clients: new Map([["alice", rights]]),
           tokens: [token("t", rights)],
         });
-        const allowed = need === "any" ? rights.length > 0 : rights.includes(need as Right);
+        const allowed = rights.some((right) => allowsKind(right, need));
         const asked = [callOf(path, { caller: client("alice") }), callOf(path, { bearer: "t" })];
         for (const call of asked) {
           const refusal = access.refusal(call);
@@ -108,7 +117,7 @@ describe("every call", () => {
           if (refusal === undefined) continue;
           expect(refusal.code).toBe("PERMISSION_DENIED");
           expect(refusal.message).toBe(
-            `this call needs ${need === "any" ? "a right" : `the right ${need}`}`,
+            `this call needs ${NEED_TEXTS[need ?? ""] ?? `the right ${need}`}`,
           );
         }
       }
@@ -128,7 +137,7 @@ describe("a right to a named log", () => {
     const name = path.slice(path.lastIndexOf("/") + 1);
     const need = Object.keys(EXPECTED).find((right) => EXPECTED[right]?.includes(name));
     for (const kind of RIGHTS) {
-      const fits = need === "any" || need === kind;
+      const fits = allowsKind(kind, need);
       const allows = (right: Right) => refusalOf(path, [right]) === undefined;
       for (const logs of ["shop-orders", "shop-*", "*"])
         expect(allows(`${kind}:${logs}`)).toBe(fits);
@@ -185,7 +194,7 @@ describe("a caller", () => {
   it("is refused with a token that is wrong or has expired, in the same words", () => {
     const access = accessWith({ tokens: [token("old", ["read"], 5)], anonymous: ["read"] });
     const refused =
-      "this call needs the right read, and the caller has none: the token is not valid";
+      "this call needs the right read or inspect, and the caller has none: the token is not valid";
     expect(reasonFor(access, callOf(READ, { bearer: "old" }))).toBe(refused);
     expect(reasonFor(access, callOf(READ, { bearer: "wrong" }))).toBe(refused);
   });

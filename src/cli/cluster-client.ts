@@ -7,6 +7,7 @@ import { variablesIn } from "../runtime/config/variables.ts";
 import type { Access } from "../wire/identity.ts";
 import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
 import { statusWithSegments } from "../wire/segment-pages.ts";
+import { confirmUnlisted } from "../wire/unlisted-node.ts";
 import type { ArgumentsOf, Flags } from "./command.ts";
 import { invalidValue } from "./failure.ts";
 import { say } from "./terminal.ts";
@@ -263,6 +264,7 @@ export async function addressOfNode(
   const nodes = await askStatus(endpoints, args.timeout);
   const found = nodes.find(({ nodeId }) => nodeId === node);
   if (found !== undefined && found.clientAddress !== "") return found.clientAddress;
+  confirmUnlisted(nodes, node);
   const names = nodes.map(({ nodeId }) => nodeId).join(", ");
   throw invalidValue(flag, `there is no node "${node}"`, `nodes: ${names}`);
 }

@@ -22,6 +22,9 @@ export const logFlags = { ...logFlag, ...clusterFlags } as const satisfies Flags
 
 export type LogCommandArguments = ClusterArguments & LogArguments;
 
+/** Where the nodes are, and how long to wait for them. */
+type Reach = Pick<ClusterArguments, "endpoints" | "timeout">;
+
 /** A command resolves a name once, so that all its calls mean the same log. */
 const resolved = new Map<string, LogId>();
 
@@ -48,10 +51,22 @@ export function withLog<T>(
 export async function logIdOf(args: LogCommandArguments): Promise<LogId | undefined> {
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
   if (name === DEFAULT_LOG_NAME || resolved.has(name)) return resolved.get(name);
-  const { logService } = await import("../wire/protos.ts");
-  const { id } = await askCatalogue(args, logService().ResolveLog, { name });
+  const id = await askLogId(args, name);
   resolved.set(name, id);
   return id;
+}
+
+/** @throws LogError LOG_NOT_FOUND only if a majority confirms it */
+export async function askLogId(args: Reach, name: string): Promise<LogId> {
+  const { logService } = await import("../wire/protos.ts");
+  const ask = (wanted?: CatalogueConsistency) =>
+    askCatalogue(args, logService().ResolveLog, { name }, wanted);
+  const { answer } = await ask().catch((thrown: unknown) => {
+    // A node of an earlier release denies every log that it does not know.
+    if (LogError.from(thrown).code === "LOG_NOT_FOUND") return ask("linearizable");
+    throw thrown;
+  });
+  return answer.id;
 }
 
 /** As {@link clusterAccess}, for calls that concern the log that the command line names. */
@@ -81,7 +96,11 @@ export async function askLogs(
 ): Promise<ListLogsResponse> {
   const { logService } = await import("../wire/protos.ts");
   try {
-    return await askCatalogue(args, logService().ListLogs, { brief: false }, consistency);
+    const method = logService().ListLogs;
+    const { answer, isLocal } = await askCatalogue(args, method, { brief: false }, consistency);
+    // A node of an earlier release does not mark its answer.
+    const marked = answer.logs.map((log) => ({ ...log, unconfirmed: true }));
+    return isLocal ? { ...answer, logs: marked } : answer;
   } catch (thrown) {
     if (!isOfOldNode(thrown)) throw thrown;
     return { logs: [{ id: "", name: DEFAULT_LOG_NAME, status: null, bytes: 0 }], hidden: 0 };
@@ -105,18 +124,19 @@ const MAJORITY_PATIENCE_MS = 1500;
 
 /** The first answer that a majority confirms; without one, the first of any node. */
 async function askCatalogue<Request extends { readonly consistency: WireConsistency }, Response>(
-  { endpoints: flag, timeout }: ClusterArguments,
+  { endpoints: flag, timeout }: Reach,
   method: Method<Request, Response>,
   request: Omit<Request, "consistency">,
   wanted?: CatalogueConsistency,
-): Promise<Response> {
+): Promise<{ readonly answer: Response; readonly isLocal: boolean }> {
   const endpoints = resolveEndpoints(flag);
   await requireReachable(endpoints);
   const { callNode } = await import("../wire/calls.ts");
   const access = await clusterAccess();
-  const askAll = (consistency: WireConsistency, timeoutMs: number): Promise<Response> => {
+  const askAll = async (consistency: WireConsistency, timeoutMs: number) => {
     const asked = { ...request, consistency } as Request;
-    return firstOf(endpoints.map((one) => callNode(one, method, asked, timeoutMs, access)));
+    const calls = endpoints.map((one) => callNode(one, method, asked, timeoutMs, access));
+    return { answer: await firstOf(calls), isLocal: consistency === "CONSISTENCY_LOCAL" };
   };
   if (wanted === "local") return askAll("CONSISTENCY_LOCAL", timeout);
   if (wanted === "linearizable") return askAll("CONSISTENCY_LINEARIZABLE", timeout);
@@ -139,18 +159,20 @@ function isOfOldNode(thrown: unknown): boolean {
 }
 
 /**
- * The first answer, which may be an error; without one, the last failure. That a node knows only
- * one log counts when no other answers: it may be no member of the cluster.
+ * The first answer, which may be an error; without one, the reason of a node that is up. That a
+ * node knows only one log counts when no other answers: it may not be a member of the cluster.
  */
 function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<Response> {
   return new Promise((resolve, reject) => {
     let open = calls.length;
     let ofOldNode: unknown;
+    let noQuorum: unknown;
     for (const call of calls)
       call.then(resolve, (thrown: unknown) => {
         if (isOfOldNode(thrown)) ofOldNode = thrown;
         else if (isAnswer(thrown)) reject(LogError.from(thrown));
-        if (--open === 0) reject(LogError.from(ofOldNode ?? thrown));
+        else if (LogError.from(thrown).code === "NO_QUORUM") noQuorum = thrown;
+        if (--open === 0) reject(LogError.from(ofOldNode ?? noQuorum ?? thrown));
       });
   });
 }

@@ -1,14 +1,22 @@
 import type { Readable } from "node:stream";
+import { type ErrorCode, LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
 import type { LogSummary } from "../common/scene.ts";
 import type { LiveNode } from "../view/live-cluster.ts";
 import { RequestError, type ViewSource } from "../view/server.ts";
 import { askStatus, leaderOf } from "./cluster-client.ts";
+import { askLogId } from "./cluster-logs.ts";
 import { LiveSource, type LocalProcesses } from "./live-page.ts";
 import { askLogsOnNodes } from "./node-logs.ts";
 
 /** A node that is paused must not hold up the list. */
 const ASK_TIMEOUT_MS = 1000;
+
+const STATUS_OF_CODE: Partial<Record<ErrorCode, number>> = {
+  INVALID_ARGUMENT: 400,
+  PERMISSION_DENIED: 403,
+  LOG_NOT_FOUND: 404,
+};
 
 /** The running nodes as the source of a page that can show any of their logs. */
 export class LiveLogs implements ViewSource {
@@ -46,9 +54,7 @@ export class LiveLogs implements ViewSource {
 
   async ofLog(name: string): Promise<ViewSource> {
     if (name === DEFAULT_LOG_NAME) return this.#default;
-    if (!this.#ids.has(name)) await this.logs();
-    const id = this.#ids.get(name);
-    if (id === undefined) throw new RequestError(404, `there is no log ${name}`);
+    const id = this.#ids.get(name) ?? (await this.#lookUp(name));
     const source =
       this.#named.get(id) ?? new LiveSource(this.#findNodes, this.#processes, { id, name });
     this.#named.set(id, source);
@@ -57,6 +63,17 @@ export class LiveLogs implements ViewSource {
 
   async close(): Promise<void> {
     await Promise.all([this.#default, ...this.#named.values()].map((source) => source.close()));
+  }
+
+  /** After a 404 the page drops its picture, so only a majority may deny a log. */
+  async #lookUp(name: string): Promise<LogId> {
+    try {
+      const endpoints = (await this.#findNodes()).map(({ address }) => address).join(",");
+      return await askLogId({ endpoints, timeout: ASK_TIMEOUT_MS }, name);
+    } catch (thrown) {
+      const { code, message } = LogError.from(thrown);
+      throw new RequestError(STATUS_OF_CODE[code] ?? 503, message);
+    }
   }
 
   async #closeDeleted(): Promise<void> {

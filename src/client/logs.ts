@@ -29,6 +29,8 @@ export interface LogInfo {
   readonly highWatermark: number;
   /** Size of its segments on one node. */
   readonly bytes: number;
+  /** The log has no majority that confirms these numbers, so they may be old. */
+  readonly unconfirmed?: true;
 }
 
 /** The logs of a cluster. */
@@ -110,7 +112,7 @@ function checkedSettings(settings: Partial<LogSettings>): Partial<LogSettings> {
   });
 }
 
-export function logInfo({ bytes, id, name, status }: WireListedLog): LogInfo {
+export function logInfo({ bytes, id, name, status, unconfirmed }: WireListedLog): LogInfo {
   const { highWatermark = 0, leaderId = "", logStartOffset = 0, term = 0 } = status ?? {};
   return {
     name,
@@ -120,5 +122,6 @@ export function logInfo({ bytes, id, name, status }: WireListedLog): LogInfo {
     logStartOffset,
     highWatermark,
     bytes,
+    ...(unconfirmed === true && { unconfirmed }),
   };
 }

@@ -15,6 +15,13 @@ export function deletedSource(group: string): LogError {
   });
 }
 
+/** The logs are listed in the default log, so its leader means nothing to this caller. */
+export function unconfirmedLog(name: string, cause: LogError): LogError {
+  const code = cause.code === "NOT_LEADER" ? "NO_QUORUM" : cause.code;
+  const why = cause.code === "NOT_LEADER" ? "no majority has answered" : cause.message;
+  return new LogError(code, `cannot look up the log ${name}: ${why}`, { hint: cause.hint, cause });
+}
+
 /** @param guess a similar name, which the caller has the right to know */
 export function unknownLog(name: string, guess?: string): LogError {
   const meant = guess === undefined ? "" : `did you mean ${guess}? `;

@@ -11,6 +11,7 @@ import type {
 } from "../wire/admin-messages.ts";
 import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { pageOf } from "../wire/segment-pages.ts";
+import { confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 import { metricsText } from "./metrics-text.ts";
 import type * as admin from "../wire/admin-messages.ts";
@@ -60,6 +61,9 @@ export async function transferLeadership(
   { node }: ServiceContext,
   { to }: admin.TransferLeadershipRequest,
 ): Promise<admin.TransferLeadershipResponse> {
+  const { voters = [] } = node.status().raft?.configuration.membership ?? {};
+  // A transfer that can begin must not wait: this leader may have a disk that hangs.
+  if (to !== "" && !voters.includes(to)) await confirmLeader(node);
   return node.log().transfer.request(to === "" ? undefined : to);
 }
 
@@ -102,7 +106,7 @@ export async function readFile(
   request: admin.ReadFileRequest,
 ): Promise<admin.ReadFileResponse> {
   const isUnaware = !request.knowsLogs && node.named === undefined;
-  if (isUnaware && (await host.catalogue.list("local")).length > 0)
+  if (isUnaware && (host.logs().length > 1 || (await host.catalogue.list("local")).length > 0))
     throw new LogError(
       "INVALID_ARGUMENT",
       "the cluster has several logs, and this program would copy only one: use a newer Balsa",

@@ -8,12 +8,14 @@ import type {
   JoinGroup,
   JoinGroupRequest,
   JoinGroupResponse,
+  NamesRequest,
   NamesResponse,
   OpenNameRequest,
   OpenNameResponse,
   SeekGroupRequest,
 } from "../wire/log-messages.ts";
 import type { Received } from "../wire/method.ts";
+import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 import { checkedSource, describeSources } from "./group-sources.ts";
 
@@ -30,13 +32,14 @@ export async function openName(
   return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier };
 }
 
-/** `Names`: what this node knows, and the end of the log, from which a group's lag follows. */
+/** `Names`: the producers and groups, and the end of the log, from which a group's lag follows. */
 export async function names(
-  { host, node }: ServiceContext,
-  _request: object,
+  { host, node, scheduler }: ServiceContext,
+  { local = false }: NamesRequest,
   _signal: AbortSignal,
   call: ServerCall,
 ): Promise<NamesResponse> {
+  const isConfirmed = !local && (await confirmedLogs([node], scheduler)).has(node);
   const { highWatermark } = node.status();
   const cursors = node.log().cursors.all();
   const sources = await describeSources(host, cursors, call);
@@ -49,7 +52,7 @@ export async function names(
     usedTimestamp: usedMs,
     source: sources.get(id) ?? null,
   }));
-  return { names: found, highWatermark };
+  return { names: found, highWatermark, ...(!isConfirmed && { unconfirmed: true }) };
 }
 
 /** `SeekGroup`. */
@@ -71,6 +74,7 @@ export async function forgetName(
 ): Promise<object> {
   if (kind !== "producer" && kind !== "group")
     throw new LogError("INVALID_ARGUMENT", `kind is "${kind}": give "producer" or "group"`);
+  await confirmLeader(node);
   await node.log().cursors.forget(kind, name);
   return {};
 }

@@ -1,13 +1,13 @@
 import { LogError } from "../common/errors.ts";
-import { deletedLog, unknownLog } from "../common/log-errors.ts";
+import { deletedLog, unconfirmedLog, unknownLog } from "../common/log-errors.ts";
 import {
   checkLogName,
   DEFAULT_LOG_NAME,
   isLogId,
   type LogId,
   type NamedLog,
+  sequenceOf,
 } from "../common/log-id.ts";
-import { deferred } from "../common/promises.ts";
 import { nearest } from "../common/nearest.ts";
 import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";
 import type { CatalogueConsistency, NodeApi, NodeLogApi } from "../runtime/node-api.ts";
@@ -24,6 +24,7 @@ import type {
   WireListedLog,
 } from "../wire/log-messages.ts";
 import { requestedChanges } from "./admin.ts";
+import { confirmedLogs } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 import { readConsistency } from "./read.ts";
 import { ownStatus } from "./status.ts";
@@ -54,20 +55,40 @@ function may({ rights = ALL_RIGHTS }: Caller, need: RightKind | "any", log: stri
 }
 
 /**
+ * The named logs, in the order of their creation. `local` adds those that are open here: after a
+ * start, the catalogue lacks its newest entries until a leader says that they are committed.
+ */
+async function namedLogs(
+  host: NodeApi,
+  consistency: CatalogueConsistency,
+): Promise<readonly NamedLog[]> {
+  const listed = await host.catalogue.list(consistency);
+  if (consistency === "linearizable") return listed;
+  const open = host.logs().flatMap(({ named }) => named ?? []);
+  const all = [...listed, ...open].sort((a, b) => sequenceOf(a.id) - sequenceOf(b.id));
+  // Of two logs with one name, the earlier one was deleted.
+  return all.filter((log) => all.findLast(({ name }) => name === log.name) === log);
+}
+
+/**
  * The id of the log with this name; absent for the default log. A caller without a right to it
  * does not learn whether it exists.
+ * @throws LogError LOG_NOT_FOUND only if a majority confirms it, also for a `local` caller
  */
 export async function idOfLog(
-  { catalogue }: NodeApi,
+  host: NodeApi,
   name: string,
   consistency: CatalogueConsistency,
   caller: Caller,
 ): Promise<LogId | undefined> {
   if (checkLogName(name) === DEFAULT_LOG_NAME) return undefined;
   if (!may(caller, "any", name)) throw denied("any", name);
-  const logs = await catalogue.list(consistency);
+  const logs = await namedLogs(host, consistency).catch((thrown: unknown) => {
+    throw unconfirmedLog(name, LogError.from(thrown));
+  });
   const found = logs.find((log) => log.name === name);
   if (found !== undefined) return found.id;
+  if (consistency === "local") return idOfLog(host, name, "linearizable", caller);
   const known = logs.map((log) => log.name).filter((other) => may(caller, "any", other));
   throw unknownLog(name, nearest(name, [DEFAULT_LOG_NAME, ...known]));
 }
@@ -89,29 +110,18 @@ export async function listLogs(
   _signal: AbortSignal,
   caller: Caller,
 ): Promise<ListLogsResponse> {
-  const all = await context.host.catalogue.list(readConsistency(consistency));
+  const { host, scheduler } = context;
+  const isLocal = readConsistency(consistency) === "local";
+  const all = await namedLogs(host, readConsistency(consistency));
   const shown = all.filter(({ name }) => may(caller, "any", name));
-  if (consistency === "CONSISTENCY_LINEARIZABLE") await catchUp(context, shown);
-  const logs = [{ id: "", name: DEFAULT_LOG_NAME }, ...shown].map((log) =>
-    listed(context, log, brief),
-  );
+  const asked = isLocal ? [] : shown.flatMap(({ id }) => openHere(host, id) ?? []);
+  const confirmed = [...(await confirmedLogs(asked, scheduler))].map(({ named }) => named?.id);
+  const logs = [{ id: "", name: DEFAULT_LOG_NAME }, ...shown].map((log) => {
+    // The read of the catalogue has confirmed the default log.
+    const isConfirmed = log.id === "" ? !isLocal : confirmed.includes(log.id);
+    return { ...listed(context, log, brief), ...(!isConfirmed && { unconfirmed: true }) };
+  });
   return { logs, hidden: all.length - shown.length };
-}
-
-/** A log without a majority must not keep the others from being listed. */
-const CATCH_UP_MS = 300;
-
-/** Waits until this node has what the logs have acknowledged, as far as they can say it. */
-async function catchUp(
-  { host, scheduler }: ServiceContext,
-  logs: readonly NamedLog[],
-): Promise<void> {
-  const readers = logs.map(({ id }) => openHere(host, id)?.recoveredLog?.reader);
-  const asked = readers.map(async (reader) => reader?.offsets("linearizable"));
-  const { promise, resolve } = deferred<void>();
-  const cancel = scheduler.after(CATCH_UP_MS, resolve);
-  await Promise.race([Promise.allSettled(asked), promise]);
-  cancel();
 }
 
 function listed(context: ServiceContext, { id, name }: NamedLog, brief: boolean): WireListedLog {

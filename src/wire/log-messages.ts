@@ -212,11 +212,16 @@ export interface GroupOpened {
   readonly term: number;
 }
 
-export type NamesRequest = object;
+export interface NamesRequest {
+  /** Do not ask a majority: answer at once with what this node knows. */
+  readonly local?: boolean | undefined;
+}
 
 export interface NamesResponse {
   readonly names: readonly WireName[];
   readonly highWatermark: number;
+  /** No majority has confirmed this answer. Names may be missing, and positions may be old. */
+  readonly unconfirmed?: boolean | undefined;
 }
 
 export interface WireName {
@@ -642,4 +647,9 @@ export interface WireListedLog {
   readonly status: WireNodeStatus | null;
   /** Size of its segments on this node's disk. */
   readonly bytes: number;
+  /**
+   * No majority has confirmed the status, so it may be old. If the default log is unconfirmed, so
+   * is the list itself: it may lack new logs, or have deleted ones.
+   */
+  readonly unconfirmed?: boolean | undefined;
 }

@@ -30,7 +30,7 @@ export async function askTable(
       return segments.map((segment) => segmentPictureOf(segment, segment.reason));
     }
     case "groups": {
-      const { names, highWatermark } = await channel.unary("Names", {}, signal);
+      const { names, highWatermark } = await channel.unary("Names", { local: true }, signal);
       return names
         .filter(({ kind }) => kind === "group")
         .map((group) => ({

@@ -76,7 +76,12 @@ async function explainLookup(
   target: Target,
 ): Promise<{ readonly offset: number; readonly location: LocateResponse }> {
   const wanted = "offset" in target ? target : { offset: 0, atTimestamp: target.timestamp };
-  const location = await locate(args, { ...wanted, explain: true });
+  const location = await locate(args, { ...wanted, explain: true }).catch(async (thrown) => {
+    if (LogError.from(thrown).code !== "OFFSET_BEYOND_END") throw thrown;
+    // That node may be behind, so a majority has to confirm that there is no such record.
+    await withLog(args, (log) => readOne(log, target));
+    return locate(args, { ...wanted, explain: true });
+  });
   if (location.offset === undefined) throw cannotExplain();
   return { offset: location.offset, location };
 }

@@ -63,8 +63,17 @@ const COLUMNS: readonly Column<LogInfo>[] = [
   { header: "BYTES", align: "right", value: ({ bytes }) => bytes },
 ];
 
+/** Only if a log has one. */
+const NOTE: Column<LogInfo> = { header: "NOTE", value: noteOn };
+
+function noteOn({ unconfirmed }: LogInfo): string {
+  return unconfirmed === true ? "unconfirmed" : "";
+}
+
 export const list = defineCommand({
-  details: "One node answers, also without a majority. The bytes are those on its disk.",
+  details:
+    "One node answers, and the bytes are those on its disk. What no majority confirms is marked\n" +
+    "as unconfirmed: it may be out of date.",
   flags: clusterFlags,
   examples: [
     ["log list", "one table"],
@@ -76,7 +85,10 @@ export const list = defineCommand({
     const [only] = logs;
     const isOld = logs.length === 1 && only?.id === "" && only.status === null;
     const shown = isOld ? [{ ...only, ...(await statusOfOnlyLog(args)) }] : logs;
-    await printRows(args.writeOut, shown.map(logInfo), COLUMNS);
+    const rows = shown.map(logInfo);
+    await printRows(args.writeOut, rows, rows.some(noteOn) ? [...COLUMNS, NOTE] : COLUMNS);
+    if (rows[0]?.unconfirmed === true)
+      say("balsa: no majority confirms this list: it may lack new logs, or have deleted ones");
     if (hidden > 0) say(`balsa: ${counted(hidden, "log")} not shown: you have no right there`);
   },
 });

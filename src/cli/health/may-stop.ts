@@ -12,11 +12,11 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   const member = members.find((one) => one.nodeId === nodeId);
   // A named log that does not have the node yet, or has let it go, does not need it.
   if (member === undefined && "name" in cluster) return `${nodeId} is no member`;
-  if (member === undefined)
-    throw invalidValue("--stop", `there is no node "${nodeId}"`, `nodes: ${names.join(", ")}`);
   const leader = leaderOf(nodes)?.nodeId;
   if (leader === undefined)
     return [critical("the log has stopped already: no node leads", "`balsa check` says more")];
+  if (member === undefined)
+    throw invalidValue("--stop", `there is no node "${nodeId}"`, `nodes: ${names.join(", ")}`);
   if (members.some(({ role }) => role !== "voter" && role !== "learner"))
     return [critical("the members are changing", "ask again when `balsa members list` is quiet")];
   if (member.role === "learner") return `${nodeId} does not vote: no append waits for it`;

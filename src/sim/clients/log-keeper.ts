@@ -4,6 +4,7 @@ import { randomInteger } from "../../common/ports.ts";
 import type { CatalogueChange } from "../history.ts";
 import type { Simulation } from "../simulation.ts";
 import { Program, type Run } from "./program.ts";
+import { SingleCalls } from "./single-calls.ts";
 
 /** Few, so that names are used again, and because each log costs as much as a small cluster. */
 const NAMES = ["orders", "bills"] as const;
@@ -11,8 +12,10 @@ const PAUSE_MS_MAX = 8000;
 /** Share of the deletions after which the name is used again at once. */
 const RECREATE_SHARE = 0.6;
 
-/** Creates and deletes named logs. */
+/** Creates and deletes named logs, and checks that no node denies one that exists. */
 export class LogKeeper extends Program {
+  readonly #calls = new SingleCalls(this.operations.simulation, undefined);
+
   protected async main(run: Run): Promise<void> {
     const { operations } = this;
     while (!operations.stopped) {
@@ -37,7 +40,25 @@ export class LogKeeper extends Program {
   async #pause({ host }: Run): Promise<void> {
     const { operations } = this;
     const untilMs = operations.nowMs + randomInteger(this.random, 1, PAUSE_MS_MAX);
-    while (!operations.stopped && operations.nowMs < untilMs) await host.sleep(200);
+    while (!operations.stopped && operations.nowMs < untilMs) {
+      void this.#lookUp(this.oneOf(...NAMES));
+      await host.sleep(200);
+    }
+  }
+
+  /** Asks any node as a program does that uses gRPC alone, without the guard of the client. */
+  async #lookUp(name: string): Promise<void> {
+    const { programs, simulation } = this.operations;
+    const changes = simulation.catalogueChanges;
+    const { id } = changes.findLast((one) => one.name === name && one.kind === "create") ?? {};
+    if (id === undefined) return;
+    const host = this.#calls.anyHost(this.random);
+    const request = { name, consistency: "CONSISTENCY_LOCAL" } as const;
+    const answer = await this.#calls.call(host, "ResolveLog", request);
+    if (!(answer instanceof LogError) || answer.code !== "LOG_NOT_FOUND") return;
+    if (changes.some((one) => one.kind === "delete" && one.id === id)) return;
+    const error = `${answer.code} from ${host.nodeId}: ${answer.message}`;
+    programs.surprises.push({ client: this.name, timeMs: this.operations.nowMs, error });
   }
 }
 

@@ -8,7 +8,7 @@ import type { Simulation } from "../simulation.ts";
 
 const TIMEOUT_MS = 2000;
 
-type Name = "Append" | "Read" | "Get";
+type Name = "Append" | "Read" | "Get" | "ResolveLog";
 
 /**
  * Calls of clients that misbehave on purpose, which the library never would: they ask nodes that

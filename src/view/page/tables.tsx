@@ -238,7 +238,7 @@ export function Groups({ viewer, node }: ToolProps) {
       )}
       {answer.value === undefined && <Pending answer={answer} />}
       {answer.value?.length === 0 &&
-        (isReading ? <UnderWay viewer={viewer} /> : <p>This log has no group yet.</p>)}
+        (isReading ? <UnderWay viewer={viewer} /> : <p>{node} knows of no group yet.</p>)}
       {answer.value !== undefined && answer.value.length > 0 && table("group", answer.value)}
       {tails.length > 0 && table(`reader at ${node}`, tails)}
     </>

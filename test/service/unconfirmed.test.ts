@@ -1,0 +1,107 @@
+import { describe, expect, it } from "vitest";
+import { LogError } from "../../src/common/errors.ts";
+import { ClientProcess } from "../../src/sim/calls/client-process.ts";
+import type { RequestOf, UnaryName } from "../../src/wire/call-port.ts";
+import { confirmUnlisted } from "../../src/wire/unlisted-node.ts";
+import { LogsCluster } from "../runtime/logs/logs-cluster.ts";
+
+const LOCAL = "CONSISTENCY_LOCAL";
+const LINEARIZABLE = "CONSISTENCY_LINEARIZABLE";
+
+/** Three simulated nodes, and calls to them as a stock gRPC client makes them. */
+async function started() {
+  const cluster = await LogsCluster.withLogs(1);
+  const { simulation } = cluster;
+  const network = new ClientProcess(simulation, simulation.fork()).openNetwork();
+  const call = <Name extends UnaryName>(nodeId: string, name: Name, request: RequestOf<Name>) =>
+    cluster.result(
+      network
+        .channel(nodeId, undefined)
+        .unary(name, request, new AbortController().signal)
+        .catch((thrown: unknown) => LogError.from(thrown)),
+    );
+  /** Kills all nodes, and starts only n3 again. */
+  const restartAlone = async () => {
+    for (const host of simulation.running) simulation.kill(host);
+    simulation.start(cluster.host("n3"));
+    await simulation.runFor(2000);
+  };
+  const isolate = (nodeId: string) => {
+    for (const other of simulation.hosts) {
+      simulation.network.cut(nodeId as never, other.nodeId);
+      simulation.network.cut(other.nodeId, nodeId as never);
+    }
+  };
+  return { cluster, simulation, call, restartAlone, isolate };
+}
+
+describe("A node without a majority", () => {
+  it("finds a log that it has on its disk, and marks its lists", async () => {
+    const { cluster, simulation, call, restartAlone } = await started();
+    const id = await cluster.create("orders");
+    await simulation.runFor(1000);
+    await restartAlone();
+    expect(await call("n3", "ResolveLog", { name: "orders", consistency: LOCAL })).toEqual({ id });
+    expect(await call("n3", "ListLogs", { consistency: LOCAL, brief: true })).toMatchObject({
+      logs: ["default", "orders"].map((name) => ({ name, unconfirmed: true })),
+    });
+    expect(await call("n3", "Names", {})).toMatchObject({ unconfirmed: true });
+  });
+
+  it.each([LOCAL, LINEARIZABLE] as const)("denies no log with %s", async (consistency) => {
+    const { cluster, simulation, call, restartAlone } = await started();
+    simulation.kill(cluster.host("n3"));
+    await cluster.create("orders");
+    await restartAlone();
+    expect(await call("n3", "ResolveLog", { name: "orders", consistency })).toMatchObject({
+      code: "NO_QUORUM",
+      message: expect.stringContaining("the log orders"),
+    });
+  });
+
+  it("denies no log while it still follows a leader that it cannot reach", async () => {
+    const { cluster, call, isolate } = await started();
+    const { nodeId } = await cluster.follower();
+    isolate(nodeId);
+    await cluster.create("orders");
+    const answer = await call(nodeId, "ResolveLog", { name: "orders", consistency: LOCAL });
+    expect(answer).toMatchObject({ code: "NO_QUORUM", leader: undefined });
+  });
+});
+
+describe("A leader that is cut off", () => {
+  it.each([
+    ["ForgetName", { kind: "group", name: "billing" }],
+    ["TransferLeadership", { to: "n4" }],
+  ] as const)("does not answer %s with what it alone knows", async (name, request) => {
+    const { cluster, call, isolate } = await started();
+    const { nodeId } = await cluster.leader();
+    expect(await call(nodeId, name, request)).toMatchObject({ code: "INVALID_ARGUMENT" });
+    isolate(nodeId);
+    expect(await call(nodeId, name, request)).toMatchObject({ code: "NO_QUORUM" });
+  });
+});
+
+describe("A node with a majority", () => {
+  it("denies a log that does not exist, and marks nothing", async () => {
+    const { cluster, simulation, call } = await started();
+    await cluster.create("orders");
+    await simulation.runFor(1000);
+    const answer = await call("n3", "ResolveLog", { name: "ordres", consistency: LOCAL });
+    expect(answer).toMatchObject({ code: "LOG_NOT_FOUND" });
+    const logs = await call("n3", "ListLogs", { consistency: LINEARIZABLE, brief: true });
+    expect(logs).toMatchObject({ logs: [{ name: "default" }, { name: "orders" }] });
+    const names = await call("n3", "Names", {});
+    expect(JSON.stringify([logs, names])).not.toContain("unconfirmed");
+  });
+});
+
+describe("A node that a status does not list", () => {
+  const leaderOf = (nodeId: string) => ({ role: "leader", peers: [{ nodeId }] as never });
+
+  it("is absent only if a leader does not know it either", () => {
+    expect(() => confirmUnlisted([leaderOf("n2")], "n4")).not.toThrow();
+    expect(() => confirmUnlisted([leaderOf("n4")], "n4")).toThrow("does not know n4 yet");
+    expect(() => confirmUnlisted([{ role: "follower", peers: [] }], "n4")).toThrow("no leader");
+  });
+});

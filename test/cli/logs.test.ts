@@ -20,6 +20,7 @@ const ACCESS = `
 anonymous: [read:*, append:*, admin]
 tokens:
   plain: { sha256: ${hashOfToken("plain").toString("hex")}, rights: [read, append] }
+  auditor: { sha256: ${hashOfToken("auditor").toString("hex")}, rights: [inspect:web] }
   shop:
     sha256: ${hashOfToken("shop").toString("hex")}
     rights: [read:shop-*, append:shop-*, admin:shop-*]
@@ -121,13 +122,13 @@ describe("The commands", () => {
   });
 });
 
-describe("HTTP", () => {
-  const urlOf = (nodeId: string, path: string) =>
-    eventually(`the HTTP port of ${nodeId}`, () => {
-      const [, address] = /serves metrics at (http:\S+)\/metrics/.exec(cluster.told(nodeId)) ?? [];
-      return address && `${address}${path}`;
-    });
+const urlOf = (nodeId: string, path: string) =>
+  eventually(`the HTTP port of ${nodeId}`, () => {
+    const [, address] = /serves metrics at (http:\S+)\/metrics/.exec(cluster.told(nodeId)) ?? [];
+    return address && `${address}${path}`;
+  });
 
+describe("HTTP", () => {
   it("appends to a log through any node, and reads it", async () => {
     for (const body of cluster.nodeIds) {
       const url = await urlOf(body, "/logs/web/records");
@@ -197,6 +198,24 @@ it("A caller sees, uses and manages only the logs to which it has a right", asyn
   ])
     await expect(call()).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
   await shop.logs.delete("shop-orders");
+});
+
+it("An auditor reads a log and its groups, and changes nothing", async () => {
+  await using auditor = await connect({ endpoints: cluster.endpoints, token: "auditor" });
+  const web = auditor.log("web");
+  await web.offsets();
+  expect((await web.admin.names()).groups).toEqual([]);
+  for (const call of [
+    () => web.admin.seekGroup("billing", "end"),
+    () => web.group("billing")[Symbol.asyncIterator]().next(),
+    () => web.producer().append({ value: "x" }),
+    () => auditor.log("bills").offsets(),
+  ])
+    await expect(call()).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+  const url = await urlOf("n1", "/logs/web/records");
+  const headers = { authorization: "Bearer auditor" };
+  expect((await fetch(url, { headers })).status).toBe(200);
+  expect((await fetch(url, { headers, method: "POST", body: "x" })).status).toBe(403);
 });
 
 describe("A stock gRPC client", () => {

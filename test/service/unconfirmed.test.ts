@@ -28,8 +28,8 @@ async function started() {
   };
   const isolate = (nodeId: string) => {
     for (const other of simulation.hosts) {
-      simulation.network.cut(nodeId as never, other.nodeId);
-      simulation.network.cut(other.nodeId, nodeId as never);
+      simulation.network.cut(nodeId, other.nodeId);
+      simulation.network.cut(other.nodeId, nodeId);
     }
   };
   return { cluster, simulation, call, restartAlone, isolate };

@@ -69,24 +69,53 @@ interface Chart {
 }
 
 const OF_NODES = '{job="$job", instance=~"$instance"}';
+const OF_JOB = '{job="$job"}';
 const RATE = "[$__rate_interval]";
+
+/** The metrics that concern a node as a whole. All others concern one log. */
+const OF_WHOLE_NODE = [
+  /^(process|balsa_(build|node|uptime|event_loop|certificate|file|problem|peer_reachable))/,
+  /^balsa_(connections|request|calls|disk|wal_(?!suffix))/,
+];
+
+/** The series of the default log have no label `log`. This gives them one. */
+function named(series: string): string {
+  return `label_replace(${series}, "log", "default", "log", "")`;
+}
+
+/** The series of the logs that the variable `log` chooses. */
+function ofLogs(series: string): string {
+  const name = 'label_replace(vector(1), "name", "default", "", "")';
+  const ifDefaultIsChosen = `label_replace(${name}, "log", "default", "name", "$log")`;
+  return `${named(series)} and on(log) (balsa_raft_voter{log=~"$log"} or ${ifDefaultIsChosen})`;
+}
 
 /** What an operator looks at first. */
 const OVERVIEW: readonly Chart[] = [
-  chart("Who leads", "1 on the leader.", "short", `balsa_raft_is_leader${OF_NODES}`),
+  chart("Who leads", "1 on the leader.", "short", ofLogs(`balsa_raft_is_leader${OF_NODES}`)),
   chart(
     "Acknowledged records",
     "Of all nodes: only the leader takes appends.",
     "cps",
-    `sum(rate(balsa_append_records_total{job="$job"}${RATE}))`,
+    ofLogs(`sum by (log) (rate(balsa_append_records_total${OF_JOB}${RATE}))`),
   ),
   chart(
     "Time to a majority",
     "99 % of the groups of entries are committed within this time.",
     "s",
-    quantile(0.99, `sum by (le) (rate(balsa_commit_latency_seconds_bucket{job="$job"}${RATE}))`),
+    ofLogs(
+      quantile(
+        0.99,
+        `sum by (le, log) (rate(balsa_commit_latency_seconds_bucket${OF_JOB}${RATE}))`,
+      ),
+    ),
   ),
-  chart("Lag", "Entries that each follower lacks.", "short", 'balsa_peer_lag_entries{job="$job"}'),
+  chart(
+    "Lag",
+    "Entries that each follower lacks.",
+    "short",
+    ofLogs(`balsa_peer_lag_entries${OF_JOB}`),
+  ),
   chart(
     "Free disk space",
     "Share of the file system that holds the log.",
@@ -115,20 +144,22 @@ function chartOf({ name, help, kind }: ServedMetric): Chart {
     utilization: "percentunit",
   };
   const unit = units[measure] ?? "short";
+  const isOfNode = OF_WHOLE_NODE.some((names) => names.test(name));
+  const chosen = (series: string) => (isOfNode ? series : ofLogs(series));
   if (kind === "histogram") {
-    const rate = `sum by (le, instance) (rate(${name}_bucket${OF_NODES}${RATE}))`;
+    const rate = `sum by (le, instance, log) (rate(${name}_bucket${OF_NODES}${RATE}))`;
     const queries = [0.5, 0.99].map((share) => ({
-      expr: quantile(share, rate),
+      expr: chosen(quantile(share, rate)),
       legendFormat: `{{instance}} {{log}} ${share * 100} %`,
     }));
     return { title, description: help, unit, queries };
   }
-  if (kind === "gauge") return chart(title, help, unit, `${name}${OF_NODES}`);
+  if (kind === "gauge") return chart(title, help, unit, chosen(`${name}${OF_NODES}`));
   // A second of CPU time in a second of time is one whole CPU.
   const perSecond: Readonly<Record<string, string>> = { bytes: "Bps", s: "percentunit" };
   if (unit in perSecond || FREQUENT.test(name))
-    return chart(title, help, perSecond[unit] ?? "cps", `rate(${name}${OF_NODES}${RATE})`);
-  return chart(title, help, "short", `increase(${name}${OF_NODES}${RATE})`);
+    return chart(title, help, perSecond[unit] ?? "cps", chosen(`rate(${name}${OF_NODES}${RATE})`));
+  return chart(title, help, "short", chosen(`increase(${name}${OF_NODES}${RATE})`));
 }
 
 /** What happens many times in a second. Of elections or repairs it is better to see each. */
@@ -178,6 +209,8 @@ export function dashboardOf(page: string): object {
   const variable = (name: string, label: string, query: string, more: object) => {
     return { name, label, type: "query", datasource: DATA_SOURCE, query, refresh: 2, ...more };
   };
+  const several = { multi: true, includeAll: true, current: { text: "All", value: "$__all" } };
+  const logs = `query_result(count by (log) (${named(`balsa_raft_voter${OF_JOB}`)}))`;
   return {
     uid: "balsa",
     title: "Balsa",
@@ -190,10 +223,17 @@ export function dashboardOf(page: string): object {
       list: [
         { name: "datasource", label: "Data source", type: "datasource", query: "prometheus" },
         variable("job", "Job", "label_values(balsa_uptime_seconds, job)", {}),
-        variable("instance", "Node", 'label_values(balsa_uptime_seconds{job="$job"}, instance)', {
-          multi: true,
-          includeAll: true,
-          current: { text: "All", value: "$__all" },
+        variable(
+          "instance",
+          "Node",
+          'label_values(balsa_uptime_seconds{job="$job"}, instance)',
+          several,
+        ),
+        variable("log", "Log", logs, {
+          ...several,
+          allValue: ".+",
+          regex: '/log="([^"]+)"/',
+          sort: 1,
         }),
       ],
     },

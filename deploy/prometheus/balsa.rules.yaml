@@ -1,99 +1,196 @@
 # Alerts for Prometheus; add this file to rule_files. The nodes are the targets of the job "balsa".
-# An alert about a named log has its name as the label "log".
+#
+# A fault of a node is one alert, however many logs it hits. A rule "balsa:..." records these logs,
+# and the summary counts them and names up to five. An alert about one named log has the label "log".
 groups:
   - name: balsa
     rules:
-      - alert: BalsaNoLeader
-        expr: max by (log) (balsa_raft_has_leader) == 0 or absent(balsa_raft_has_leader)
-        for: 15s
-        labels: { severity: critical }
-        annotations:
-          summary: No node leads, and no append is taken
-          fix: A majority of the voters must be up and reach each other
+      # Other nodes know a node by its name, which is their label "peer". This maps it to its target.
+      - record: balsa:node
+        expr: >-
+          max by (instance, peer)
+          (label_replace(last_over_time(balsa_node_info[7d]), "peer", "$1", "node_id", "(.*)"))
+      - record: balsa:node_down
+        expr: balsa:node and on(instance) up{job="balsa"} == 0
       - alert: BalsaNodeDown
         expr: up{job="balsa"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          fix: Start it, or replace it with `balsa members replace`
+          fix: >-
+            Start it, or replace it with `balsa members replace`;
+            if it was removed, take it out of the targets of Prometheus
+
+      # Without a majority no log has a leader. Then the alert of the default log stands for all.
+      - record: balsa:no_leader
+        expr: max by (log) (balsa_raft_has_leader) == 0
+      - alert: BalsaNoLeader
+        expr: >-
+          balsa:no_leader{log=""} or (balsa:no_leader unless on() balsa:no_leader{log=""})
+          or absent(balsa_raft_has_leader)
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            No node leads the log {{ or $labels.log "default" }}
+            {{- if not $labels.log }}{{ range query "count(balsa:no_leader) - 1 > 0" }}
+            and {{ .Value }} more{{ end }}{{ end }}, so appends fail
+          fix: A majority of the voters must be up and reach each other
+
+      - record: balsa:one_failure_left
+        expr: >-
+          sum by (log) (balsa_raft_voter) <= scalar(floor(count(up{job="balsa"}) / 2) + 1)
+          and on() count(up{job="balsa"}) > 2
+          unless on(log) balsa:no_leader
       - alert: BalsaOneFailureLeft
-        expr: min(sum by (log) (balsa_raft_voter)) <= floor(count(up{job="balsa"}) / 2) + 1 and count(up{job="balsa"}) > 2
+        expr: count(balsa:one_failure_left)
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: If one more node fails, a log stops
+          summary: >-
+            One more failure of a node stops {{ $value }} log(s):
+            {{- range query "topk(5, balsa:one_failure_left)" }}
+            {{ or .Labels.log "default" }}{{ end }}
           fix: Start the nodes that are down; `balsa check` names them
-      - alert: BalsaPeerUnreachable
+
+      - record: balsa:peer_unreachable
         expr: balsa_peer_stream_up == 0 and on(instance, log) balsa_raft_is_leader == 1
+      - alert: BalsaPeerUnreachable
+        expr: count by (peer) (balsa:peer_unreachable) unless on(peer) balsa:node_down
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The leader {{ $labels.instance }} does not reach {{ $labels.peer }}
-          fix: Check the network between them, and whether that node runs
-      - alert: BalsaLeaderChanges
-        expr: max(increase(balsa_raft_leader_changes_total[15m])) > 4
-        labels: { severity: warning }
-        annotations:
-          summary: The leader changes again and again
-          fix: "`balsa leader history` has the reasons; slow disks and full CPUs are the usual ones"
+          summary: >-
+            {{ $labels.peer }} is not reached by the leader of {{ $value }} log(s):
+            {{- range query (printf "topk(5, balsa:peer_unreachable{peer=%q})" $labels.peer) }}
+            {{ or .Labels.log "default" }}{{ end }}
+          fix: Check the network between the nodes, and whether that node runs
+
+      - record: balsa:follower_behind
+        expr: balsa_peer_lag_entries > 1000 unless on(peer, log) balsa:peer_unreachable
       - alert: BalsaFollowerNotCatchingUp
-        expr: min_over_time(balsa_peer_lag_entries[10m]) > 1000
+        expr: count by (peer) (balsa:follower_behind) unless on(peer) balsa:node_down
+        for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.peer }} lacks more than 1000 entries for ten minutes"
+          summary: >-
+            For ten minutes {{ $labels.peer }} lacks more than 1000 entries of {{ $value }} log(s):
+            {{- range query (printf "topk(5, balsa:follower_behind{peer=%q})" $labels.peer) }}
+            {{ or .Labels.log "default" }}{{ end }}
           fix: Its disk or its network is too slow for the load
-      - alert: BalsaSnapshotInstallLoop
-        expr: sum by (log) (increase(balsa_snapshot_install_sent_total{result="done"}[30m])) > 5
+
+      - record: balsa:leader_changes
+        expr: >-
+          max by (log) (increase(balsa_raft_leader_changes_total[15m])) > 4
+          and on(log) balsa_raft_voter
+      - alert: BalsaLeaderChanges
+        expr: count(balsa:leader_changes)
         labels: { severity: warning }
         annotations:
-          summary: A follower receives one snapshot after the other
-          fix: Keep more of the log with retention.bytes, so that it can catch up with entries
+          summary: >-
+            The leader changes again and again in {{ $value }} log(s):
+            {{- range query "topk(5, balsa:leader_changes)" }}
+            {{ or .Labels.log "default" }}{{ end }}
+          fix: >-
+            `balsa leader history --log NAME` has the reasons;
+            slow disks and full CPUs are the usual ones
+
+      - record: balsa:snapshot_loop
+        expr: >-
+          increase(balsa_snapshot_install_received_total{result="done"}[30m]) > 5
+          and on(instance, log) balsa_raft_voter
+      - alert: BalsaSnapshotInstallLoop
+        expr: count by (instance) (balsa:snapshot_loop)
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            {{ $labels.instance }} receives one snapshot after the other for {{ $value }} log(s):
+            {{- range query (printf "topk(5, balsa:snapshot_loop{instance=%q})" $labels.instance) }}
+            {{ or .Labels.log "default" }}{{ end }}
+          fix: Raise retention.bytes of these logs, so that it can catch up with entries
+
       - alert: BalsaDiskLow
-        expr: balsa_disk_low == 1
+        expr: max without (log) (balsa_disk_low) == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has too little space to take appends"
-          fix: Free some space, or lower retention.bytes
+          fix: Free some space; a lower retention.bytes does so by deleting old records for good
       - alert: BalsaDiskFills
-        expr: predict_linear(balsa_disk_free_bytes[6h], 24 * 3600) < 0
+        expr: >-
+          predict_linear(balsa_disk_free_bytes[6h], 24 * 3600) < 0
+          and on(instance) max by (instance) (balsa_disk_low) == 0
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within a day
-          fix: Lower retention.bytes, or give it a larger disk
+          fix: Give it a larger disk, or lower retention.bytes, which deletes old records for good
+
+      - record: balsa:segments_not_reclaimed
+        expr: max by (log) (balsa_retention_pressure_ratio) > 1.5
       - alert: BalsaSegmentsNotReclaimed
-        expr: balsa_retention_pressure_ratio > 1.5
+        expr: count(balsa:segments_not_reclaimed)
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} holds more than retention.bytes allows"
-          fix: "`balsa segments retention` says why each segment is kept"
+          summary: >-
+            Nodes hold more than retention.bytes allows of {{ $value }} log(s):
+            {{- range query "topk(5, balsa:segments_not_reclaimed)" }}
+            {{ or .Labels.log "default" }}{{ end }}
+          fix: "`balsa segments retention NODE --log NAME` says why each segment is kept"
+
+      - record: balsa:upkeep_delayed
+        expr: increase(balsa_upkeep_delays_total[15m]) > 0 and on(instance, log) balsa_raft_voter
       - alert: BalsaUpkeepDelayed
-        expr: increase(balsa_upkeep_delays_total[15m]) > 0
+        expr: count by (instance) (balsa:upkeep_delayed)
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} could not delete or compact segments"
-          fix: Its log has the reason
-      - alert: BalsaCorruption
+          summary: >-
+            {{ $labels.instance }} could not delete or compact segments of {{ $value }} log(s):
+            {{- range query (printf "topk(5, balsa:upkeep_delayed{instance=%q})" $labels.instance) }}
+            {{ or .Labels.log "default" }}{{ end }}
+          fix: The output of that node has the reason
+
+      - record: balsa:corrupt
         expr: balsa_raft_damaged == 1
+      - alert: BalsaCorruption
+        expr: count by (instance) (balsa:corrupt)
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has a corrupt entry that no node has repaired"
+          summary: >-
+            No node has repaired a corrupt entry of {{ $labels.instance }} in {{ $value }} log(s):
+            {{- range query (printf "topk(5, balsa:corrupt{instance=%q})" $labels.instance) }}
+            {{ or .Labels.log "default" }}{{ end }}
           fix: Start the other nodes, one of them has it
+
+      - record: balsa:corruption_found
+        expr: >-
+          increase(balsa_entries_damaged_total[1h]) > 0
+          or increase(balsa_checkpoints_damaged_total[1h]) > 0
       - alert: BalsaCorruptionRepaired
-        expr: increase(balsa_entries_damaged_total[1h]) > 0 or increase(balsa_checkpoints_damaged_total[1h]) > 0
+        expr: >-
+          count by (instance) (balsa:corruption_found)
+          unless on(instance) ALERTS{alertname="BalsaCorruption", alertstate="firing"}
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} found corrupt data on its disk"
+          summary: >-
+            {{ $labels.instance }} found corrupt data on its disk in {{ $value }} log(s):
+            {{- range query (printf "topk(5, balsa:corruption_found{instance=%q})" $labels.instance) }}
+            {{ or .Labels.log "default" }}{{ end }}
           fix: It repairs this from other nodes; replace the disk if it happens again
+
       - alert: BalsaGroupStopped
-        expr: max by (log) (balsa_group_stopped) == 1
+        expr: max by (log, id, group) (balsa_group_stopped) == 1
         labels: { severity: warning }
         annotations:
-          summary: A group cannot go on, because its source has lost records or was deleted
-          fix: "`balsa group list --log` with this log names it; seek it, or delete it if its source is gone"
+          summary: >-
+            The group {{ or $labels.group $labels.id }} of the log {{ or $labels.log "default" }}
+            cannot go on, because its source has lost records or was deleted
+          fix: >-
+            `balsa group list --log {{ or $labels.log "default" }}` shows it;
+            seek it, or delete it with its position if its source is gone
+
       - alert: BalsaCertificateExpires
         expr: balsa_certificate_expiry_seconds < 30 * 24 * 3600
         labels: { severity: warning }
@@ -107,19 +204,34 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} needs more than half a second for a sync
           fix: See what else uses this disk
+
+      - record: balsa:commits_slow
+        expr: >-
+          max by (log)
+          (histogram_quantile(0.99, rate(balsa_commit_latency_seconds_bucket[5m])) > 0.5)
       - alert: BalsaCommitsSlow
-        expr: histogram_quantile(0.99, rate(balsa_commit_latency_seconds_bucket[5m])) > 0.5
+        expr: count(balsa:commits_slow) unless on() ALERTS{alertname="BalsaSyncsSlow"}
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Appends wait more than half a second for a majority
+          summary: >-
+            Appends wait more than half a second for a majority in {{ $value }} log(s):
+            {{- range query "topk(5, balsa:commits_slow)" }}
+            {{ or .Labels.log "default" }}{{ end }}
           fix: Compare the syncs and the round trips of the nodes
+
+      - record: balsa:proposals_fail
+        expr: sum by (log) (increase(balsa_proposals_failed_total[15m])) > 5 and on(log) balsa_raft_voter
       - alert: BalsaProposalsFail
-        expr: sum by (log) (increase(balsa_proposals_failed_total[15m])) > 5
+        expr: count(balsa:proposals_fail)
         labels: { severity: warning }
         annotations:
-          summary: Appends fail after the leader took them
-          fix: The label reason has the error code
+          summary: >-
+            Appends fail after the leader took them, in {{ $value }} log(s):
+            {{- range query "topk(5, balsa:proposals_fail)" }}
+            {{ or .Labels.log "default" }}{{ end }}
+          fix: The label reason of balsa_proposals_failed_total has the error code
+
       - alert: BalsaEventLoopBusy
         expr: balsa_event_loop_utilization > 0.9
         for: 10m

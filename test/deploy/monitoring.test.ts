@@ -16,11 +16,11 @@ beforeAll(async () => {
   const names = metricsOn(page).flatMap(({ name, kind }) => {
     return kind === "histogram" ? [`${name}_bucket`, `${name}_sum`, `${name}_count`] : [name];
   });
-  served = new Set([...names, "up"]);
+  served = new Set([...names, "up", "ALERTS"]);
 });
 
 /** What is wrong with an expression: its grammar, and metrics that no node serves. */
-function faultsOf(expression: string): readonly string[] {
+function faultsOf(expression: string, recorded: readonly string[] = []): readonly string[] {
   const faults: string[] = [];
   parser.parse(expression).iterate({
     enter({ type, node, from }) {
@@ -28,73 +28,182 @@ function faultsOf(expression: string): readonly string[] {
       const metric = type.name === "VectorSelector" ? node.firstChild : null;
       if (metric === null) return;
       const name = expression.slice(metric.from, metric.to);
-      if (!served.has(name)) faults.push(`no node serves ${name}`);
+      if (!served.has(name) && !recorded.includes(name)) faults.push(`no node serves ${name}`);
     },
   });
   return faults;
 }
 
-interface Rules {
-  readonly groups: readonly {
-    readonly rules: readonly {
-      readonly alert: string;
-      readonly expr: string;
-      readonly labels: { readonly severity: string };
-      readonly annotations: { readonly summary: string; readonly fix: string };
-    }[];
-  }[];
+interface Alert {
+  readonly alert: string;
+  readonly expr: string;
+  readonly labels: { readonly severity: string };
+  readonly annotations: { readonly summary: string; readonly fix: string };
 }
+
+type Rule = Alert | { readonly record: string; readonly expr: string };
 
 const RULES = "deploy/prometheus/balsa.rules.yaml";
 
-/** An hour of three nodes; n3 is down from the tenth minute on, and then nobody leads. */
-const ALERT_TESTS = {
-  rule_files: [resolve(RULES)],
-  tests: [
-    {
-      interval: "1m",
-      input_series: ["n1", "n2", "n3"].flatMap((instance) => [
-        {
-          series: `up{job="balsa",instance="${instance}"}`,
-          values: instance === "n3" ? "1x10 0x50" : "1x60",
-        },
-        { series: `balsa_raft_has_leader{instance="${instance}"}`, values: "1x30 0x30" },
-      ]),
-      promql_expr_test: [
-        [5, []],
-        [20, ["BalsaNodeDown"]],
-        [40, ["BalsaNoLeader", "BalsaNodeDown"]],
-      ].map(([minute, alerts]) => ({
-        expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
-        eval_time: `${minute as number}m`,
-        exp_samples: (alerts as readonly string[]).map((alertname) => {
-          return { labels: `{alertname="${alertname}"}`, value: 1 };
-        }),
-      })),
-    },
-  ],
+const NODES = ["n1", "n2", "n3"];
+/** The default log has no label. */
+const LOGS = ["", ...Array.from({ length: 100 }, (_, at) => `log-${at}`)];
+
+/** Values by series, one for each minute of an hour. */
+type Series = Record<string, string>;
+
+const ALWAYS = "1x60";
+const UNTIL_MINUTE_10 = "1x10 stale";
+const FROM_MINUTE_10 = "0x10 1x50";
+const ENDS_IN_MINUTE_10 = "1x10 0x50";
+
+const of = (name: string, node: string, labels = "") =>
+  `${name}{job="balsa",instance="${node}:7301",${labels}}`;
+
+function inAllLogs(name: string, node: string, values: string, labels = ""): Series {
+  return Object.fromEntries(LOGS.map((log) => [of(name, node, `log="${log}",${labels}`), values]));
+}
+
+/** A node that n1 leads in all logs. Its series have `values` where they are 1. */
+function running(node: string, values = ALWAYS): Series {
+  return {
+    [of("up", node)]: values === ALWAYS ? ALWAYS : ENDS_IN_MINUTE_10,
+    [of("balsa_node_info", node, `node_id="${node}"`)]: values,
+    ...inAllLogs("balsa_raft_voter", node, values),
+    ...inAllLogs("balsa_raft_has_leader", node, values),
+    ...(node === "n1" && inAllLogs("balsa_raft_is_leader", node, values)),
+  };
+}
+
+const N3_UNREACHED: Series = {
+  ...inAllLogs("balsa_peer_stream_up", "n1", ENDS_IN_MINUTE_10, 'peer="n3"'),
+  ...inAllLogs("balsa_peer_lag_entries", "n1", "0x10 5000x50", 'peer="n3"'),
 };
 
+interface Case {
+  readonly title: string;
+  /** What differs from three healthy nodes. */
+  readonly series: Series;
+  /** All alerts that fire in minute 30, with their summaries if the case checks them. */
+  readonly alerts: readonly string[];
+  readonly summary?: readonly [labels: Record<string, string>, text: string];
+}
+
+const CASES: readonly Case[] = [
+  { title: "all is well", series: {}, alerts: [] },
+  {
+    title: "a node is stopped",
+    series: { ...running("n3", UNTIL_MINUTE_10), ...N3_UNREACHED },
+    alerts: ["BalsaNodeDown", "BalsaOneFailureLeft"],
+  },
+  { title: "a node is cut off", series: N3_UNREACHED, alerts: ["BalsaPeerUnreachable"] },
+  {
+    title: "a node is slow",
+    series: inAllLogs("balsa_peer_lag_entries", "n1", "0x10 5000x50", 'peer="n3"'),
+    alerts: ["BalsaFollowerNotCatchingUp"],
+  },
+  {
+    title: "two nodes are stopped",
+    series: {
+      ...running("n2", UNTIL_MINUTE_10),
+      ...running("n3", UNTIL_MINUTE_10),
+      ...inAllLogs("balsa_raft_has_leader", "n1", ENDS_IN_MINUTE_10),
+    },
+    alerts: ["BalsaNoLeader", "BalsaNodeDown", "BalsaNodeDown"],
+    summary: [{}, "No node leads the log default and 100 more, so appends fail"],
+  },
+  {
+    title: "one log has no leader",
+    series: Object.fromEntries(
+      NODES.map((node) => [of("balsa_raft_has_leader", node, 'log="log-7",'), ENDS_IN_MINUTE_10]),
+    ),
+    alerts: ["BalsaNoLeader"],
+    summary: [{ log: "log-7" }, "No node leads the log log-7, so appends fail"],
+  },
+  {
+    title: "a disk corrupts all logs",
+    series: {
+      ...inAllLogs("balsa_raft_damaged", "n2", FROM_MINUTE_10),
+      ...inAllLogs("balsa_entries_damaged_total", "n2", FROM_MINUTE_10),
+    },
+    alerts: ["BalsaCorruption"],
+  },
+  {
+    title: "a disk corrupts one log",
+    series: { [of("balsa_raft_damaged", "n2", 'log="log-7"')]: FROM_MINUTE_10 },
+    alerts: ["BalsaCorruption"],
+    summary: [
+      { instance: "n2:7301" },
+      "No node has repaired a corrupt entry of n2:7301 in 1 log(s): log-7",
+    ],
+  },
+  {
+    title: "a log with failures is deleted",
+    series: { [of("balsa_proposals_failed_total", "n1", 'log="old"')]: "0+9x25 stale" },
+    alerts: [],
+  },
+  {
+    title: "a group is stopped",
+    series: { [of("balsa_group_stopped", "n1", 'log="bills",id="7",group="billing"')]: ALWAYS },
+    alerts: ["BalsaGroupStopped"],
+  },
+];
+
+/** One test for promtool. It compares all annotations, so a case takes the fix from the rules. */
+function promtoolTest({ alerts, series, summary, title }: Case, rules: readonly Alert[]): object {
+  const all: Series = Object.assign({}, ...NODES.map((node) => running(node)), series);
+  const [alertname] = alerts;
+  const { annotations, labels } = rules.find(({ alert }) => alert === alertname) ?? {};
+  const expected = summary && {
+    exp_labels: { ...labels, ...summary[0] },
+    exp_annotations: { ...annotations, summary: summary[1] },
+  };
+  return {
+    name: title,
+    interval: "1m",
+    input_series: Object.entries(all).map(([name, values]) => ({ series: name, values })),
+    alert_rule_test: expected ? [{ eval_time: "30m", alertname, exp_alerts: [expected] }] : [],
+    promql_expr_test: [
+      {
+        expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+        eval_time: "30m",
+        exp_samples: [...new Set(alerts)].map((name) => ({
+          labels: `{alertname="${name}"}`,
+          value: alerts.filter((one) => one === name).length,
+        })),
+      },
+    ],
+  };
+}
+
+function expectPromtoolPasses(tests: object): void {
+  const has = spawnSync("promtool", ["--version"]).error === undefined;
+  if (!has) console.log("left out: there is no promtool, which comes with Prometheus");
+  expect(has || process.env["CI"] !== "true").toBe(true);
+  if (!has) return;
+  const folder = mkdtempSync(join(tmpdir(), "balsa-rules-"));
+  const path = join(folder, "tests.yaml");
+  writeFileSync(path, JSON.stringify(tests));
+  const tested = spawnSync("promtool", ["test", "rules", path], { encoding: "utf8" });
+  rmSync(folder, { recursive: true });
+  expect(tested.stderr).toBe("");
+  expect(tested.status, tested.stdout).toBe(0);
+}
+
 describe("the rules for Prometheus", () => {
-  const { groups } = parse(readFileSync(RULES, "utf8")) as Rules;
-  const rules = groups.flatMap((group) => group.rules);
+  const { groups } = parse(readFileSync(RULES, "utf8")) as { groups: { rules: Rule[] }[] };
+  const all = groups.flatMap((group) => group.rules);
+  const rules = all.filter((rule) => "alert" in rule);
+  const recorded = all.flatMap((rule) => ("record" in rule ? [rule.record] : []));
 
   it("are PromQL, and name only metrics that a node serves", () => {
     expect(rules.length).toBeGreaterThan(10);
-    expect(rules.flatMap(({ expr }) => faultsOf(expr))).toEqual([]);
+    expect(all.flatMap(({ expr }) => faultsOf(expr, recorded))).toEqual([]);
   });
 
-  it("are accepted by Prometheus, and fire when a node is down, and when nobody leads", () => {
-    const has = spawnSync("promtool", ["--version"]).error === undefined;
-    if (!has) console.log("left out: there is no promtool, which comes with Prometheus");
-    expect(has || process.env["CI"] !== "true").toBe(true);
-    if (!has) return;
-    const folder = mkdtempSync(join(tmpdir(), "balsa-rules-"));
-    const path = join(folder, "tests.yaml");
-    writeFileSync(path, JSON.stringify(ALERT_TESTS));
-    const tested = spawnSync("promtool", ["test", "rules", path], { encoding: "utf8" });
-    rmSync(folder, { recursive: true });
-    expect(tested).toMatchObject({ status: 0, stderr: "" });
+  it("raise one alert for one fault, also with a hundred logs, and name the log", () => {
+    const tests = CASES.map((one) => promtoolTest(one, rules));
+    expectPromtoolPasses({ rule_files: [resolve(RULES)], tests });
   });
 
   it("each say what is wrong, how bad it is, and what to do", () => {
@@ -118,12 +227,34 @@ describe("the dashboard for Grafana", () => {
     expect(text === dashboardText(page), "run `npm run dashboard`").toBe(true);
   });
 
+  it("shows a histogram for each log that the variable chooses, also for the default log", () => {
+    const [, quoted = ""] = /"expr": (".*balsa_apply_latency_seconds.*")/.exec(text) ?? [];
+    const expr = (JSON.parse(quoted) as string)
+      .replaceAll("$__rate_interval", "5m")
+      .replaceAll("$job", "balsa")
+      .replaceAll("$instance", ".+");
+    const input_series = ["", "orders", "bills"].flatMap((log) => [
+      { series: of("balsa_raft_voter", "n1", `log="${log}"`), values: ALWAYS },
+      ...["2", "+Inf"].map((le) => ({
+        series: of("balsa_apply_latency_seconds_bucket", "n1", `log="${log}",le="${le}"`),
+        values: "0+1x60",
+      })),
+    ]);
+    const choices = [["orders"], ["default"], ["default", "bills"]];
+    const promql_expr_test = choices.map((logs) => ({
+      expr: expr.replaceAll("$log", `(${logs.join("|")})`),
+      eval_time: "10m",
+      exp_samples: logs.map((log) => ({ labels: `{instance="n1:7301",log="${log}"}`, value: 1 })),
+    }));
+    expectPromtoolPasses({ tests: [{ interval: "1m", input_series, promql_expr_test }] });
+  });
+
   it("has PromQL in every chart, and every metric in one of them", () => {
     const expressions = [...text.matchAll(/"expr": (".*")/g)].map(
       // Grafana puts an interval where the variable is.
       ([, expr = ""]) => (JSON.parse(expr) as string).replaceAll("$__rate_interval", "5m"),
     );
-    expect(expressions.flatMap(faultsOf)).toEqual([]);
+    expect(expressions.flatMap((expr) => faultsOf(expr))).toEqual([]);
     const missing = metricsOn(page).filter(({ name }) => !text.includes(name));
     expect(missing.map(({ name }) => name)).toEqual(["process_start_time_seconds"]);
   });

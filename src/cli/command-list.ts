@@ -122,7 +122,8 @@ export const BALSA: CommandGroup = {
       summary: "The log as a map from keys to values",
       details:
         "It needs a log that is compacted by key: `balsa config set cleanup.policy=compact`.\n" +
-        "Every change is a record, so `balsa tail -k KEY` shows the history of a key.",
+        "That deletes all records of a key except the newest, for good. Until a compaction has\n" +
+        "done so, `balsa tail -k KEY` shows the history of a key.",
       commands: {
         get: {
           summary: "Print the value of a key",

@@ -1,8 +1,8 @@
 import { LogError } from "../common/errors.ts";
-import { namingLog } from "../common/log-hints.ts";
+import { messageAbout, namingLog } from "../common/log-hints.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Flags } from "./command.ts";
-import { type FailureReport, invalidValue } from "./failure.ts";
+import { EXIT, type FailureReport, invalidValue } from "./failure.ts";
 
 /** The flag of every command that concerns one log. */
 export const logFlag = {
@@ -47,10 +47,21 @@ export function useLogOf(args: LogArguments): void {
   isFromVariable = logOfCommand !== undefined && args.log === undefined;
 }
 
-/** A variable is easily forgotten, or meant for something else. */
+/** These errors concern the cluster, the command line, or a file that may belong to any log. */
+const NOT_ABOUT_THE_LOG: ReadonlySet<number> = new Set([
+  EXIT.cannotConnect,
+  EXIT.badFlags,
+  EXIT.io,
+  EXIT.corruption,
+]);
+
+/** Names the log of the command in its error, and a variable that names a missing log. */
 export function withOriginOfLog(report: FailureReport): FailureReport {
-  if (!isFromVariable || report.code !== "LOG_NOT_FOUND") return report;
-  return { ...report, message: `${report.message} (BALSA_LOG is ${logOfCommand})` };
+  const { code, exitCode, message } = report;
+  if (NOT_ABOUT_THE_LOG.has(exitCode)) return report;
+  if (code !== "LOG_NOT_FOUND") return { ...report, message: messageAbout(logOfCommand, message) };
+  if (!isFromVariable) return report;
+  return { ...report, message: `${message} (BALSA_LOG is ${logOfCommand})` };
 }
 
 /** A message of the running command. The commands that it names get `--log`, too. */

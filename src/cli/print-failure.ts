@@ -13,7 +13,8 @@ export function printFailure(thrown: unknown, words: readonly string[]): number 
 }
 
 function asJson({ code, message, hint, retryable, outcome, details }: FailureReport): string {
-  return JSON.stringify({ error: { code, message, hint, retryable, outcome, ...details } });
+  const texts = { message: withLogOption(message), hint: hint && withLogOption(hint) };
+  return JSON.stringify({ error: { code, ...texts, retryable, outcome, ...details } });
 }
 
 function asText({ message, hint }: FailureReport): readonly string[] {

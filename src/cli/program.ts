@@ -13,7 +13,7 @@ import {
 import { COMPLETE, completionFor, completionWords } from "./completion.ts";
 import { contextFlags } from "./contexts.ts";
 import { EXIT, Failure } from "./failure.ts";
-import { useLogOf } from "./log-flag.ts";
+import { logFlag, useLogOf } from "./log-flag.ts";
 import { write } from "./output.ts";
 import { printFailure } from "./print-failure.ts";
 import { unknownCommand } from "./unknown-command.ts";
@@ -117,7 +117,8 @@ function commandModule(
       if (reordered !== undefined) return run({ words: reordered, path: [], reached: BALSA });
       const command = await load();
       if ("endpoints" in command.flags) useIdentityOf(args ?? {});
-      if ("log" in command.flags) useLogOf(args ?? {});
+      // Other commands go through all logs, and their --log only narrows that.
+      if (command.flags["log"] === logFlag.log) useLogOf(args ?? {});
       await command.run(args as never);
     },
   };

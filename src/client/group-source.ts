@@ -1,4 +1,5 @@
 import { deletedSource } from "../common/log-errors.ts";
+import { errorAbout } from "../common/log-hints.ts";
 import type { NamesResponse } from "../wire/log-messages.ts";
 import type { ClientContext } from "./calls.ts";
 
@@ -18,6 +19,6 @@ export function storedSource(
 ): ClientContext {
   const { source } = names.find(({ kind, name }) => kind === "group" && name === group) ?? {};
   if (!source) return context;
-  if (source.name === undefined) throw deletedSource(group);
+  if (source.name === undefined) throw errorAbout(context.binding.name, deletedSource(group));
   return context.forLog(source.name, source.id || undefined);
 }

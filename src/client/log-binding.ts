@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
-import { namingLog } from "../common/log-hints.ts";
+import { errorAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import type { Channel } from "../wire/call-port.ts";
@@ -69,18 +69,10 @@ export class LogBinding {
   /** As {@link ClusterBinding.failed}. The nodes have forgotten the name of a deleted log. */
   failed(address: string, thrown: unknown): LogError {
     const error = LogError.from(thrown);
-    if (error.code !== "LOG_NOT_FOUND") return this.#naming(this.#cluster.failed(address, error));
-    if (error.message !== deletedLog().message) return this.#naming(error);
+    if (error.code !== "LOG_NOT_FOUND")
+      return errorAbout(this.name, this.#cluster.failed(address, error));
+    if (error.message !== deletedLog().message) return errorAbout(this.name, error);
     return changed(error, deletedLog(this.name).message, {});
-  }
-
-  #naming(error: LogError): LogError {
-    if (this.name === DEFAULT_LOG_NAME) return error;
-    const message = namingLog(error.message, this.name);
-    const hint = error.hint && namingLog(error.hint, this.name);
-    return message === error.message && hint === error.hint
-      ? error
-      : changed(error, message, { hint });
   }
 
   async #resolve(address: string, signal: AbortSignal, isLocal: boolean): Promise<void> {

@@ -1,5 +1,6 @@
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { messageAbout } from "../common/log-hints.ts";
 import type { LogId, NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
@@ -92,7 +93,8 @@ export class LocalLog implements NodeLogApi {
     this.validation = new PeerValidation(this.context, directory, {
       admissionChanged: (peer, admitted) =>
         this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),
-      diskForgot: (reason) => void host.diskForgot(reason).catch(this.context.fail),
+      diskForgot: (reason) =>
+        void host.diskForgot(messageAbout(named?.name, reason)).catch(this.context.fail),
       removed: (leader, term) => parts.removed?.(leader, term),
       unreached: (peer) => parts.unreached?.(peer),
       catalogueHeard: (catalogue) => parts.catalogueHeard?.(catalogue),
@@ -229,6 +231,7 @@ export class LocalLog implements NodeLogApi {
 
   #makePeerHandler(): LogPeerHandler {
     return {
+      logName: this.named?.name,
       received: (from, message) => {
         this.context.metrics.peers.received(from, message);
         return this.#replica?.messages.received(from, message);

@@ -77,7 +77,7 @@ async function submit(
       : { id: producerId, epoch: producerEpoch, sequence: producerSequence };
   const bytes = batch.length + APPEND_OVERHEAD_BYTES;
   pending.add(bytes);
-  const span = continueSpan?.(request.traceparent);
+  const span = continueSpan?.(request.traceparent, node.named?.name);
   const result = await new Promise<AppendAck | LogError>((resolve) => {
     appendOrRefuse(node, { payload: batch, recordCount, producer, expect, span }, resolve);
   });
@@ -214,9 +214,10 @@ class AppendStream {
     this.#pending++;
     this.#pendingBytes += bytes;
     this.#allPending.add(bytes);
-    const { proposals } = this.#context.node.log();
+    const { continueSpan, node } = this.#context;
+    const { proposals } = node.log();
     const producer = { id: producerId, epoch: producerEpoch, sequence };
-    const span = this.#context.continueSpan?.(traceparent);
+    const span = continueSpan?.(traceparent, node.named?.name);
     const expect = expectationOf(append);
     const waiting = { sequence, recordCount, bytes: length, span };
     proposals.append({ payload: batch, recordCount, producer, expect, span }, (result) =>

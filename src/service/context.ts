@@ -25,7 +25,9 @@ export interface ServiceContext {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Continues the trace of an append, if it has one. Absent: nothing is traced. */
-  readonly continueSpan?: ((traceparent: string | undefined) => AppendSpan | undefined) | undefined;
+  readonly continueSpan?:
+    | ((traceparent: string | undefined, log?: string) => AppendSpan | undefined)
+    | undefined;
   /** `host:port` of this node's HTTP port, once it is open. */
   readonly http: { address?: string };
 }

@@ -85,7 +85,8 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     clock: systemClock,
     scheduler,
     network: new NodeConnections({ tls: options.tls, toNodes: true }),
-    continueSpan: (traceparent) => continueAppend("balsa.append", traceparent, node.nodeId),
+    continueSpan: (traceparent, log) =>
+      continueAppend("balsa.append", traceparent, node.nodeId, log),
   });
   const { context, logs, pending } = service;
   const log = { context, logs, pending, access: options.access };

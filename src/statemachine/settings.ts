@@ -57,11 +57,11 @@ export const DEFAULT_LOG_SETTINGS: LogSettings = {
   localRetentionBytes: undefined,
 };
 
-export function compacts({ cleanupPolicy }: LogSettings): boolean {
+export function compacts({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): boolean {
   return cleanupPolicy !== "delete";
 }
 
-export function deletes({ cleanupPolicy }: LogSettings): boolean {
+export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): boolean {
   return cleanupPolicy !== "compact";
 }
 

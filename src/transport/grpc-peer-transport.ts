@@ -87,7 +87,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#logs = new LogMultiplexer({
       ...options,
       limits: LOG_STREAM_LIMITS,
-      newSpans: () => new ReplicationSpans(options.nodeId),
+      newSpans: (log) => new ReplicationSpans(options.nodeId, log),
       openerOf: (peer) => this.#peer(peer)?.opener,
       callsOf: (logId) => ({
         fetch: async (peer, request, timeoutMs) =>

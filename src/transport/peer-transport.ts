@@ -132,6 +132,8 @@ export interface PeerHandler extends LogPeerHandler {
 
 /** One log behind a transport: it answers other nodes and receives their messages. */
 export interface LogPeerHandler {
+  /** For spans. Absent: the default log. */
+  readonly logName?: string | undefined;
   /**
    * Takes a message; those of one stream come in order. Returns why the message cannot be true, if
    * it cannot: its connection ends.

@@ -9,16 +9,19 @@ const MAX_SPANS = 4096;
 /** Spans of the traced entries that a leader has sent, until this node's disk has the entry. */
 export class ReplicationSpans {
   readonly #nodeId: NodeId;
+  readonly #log: string | undefined;
   readonly #spans = new Map<number, AppendSpan>();
 
-  constructor(nodeId: NodeId) {
+  /** @param log absent: the default log */
+  constructor(nodeId: NodeId, log?: string) {
+    this.#log = log;
     this.#nodeId = nodeId;
   }
 
   received(traced: readonly TracedEntry[] = []): void {
     for (const { index, traceparent } of traced) {
       if (this.#spans.has(index) || this.#spans.size >= MAX_SPANS) continue;
-      const span = continueAppend("balsa.replicate", traceparent, this.#nodeId);
+      const span = continueAppend("balsa.replicate", traceparent, this.#nodeId, this.#log);
       if (span !== undefined) this.#spans.set(index, span);
     }
   }

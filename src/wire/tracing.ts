@@ -2,6 +2,7 @@ import { createRequire } from "node:module";
 import type * as library from "@opentelemetry/api";
 import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import type { LogError } from "../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 
 let loaded: typeof library | undefined;
 
@@ -76,12 +77,17 @@ export function continueAppend(
   name: "balsa.append" | "balsa.replicate",
   traceparent: string | undefined,
   nodeId: string,
+  log: string = DEFAULT_LOG_NAME,
 ): AppendSpan | undefined {
   if (traceparent === undefined) return undefined;
   const tracer = registeredTracer();
   const parent = parentContext(traceparent);
   if (tracer === undefined || parent === undefined) return undefined;
-  return start(tracer, name, { "balsa.node.id": nodeId }, parent);
+  return start(tracer, name, { ...destination(log), "balsa.node.id": nodeId }, parent);
+}
+
+function destination(log: string): Attributes {
+  return { "messaging.system": "balsa", "messaging.destination.name": log };
 }
 
 /** What the sampler leaves out is neither sent nor kept. */

@@ -58,6 +58,19 @@ describe.runIf(process.platform === "linux")("on a terminal", () => {
       expect(lines.at(-1)).toMatch(/^n1 /);
     }
   });
+
+  it("`config set` asks before the nodes may delete records, and a script goes on", async () => {
+    await using node = await SingleNode.start();
+    await node.balsa(["append", "-k", "account", "opened"]);
+    const set = ["config", "set", "cleanup.policy=compact", "--endpoints", node.address];
+    await using terminal = new OnTerminal(node.directory, set);
+    await terminal.shows("Change the settings? [y/N]");
+    expect(terminal.shown).toContain("all records of a key but the newest");
+    terminal.press("\r");
+    await terminal.shows("nothing was changed");
+    const { stdout } = await node.balsa(set.slice(0, 3));
+    expect(stdout.toString()).toMatch(/cleanup.policy +compact +delete/);
+  });
 });
 
 describe.runIf(process.platform === "linux")("on a stopped terminal (Ctrl-S)", () => {

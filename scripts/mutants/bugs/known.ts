@@ -599,7 +599,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
       {
         file: "runtime/replica/maintenance/checkpoints.ts",
         find: "if (newest === undefined && start > 0) throw lost(",
-        replace: "if (false) throw lost(",
+        replace: "if (newest === undefined && start < 0) throw lost(",
       },
     ],
     simulation: { faults: "checkpoint-rot,missing-snapshot,power-loss,kill", fixed: TRIMMED },

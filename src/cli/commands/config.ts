@@ -1,10 +1,12 @@
-import type { LogSettings } from "../../client/index.ts";
+import type { Log, LogSettings } from "../../client/index.ts";
 import type { ResolvedSetting } from "../../runtime/config/config.ts";
 import { settingText } from "../../runtime/config/quantity.ts";
 import { logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { configFlags, configFlagsIn } from "../config-flags.ts";
+import { deletionsBy } from "../deleting-settings.ts";
 import { loadConfig } from "../../server/node-config.ts";
+import { counted } from "../numbers.ts";
 import { type Column, type OutputFormat, printObject, printRows } from "../output.ts";
 import {
   assignment,
@@ -14,7 +16,7 @@ import {
   settingNamed,
   valueText,
 } from "../settings-text.ts";
-import { say } from "../terminal.ts";
+import { confirm, say } from "../terminal.ts";
 
 export const print = defineCommand({
   details:
@@ -83,7 +85,8 @@ export const get = defineCommand({
 export const set = defineCommand({
   details:
     "Writes an entry to the log, so all nodes change at the same point of it. Settings that are\n" +
-    "not named stay. `unlimited` or -1 removes segment.ms, retention.* and local.retention.*.",
+    "not named stay. `unlimited` or -1 removes segment.ms, retention.* and local.retention.*.\n" +
+    "On a terminal it asks first if the settings let the nodes delete records.",
   positionals: {
     setting: {
       many: true,
@@ -92,7 +95,7 @@ export const set = defineCommand({
       describe: "key=value, as in the file without log.",
     },
   },
-  flags: logFlags,
+  flags: { yes: { alias: "y", type: "boolean", describe: "Do not ask" }, ...logFlags },
   examples: [
     ["config set retention.bytes=8MiB segment.bytes=1MiB", "both at once"],
     ["config set retention.ms=unlimited", "keep records of any age"],
@@ -100,14 +103,31 @@ export const set = defineCommand({
   async run(args) {
     const changes = new Map(args.setting.map(assignment));
     const wanted = Object.fromEntries(changes) as Partial<LogSettings>;
-    const { before, after } = await withLog(args, async ({ admin }) => {
-      const current = await admin.settings();
-      return { before: current, after: await admin.changeSettings(wanted) };
+    const { before, after } = await withLog(args, async (log) => {
+      const current = await log.admin.settings();
+      // A script goes on without a question, also if it only redirects the messages.
+      if (!args.yes && process.stdin.isTTY && process.stderr.isTTY)
+        await confirmDeletions(log, deletionsBy(current, { ...current, ...wanted }));
+      return { before: current, after: await log.admin.changeSettings(wanted) };
     });
     const names = [...SETTING_NAMES.values()].filter((name) => changes.has(name));
     await printSettings(args.writeOut, rowsOf(names, after), rowsOf(names, before));
   },
 });
+
+/** @throws Failure when the log has records, and the user does not agree to lose them */
+async function confirmDeletions(log: Log, deletions: readonly string[]): Promise<void> {
+  if (deletions.length === 0) return;
+  const { highWatermark, logStartOffset } = await log.offsets();
+  if (highWatermark === logStartOffset) return;
+  await confirm(
+    `The log ${log.name} has ${counted(highWatermark - logStartOffset, "offset")}. ` +
+      `With these settings, every node deletes for good:\n` +
+      `${deletions.map((records) => `  - ${records}\n`).join("")}Change the settings?`,
+    "nothing was changed",
+    "--yes changes them without a question",
+  );
+}
 
 interface Row {
   readonly key: string;

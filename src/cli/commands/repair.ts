@@ -6,6 +6,7 @@ import {
 } from "../../storage/recovery/repair.ts";
 import { storedIdentity } from "../../storage/recovery/stored-logs.ts";
 import { defineCommand } from "../command.ts";
+import { messageAbout } from "../../common/log-hints.ts";
 import { logsIn, onlyLogFlag } from "../directory-logs.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";
 import { printObject, printRows, writeText } from "../output.ts";
@@ -55,8 +56,10 @@ export const repair = defineCommand({
       if (writeOut === "table") await writeText(`${dir}: ${summaryOf(findings, apply)}\n`);
     }
     const places = remaining.map((found) => `${placeOf(found)}: ${found.what.split(";")[0]}`);
-    if (places.length > 0)
-      throw corruptionFound("corruption remains", places, hintFor(remaining, dir));
+    if (places.length === 0) return;
+    const first = (await logsIn(dir)).findLast(({ path }) => remaining[0]?.file.startsWith(path));
+    const what = messageAbout(first?.name, "corruption remains");
+    throw corruptionFound(what, places, hintFor(remaining, dir));
   },
 });
 

@@ -7,6 +7,7 @@ import {
   parseSizeBytes,
 } from "../../runtime/config/quantity.ts";
 import { defineCommand, integer } from "../command.ts";
+import { logFlag, logOption } from "../log-flag.ts";
 import { grouped } from "../numbers.ts";
 import { printObject } from "../output.ts";
 import { say } from "../terminal.ts";
@@ -31,6 +32,7 @@ export const plan = defineCommand({
       read: parseSizeBytes,
       describe: "Mean size of an entry, which is a batch of records",
     },
+    ...logFlag,
   },
   examples: [
     ["segments plan --write-rate 5MB/s --retention 7d", "by time"],
@@ -45,7 +47,11 @@ export const plan = defineCommand({
       entryBytes: args.entryBytes,
     };
     const planned = planSegments(input);
-    await printObject(args.writeOut, { input, ...planned }, textOf(input, planned));
+    await printObject(
+      args.writeOut,
+      { input, ...planned },
+      textOf(input, planned, logOption(args)),
+    );
     if (args.writeOut === "table")
       for (const conflict of planned.conflicts) say(`note: ${conflict}`);
   },
@@ -68,7 +74,7 @@ function parseRetention(text: string): Retention {
   throw new InvalidValue(`"${text}" keeps nothing`);
 }
 
-function textOf(input: PlanInput, plan: SegmentPlan): string {
+function textOf(input: PlanInput, plan: SegmentPlan, ofLog: string): string {
   const { writeBytesPerSecond: rate, recoveryMs, nodes, entryBytes } = input;
   const { segmentBytes, retentionBytes, retentionMs, atMost, atLeast, segments } = plan;
   const size = formatSize(segmentBytes);
@@ -110,8 +116,9 @@ function textOf(input: PlanInput, plan: SegmentPlan): string {
     "ms" in input.retention
       ? `retention.ms=${input.retention.ms}`
       : `retention.bytes=${input.retention.bytes}`;
-  const apply = `balsa config set segment.bytes=${size} ${retention}`;
-  return [...lines, "", `to apply it: ${apply}`].join("\n");
+  const apply = `balsa config set segment.bytes=${size} ${retention}${ofLog}`;
+  const cost = "(the nodes then delete the records beyond that retention, for good)";
+  return [...lines, "", `to apply it: ${apply}`, cost].join("\n");
 }
 
 function amount(bytes: number): string {

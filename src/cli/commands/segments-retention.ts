@@ -42,7 +42,7 @@ export const retention = defineCommand({
       throw invalidValue(
         retentionBytes === undefined ? "--retention-ms" : "--retention-bytes",
         "is for --dry-run",
-        "`balsa config set retention.bytes=…` changes it",
+        "`balsa config set retention.bytes=…` changes it, and deletes what --dry-run shows",
       );
     const { segments } = await findSegments({ ...args, where });
     const current = await withLog(args, ({ admin }) => admin.settings());

@@ -22,6 +22,7 @@ import {
 } from "../../storage/recovery/verify.ts";
 import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import { defineCommand } from "../command.ts";
+import { messageAbout } from "../../common/log-hints.ts";
 import { type LogPlace, logsIn, onlyLogFlag } from "../directory-logs.ts";
 import { stateIn } from "../directory-state.ts";
 import { corruptionFound } from "../failure.ts";
@@ -65,7 +66,9 @@ export const verify = defineCommand({
     );
     const corrupt = all.flatMap(({ findings }) => findings).filter(isCorruption);
     const next = corrupt[0]?.next;
-    if (next !== undefined) throw corruptionFound("corruption", corrupt.map(placeOf), next);
+    const first = all.find(({ findings }) => findings.some(isCorruption));
+    if (next !== undefined)
+      throw corruptionFound(messageAbout(first?.log, "corruption"), corrupt.map(placeOf), next);
   },
 });
 

@@ -117,7 +117,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
   }
 
   #follow(logId: LogId, handler: LogPeerHandler): Followed {
-    const followed = { heardMs: 0, spans: this.#context.newSpans?.() };
+    const followed = { heardMs: 0, spans: this.#context.newSpans?.(handler.logName) };
     this.#followed.set(logId, followed);
     handler.streamOpened(this.#peer);
     return followed;

@@ -66,7 +66,7 @@ export interface LogStreamContext {
   readonly scheduler: Scheduler;
   readonly limits: LogStreamLimits;
   /** Absent: entries are not traced. */
-  readonly newSpans?: (() => ReplicationSpans) | undefined;
+  readonly newSpans?: ((log: string | undefined) => ReplicationSpans) | undefined;
   /** The logs that are open here. */
   readonly handlers: ReadonlyMap<LogId, LogPeerHandler>;
 }

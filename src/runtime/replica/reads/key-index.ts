@@ -129,7 +129,10 @@ export class KeyIndex implements KeyIndexApi {
     if (this.#context.state.settings === undefined)
       return new LogError("UNAVAILABLE", "this node does not know the settings of the log yet");
     return new LogError("INVALID_ARGUMENT", "the log is not compacted by key", {
-      hint: "`balsa config set cleanup.policy=compact` changes that",
+      hint:
+        "`balsa tail -k KEY -o start -e` prints the records of a key and deletes nothing; " +
+        "`balsa config set cleanup.policy=compact` makes the log a map, but deletes all records " +
+        "of a key except the newest, for good",
     });
   }
 

@@ -56,8 +56,6 @@ export class DiskMarks {
   readonly #compared = new Map<NodeId, string | undefined>();
   /** Answers that may not be counted yet, in order. */
   readonly #waiting = new Map<NodeId, WaitingAnswer[]>();
-  /** See {@link mayVoteAtStart}. A disk that votes must notice when it has forgotten. */
-  #votesAsRemoved = false;
 
   /** @param answering the process that answered last at each member's address */
   constructor(
@@ -80,15 +78,14 @@ export class DiskMarks {
   }
 
   /**
-   * As {@link ownDiskIsVoter}, also where the newest configuration removes this node. That may not
-   * be committed, and the others may need its vote: then the one before it says which disk counts.
+   * As {@link ownDiskIsVoter}. But if the newest configuration removes this node, the one before it
+   * says which disk counts: the removal may not be committed, and the others may need this vote.
    */
   mayVoteAtStart(configurations: readonly Configuration[]): boolean {
     const { diskId, nodeId } = this.#identity.current;
-    const isRemoved = this.#context.members.node(nodeId) === undefined;
     const before = configurations.at(-2)?.membership.nodes?.find((one) => one.nodeId === nodeId);
-    this.#votesAsRemoved = isRemoved && before?.diskId === diskId;
-    return this.ownDiskIsVoter || this.#votesAsRemoved;
+    const isRemoved = before !== undefined && this.#context.members.node(nodeId) === undefined;
+    return isRemoved ? before.diskId === diskId : this.ownDiskIsVoter;
   }
 
   /** The mark that this node keeps of the peer's disk. */
@@ -110,7 +107,9 @@ export class DiskMarks {
     const { identity: peer, mark } = theirs;
     const ours = this.#identity.current;
     const held = this.#heldBefore(peer.nodeId);
-    if (mark?.diskId === ours.diskId && (this.ownDiskIsVoter || this.#votesAsRemoved)) {
+    // The peer has counted this disk. It does not matter whether this log names it: the log may not
+    // be recovered yet, or be the older copy itself.
+    if (mark?.diskId === ours.diskId) {
       const behind = held !== undefined && isBehind(held, mark);
       if (behind || mark.forgot !== undefined) {
         // Before the whole cluster follows this rule, the numbers are kept for when it does.

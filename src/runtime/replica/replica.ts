@@ -119,7 +119,11 @@ export class Replica implements LogApi {
     this.#effects = new Effects(context, this, this.#applier);
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
-    this.#wasMember = this.#isMember();
+    // A configuration was committed if another one follows it.
+    const committed = restored.configurations.slice(0, -1);
+    this.#wasMember =
+      this.#isMember() ||
+      committed.some(({ membership }) => membersOf(membership).has(context.nodeId));
     this.#applier.recovered(restored.changes);
   }
 

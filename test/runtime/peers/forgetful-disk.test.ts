@@ -1,4 +1,6 @@
 import { describe, expect, it } from "vitest";
+import { withoutMember } from "../../../src/common/membership.ts";
+import { ALL_LOST } from "../../../src/sim/disk/fate.ts";
 import type { SimHost } from "../../../src/sim/host.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
 
@@ -24,7 +26,89 @@ async function restart(cluster: SmallCluster, host: SimHost): Promise<void> {
 
 const isVoter = ({ node }: SimHost) => node?.status().voter;
 
+const membersOn = ({ node }: SimHost) => node?.status().raft?.configuration.membership;
+
+const hasForgotten = ({ simulation }: SmallCluster) =>
+  simulation.trace.some(({ event }) => event === "disk.forgot");
+
+/** Makes the node a learner, and waits until it votes with the disk that it has. */
+async function admit(cluster: SmallCluster, host: SimHost): Promise<void> {
+  const { nodeId } = host;
+  const { members } = (await cluster.leader()).log();
+  const rest = withoutMember(members.present(), nodeId);
+  const nodes = [...(rest.nodes ?? []), { nodeId, peerAddress: nodeId }];
+  const promotions = [{ nodeId }];
+  await cluster.result(members.change({ ...rest, nodes, learners: [nodeId], promotions }));
+  await cluster.until("it votes", () => {
+    const { outgoing, voters = [] } = membersOn(host) ?? {};
+    return outgoing === undefined && voters.includes(nodeId) && isVoter(host) === true;
+  });
+  await cluster.agreed();
+}
+
+describe("a voter that has joined later, and alone has the entry that removes it,", () => {
+  /** Both nodes are down afterwards. n1 cannot win an election, because its log is shorter. */
+  async function halfRemoved() {
+    const cluster = await SmallCluster.started(5, {}, { nodes: 2, founders: 1 });
+    const [stays, leaves] = [cluster.host("n1"), cluster.host("n2")];
+    await admit(cluster, leaves);
+    await cluster.result((await cluster.leader()).log().transfer.request("n2"));
+    const { members } = (await cluster.leader()).log();
+    stays.disk.fault({ operation: "write", effect: "slow", delayMs: 50, times: 100 });
+    members.change(withoutMember(members.present(), "n2")).catch(() => undefined);
+    await cluster.until("n2 ends the change", () => membersOn(leaves)?.nodes?.length === 1);
+    cluster.simulation.crash(stays, ALL_LOST);
+    stays.disk.clearFaults();
+    await cluster.simulation.runFor(100);
+    cluster.simulation.kill(leaves);
+    return { cluster, leaves, stays };
+  }
+
+  it("stands for election after a start, so that its removal is committed", async () => {
+    const { cluster, leaves, stays } = await halfRemoved();
+    for (const host of [stays, leaves]) cluster.simulation.start(host);
+    await cluster.until("n2 ends", () => leaves.halted?.kind === "removed");
+    expect((await cluster.leader()).nodeId).toBe("n1");
+    expect(hasForgotten(cluster)).toBe(false);
+  });
+
+  it("does not stand on an older copy of its disk", async () => {
+    const { cluster, leaves, stays } = await halfRemoved();
+    const copy = copyOf(leaves);
+    for (const host of [stays, leaves]) cluster.simulation.start(host);
+    // This is long enough for n1 to store a newer mark, and too short for an election.
+    await cluster.simulation.runFor(200);
+    cluster.simulation.kill(leaves);
+    cluster.simulation.kill(stays);
+    restore(leaves, copy);
+    for (const host of [stays, leaves]) cluster.simulation.start(host);
+    await cluster.simulation.runFor(10_000);
+    expect(hasForgotten(cluster)).toBe(true);
+    expect([stays.node?.healthy, leaves.node?.healthy]).toEqual([false, false]);
+  });
+});
+
 describe("a disk that forgot what it had acknowledged", () => {
+  // Until its log is recovered, a node knows only the disks of the founders.
+  it("is found out while the node still recovers its log, also if it is a new one", async () => {
+    const cluster = await SmallCluster.started(6, {});
+    const host = await cluster.follower();
+    cluster.simulation.kill(host);
+    host.disk.wipe();
+    await cluster.restarted(host);
+    await admit(cluster, host);
+    const copy = copyOf(host);
+    await restart(cluster, host);
+    await cluster.simulation.runFor(2000);
+
+    cluster.simulation.kill(host);
+    restore(host, copy);
+    host.disk.fault({ operation: "read", path: /\.log$/, effect: "slow", delayMs: 500 });
+    await cluster.restarted(host);
+    await cluster.simulation.runFor(2000);
+    expect([hasForgotten(cluster), isVoter(host)]).toEqual([true, false]);
+  });
+
   it("does not count after it was replaced by an older copy, at any later start", async () => {
     const cluster = await SmallCluster.started(3, {});
     await cluster.append("k", "before");
@@ -68,17 +152,7 @@ describe("a disk that forgot what it had acknowledged", () => {
     const old = copyOf(host);
     host.disk.wipe();
     await cluster.restarted(host);
-    const { members } = (await cluster.leader()).log();
-    const present = members.present();
-    const voters = present.voters.filter((voter) => voter !== nodeId);
-    const learners = { learners: [nodeId], promotions: [{ nodeId }] };
-    await cluster.result(members.change({ ...present, voters, ...learners }));
-    await cluster.until("it votes with the newer disk", () => {
-      const { membership } = host.node?.status().raft?.configuration ?? {};
-      const isDone = membership?.outgoing === undefined && membership?.voters.includes(nodeId);
-      return isDone === true && isVoter(host) === true;
-    });
-    await cluster.agreed();
+    await admit(cluster, host);
 
     cluster.simulation.kill(host);
     restore(host, old);

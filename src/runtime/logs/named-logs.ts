@@ -29,6 +29,10 @@ const OPENED_AT_ONCE = 4;
 const FIRST_ELECTION_MS_MIN = 10;
 const NO_ROOM_RETRY_MS = 1000;
 
+/** How long a node that cannot open a log waits to hear whether that log was deleted. */
+const VERDICT_PATIENCE_MS = 5000;
+const VERDICT_RETRY_MS = 100;
+
 interface OpenLog {
   readonly log: LocalLog;
   readonly channel: LogChannel;
@@ -45,11 +49,14 @@ export class NamedLogs {
   readonly #open = new Map<LogId, OpenLog>();
   /** The catalogue that the loop last began with. */
   #followed: Catalogue | undefined;
-  /** That of another member, if it has deleted a log which this disk had. */
+  /** Of all catalogues of other members, the one that has deleted the most logs. */
   #heard: CatalogueIds = EMPTY_CATALOGUE;
+  /** Listed logs that could not be opened. Each will be deleted, or halt the node. */
+  readonly #unopened = new Set<LogId>();
   /** Absent while the loop rests. */
   #working: Promise<void> | undefined;
   #cancelRetry: Cancel | undefined;
+  readonly #cancelVerdicts: Cancel[] = [];
   #isDiskLow = false;
   #started = false;
   #stopped = false;
@@ -95,10 +102,10 @@ export class NamedLogs {
       this.#work(() => this.#follow());
   }
 
-  /** A nearly full disk gets no entries, so it would never learn of the deletion that frees it. */
+  /** Another member has shown its catalogue in a handshake. */
   catalogueHeard(catalogue: CatalogueIds): void {
-    if (!this.#isDiskLow || !this.#listed().some((id) => hasDeleted(catalogue, id))) return;
-    this.#heard = catalogue;
+    if (deletionsIn(catalogue) > deletionsIn(this.#heard)) this.#heard = catalogue;
+    if (!this.#listed().some((id) => this.#isDeleted(id))) return;
     this.#followed = undefined;
     this.catalogueChanged();
   }
@@ -114,6 +121,7 @@ export class NamedLogs {
   stop(error: LogError): void {
     this.#stopped = true;
     this.#cancelRetry?.();
+    for (const cancel of this.#cancelVerdicts) cancel();
     for (const log of this.all()) log.stop(error);
   }
 
@@ -126,6 +134,15 @@ export class NamedLogs {
 
   get #catalogue(): Catalogue {
     return this.#defaultLog.replica?.state.catalogue ?? EMPTY_CATALOGUE;
+  }
+
+  /**
+   * A node takes the word of another member only if it cannot wait for the entry of the deletion:
+   * its nearly full disk gets no entries, or it is about to halt for this log.
+   */
+  #isDeleted(id: LogId): boolean {
+    const cannotWait = this.#isDiskLow || this.#unopened.has(id);
+    return hasDeleted(this.#catalogue, id) || (cannotWait && hasDeleted(this.#heard, id));
   }
 
   #listed(): readonly LogId[] {
@@ -151,15 +168,39 @@ export class NamedLogs {
     const directories = this.#directories;
     for (const path of await directories.recover()) tracer.trace("log.unknown", { path });
     for (const note of directories.notes) tracer.trace("log.listRepaired", { note });
-    await this.#inTurns(directories.idsOf("ready"), (id) => this.#openLog(id));
+    await this.#inTurns(directories.idsOf("ready"), (id) =>
+      this.#openLog(id).catch((thrown: unknown) => this.#haltUnlessDeleted(id, asFatal(thrown))),
+    );
+  }
+
+  /**
+   * The log may have been deleted while this node was down. Then it does not matter that its key is
+   * gone or its files are corrupt. The node halts as soon as a majority confirms that the log
+   * exists, and also if nobody can tell.
+   */
+  #haltUnlessDeleted(id: LogId, error: FatalError): void {
+    if (error.kind !== "config" && error.kind !== "corruption") throw error;
+    const { scheduler } = this.#host.ports;
+    this.#unopened.add(id);
+    this.find(id)?.wait(error.message);
+    const isUndecided = () => !this.#stopped && !this.#isDeleted(id);
+    const halt = (): void => {
+      if (isUndecided()) this.#host.fail(error);
+    };
+    const ask = (): void => {
+      if (!isUndecided()) return;
+      const { gate } = this.#defaultLog.log().reader;
+      gate.pass().then(halt, () => isUndecided() && scheduler.after(VERDICT_RETRY_MS, ask));
+    };
+    this.#cancelVerdicts.push(scheduler.after(VERDICT_PATIENCE_MS, halt));
+    ask();
   }
 
   async #follow(): Promise<void> {
     const catalogue = this.#catalogue;
     const directories = this.#directories;
     this.#followed = catalogue;
-    const isDeleted = (id: LogId) => hasDeleted(catalogue, id) || hasDeleted(this.#heard, id);
-    await this.#delete(this.#listed().filter(isDeleted));
+    await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
     if (this.#isDiskLow || this.#stopped) return;
     // An old catalogue may name a log that this disk has deleted. It must not come back empty.
     const { created, logs: listed } = directories.list;
@@ -274,6 +315,11 @@ export class NamedLogs {
   #keyIds(): readonly string[] {
     return this.#defaultLog.replica?.state.encryptionKeys.map(({ keyId }) => keyId) ?? [];
   }
+}
+
+/** This number only grows, so it tells which of two catalogues knows of more deletions. */
+function deletionsIn({ created, logs }: CatalogueIds): number {
+  return created - logs.length;
 }
 
 /** Asks for votes until the other founders have opened the new log, or one of them campaigns. */

@@ -4,6 +4,8 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
 import type { SimHost } from "../../../src/sim/host.ts";
 import { lowBytes } from "../../../src/sim/options.ts";
+import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
+import { testKey } from "../../support/encryption.ts";
 import { filesOf, logOn, LogsCluster } from "./logs-cluster.ts";
 
 const told = ({ simulation }: LogsCluster, event: string) =>
@@ -182,6 +184,62 @@ describe("a follower with a nearly full disk, which gets no entries", () => {
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await cluster.appendTo(kept, "y");
     expect(await cluster.valuesOn(nodeId, kept, 2)).toEqual(["x", "y"]);
+  });
+});
+
+describe.each([
+  { fault: "whose key is gone", kind: "config", files: undefined },
+  { fault: "whose identity is corrupt", kind: "corruption", files: "/identity." },
+  { fault: "whose segments are missing", kind: "corruption", files: "/log/" },
+])("a node that returns with a log $fault", ({ files, kind }) => {
+  /** Only the log `orders` has records with the first key. */
+  async function withNodeAway() {
+    let keys = [1];
+    const cluster = await LogsCluster.withLogs(9, {
+      ports: (_nodeId, ports) => ({
+        ...ports,
+        encryption: aesCipher(keys.map(testKey)),
+      }),
+    });
+    const { simulation } = cluster;
+    const id = await cluster.create("orders");
+    await cluster.appendTo(id, "x");
+    keys = [1, 2];
+    for (const host of simulation.hosts) simulation.kill(host);
+    for (const host of simulation.hosts) simulation.start(host);
+    await simulation.runFor(3000);
+    const away = await cluster.follower();
+    simulation.kill(away);
+    if (files === undefined) keys = [2];
+    else for (const path of filesOf(away, id)) if (path.includes(files)) away.disk.remove(path);
+    const others = simulation.hosts.filter((host) => host !== away);
+    return { away, cluster, id, others };
+  }
+
+  it.each(["the leader", "only a follower"])("removes it if %s says it is deleted", async (who) => {
+    const { away, cluster, id } = await withNodeAway();
+    await cluster.delete(id);
+    await cluster.simulation.runFor(500);
+    if (who !== "the leader")
+      cluster.simulation.network.cut((await cluster.leader()).nodeId, away.nodeId);
+    await cluster.restarted(away);
+    await cluster.simulation.runFor(7000);
+    expect([away.halted, filesOf(away, id), away.node?.status().voter]).toEqual([
+      undefined,
+      [],
+      true,
+    ]);
+  });
+
+  it.each(["a majority says that it exists", "nobody answers"])("halts if %s", async (answer) => {
+    const { away, cluster, id, others } = await withNodeAway();
+    const isAlone = answer === "nobody answers";
+    if (isAlone) for (const host of others) cluster.simulation.kill(host);
+    const before = filesOf(away, id);
+    cluster.simulation.start(away);
+    await cluster.until("it halts", () => away.halted !== undefined, isAlone ? 6000 : 2000);
+    expect(away.halted).toMatchObject({ kind, message: expect.stringMatching(`orders|${id}`) });
+    expect(filesOf(away, id)).toEqual(expect.arrayContaining(before));
   });
 });
 

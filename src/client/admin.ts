@@ -24,6 +24,7 @@ import { allSegments, statusWithSegments } from "../wire/segment-pages.ts";
 import { positionOf } from "../wire/group-position.ts";
 import {
   Backoff,
+  CALL_OPTIONS,
   callCluster,
   type CallOptions,
   type ClientContext,
@@ -31,7 +32,8 @@ import {
   openScope,
 } from "./calls.ts";
 import { sourceContext, storedSource } from "./group-source.ts";
-import { checkFrom, type From, startOffset } from "./read-options.ts";
+import type { Names as NamesOf, Signatures } from "./mistakes.ts";
+import { checkFrom, type From, FROM_NAMES, startOffset } from "./read-options.ts";
 import { sleep } from "./scope.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
@@ -204,7 +206,44 @@ export interface Admin {
   snapshots(options?: MemberOptions): Promise<MemberSnapshots>;
 }
 
+const MEMBER_OPTIONS: NamesOf<MemberOptions> = { member: true, ...CALL_OPTIONS };
+const CHANGE_OPTIONS: NamesOf<MemberChangeOptions> = { dryRun: "boolean", ...CALL_OPTIONS };
+/** A dry run is followed also where it stands in the place of the member, or in it. */
+const NEW_MEMBER: NamesOf<NewMember & Pick<MemberChangeOptions, "dryRun">> = {
+  nodeId: true,
+  peerAddress: true,
+  dryRun: "boolean",
+};
+
+const SIGNATURES: Signatures<Admin> = {
+  status: [CALL_OPTIONS],
+  settings: [MEMBER_OPTIONS],
+  changeSettings: ["opaque", CALL_OPTIONS],
+  trim: [true, CALL_OPTIONS],
+  triggerSnapshot: [CALL_OPTIONS],
+  roll: [{ withoutRecords: "boolean", ...CALL_OPTIONS }],
+  upgrade: [CALL_OPTIONS],
+  members: [MEMBER_OPTIONS],
+  addMember: [NEW_MEMBER, { autoPromote: "boolean", ...CHANGE_OPTIONS }],
+  updateMember: [NEW_MEMBER, CHANGE_OPTIONS],
+  promoteMember: [true, CHANGE_OPTIONS],
+  removeMember: [true, CHANGE_OPTIONS],
+  replaceMember: [true, NEW_MEMBER, CHANGE_OPTIONS],
+  preferLeaders: [true, CALL_OPTIONS],
+  transferLeadership: [true, CALL_OPTIONS],
+  names: [MEMBER_OPTIONS],
+  seekGroup: [true, FROM_NAMES, { source: true, ...CALL_OPTIONS }],
+  forgetName: [true, true, CALL_OPTIONS],
+  segments: [MEMBER_OPTIONS],
+  snapshots: [MEMBER_OPTIONS],
+};
+
 export function createAdmin(context: ClientContext): Admin {
+  const admin = uncheckedAdmin(context);
+  return context.mistakes?.checking("admin.", admin, SIGNATURES) ?? admin;
+}
+
+function uncheckedAdmin(context: ClientContext): Admin {
   const cluster = context.forLog(DEFAULT_LOG_NAME);
   return {
     async status(options) {
@@ -247,7 +286,7 @@ export function createAdmin(context: ClientContext): Admin {
       changeMember(cluster, { change: "promote", nodeId }, options),
     removeMember: (nodeId, options) => changeMember(cluster, { change: "remove", nodeId }, options),
     replaceMember: (nodeId, by = "", options) => {
-      const next = typeof by === "string" ? { by } : { ...by, by: by.nodeId };
+      const next = typeof by === "string" ? { by } : { ...by, by: by.nodeId ?? "" };
       return changeMember(cluster, { ...next, change: "replace", nodeId }, options);
     },
     preferLeaders: async (nodeIds, options) => {
@@ -315,7 +354,7 @@ async function changeMember(
   given: Partial<ChangeMemberRequest> & Pick<ChangeMemberRequest, "change" | "nodeId">,
   { dryRun = false, ...options }: MemberChangeOptions = {},
 ): Promise<MemberChange> {
-  const request = { ...NO_CHANGE, ...given, dryRun };
+  const request = { ...NO_CHANGE, ...given, dryRun: dryRun || given.dryRun === true };
   const answer = await callCluster(context, "change", "ChangeMember", request, options);
   const { after, before } = answer;
   if (before !== null && after !== null) return { ...answer, before, after };

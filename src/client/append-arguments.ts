@@ -51,23 +51,3 @@ export function checkAppendOptions(options: unknown): void {
   if (signal !== undefined && !("aborted" in Object(signal)))
     throw invalid(`the signal is ${kindOf(signal)}`, "give an AbortSignal: controller.signal");
 }
-
-/**
- * A copy, because the caller may change its object before the append is sent.
- * @throws LogError INVALID_ARGUMENT
- */
-export function checkedExpectation<Expectation extends object>(expect: Expectation): Expectation {
-  const example = "expect: { nextOffset } or expect: { lastKeyOffset }";
-  if (!isObject(expect)) throw invalid(`expect is ${kindOf(expect)}`, example);
-  for (const [name, offset] of Object.entries(expect) as [string, unknown][]) {
-    if (name !== "nextOffset" && name !== "lastKeyOffset")
-      throw invalid(`there is no condition "${name}"`, example);
-    if (offset === undefined || (offset === null && name === "lastKeyOffset")) continue;
-    if (!Number.isSafeInteger(offset) || (offset as number) < 0)
-      throw invalid(
-        `expect.${name} is ${kindOf(offset)}`,
-        "give an offset: client.offsets() has the next one as highWatermark",
-      );
-  }
-  return { ...expect };
-}

@@ -2,6 +2,8 @@ import { LogError } from "../common/errors.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS } from "../common/limits.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
+import type { AppendExpectation } from "./conditions.ts";
+import type { Names } from "./mistakes.ts";
 import type { Codec } from "./record.ts";
 
 /** On disk, synced, on a majority. */
@@ -16,18 +18,6 @@ export interface AppendAck {
    * `offset` is -1, and `term` and `index` are 0.
    */
   readonly duplicate: boolean;
-}
-
-/** What must be true of the log for an append to be written. */
-export interface AppendExpectation {
-  /** The first record gets this offset: nobody else has appended since. */
-  readonly nextOffset?: number | undefined;
-  /**
-   * The newest record of the key has this offset: nobody else has changed its value since. Of a
-   * batch, the key of the first record. `null`: there is no such key, or it is deleted. The log
-   * must be compacted by key.
-   */
-  readonly lastKeyOffset?: number | null | undefined;
 }
 
 export interface ProducerOptions<V = string | Uint8Array> {
@@ -62,6 +52,18 @@ export interface ProducerOptions<V = string | Uint8Array> {
   /** An append that would take the buffer past this is refused. Default 32 MiB. */
   readonly maxBufferedBytes?: number | undefined;
 }
+
+export const PRODUCER_OPTIONS: Names<ProducerOptions> = {
+  name: true,
+  stopOnFailure: "boolean",
+  codec: "opaque",
+  lingerMs: true,
+  batchBytes: true,
+  batchRecords: true,
+  maxMessageBytes: true,
+  maxInFlight: true,
+  maxBufferedBytes: true,
+};
 
 type LimitOptions = Omit<ProducerOptions, "codec" | "name" | "stopOnFailure">;
 

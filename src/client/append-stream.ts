@@ -21,6 +21,7 @@ import {
   type SentBatch,
 } from "./append-buffer.ts";
 import { type ClientContext, worthRetrying } from "./calls.ts";
+import { wireCondition } from "./conditions.ts";
 import { Scope } from "./scope.ts";
 
 /** Number, tags and lengths of one append in a message; generous. */
@@ -189,9 +190,7 @@ export class AppendStream {
       recordCount,
       sequence,
       traceparent: span?.traceparent,
-      expectNextOffset: expect?.nextOffset,
-      expectLastKeyOffset: expect?.lastKeyOffset ?? undefined,
-      expectNoKey: expect?.lastKeyOffset === null ? true : undefined,
+      ...wireCondition(expect),
     }));
     this.#writable = this.#call.write({ open: null, appends });
   }

@@ -8,6 +8,7 @@ import { changed } from "./binding.ts";
 import type { Endpoints } from "./endpoints.ts";
 import type { LogBinding } from "./log-binding.ts";
 import { refuseOtherLog } from "./log-option.ts";
+import type { Mistakes, Names } from "./mistakes.ts";
 import { Scope, sleep } from "./scope.ts";
 
 /** All that a client gets from the world: from the machine, or from a simulation. */
@@ -22,6 +23,8 @@ export interface ClientPorts {
   readonly network: CallNetwork;
   /** Begins the span of an append, if the program is traced. */
   readonly startSpan?: (recordCount: number) => AppendSpan | undefined;
+  /** Warns of options and fields that are not followed. Absent where only Balsa's code calls. */
+  readonly mistakes?: Mistakes | undefined;
 }
 
 /** What the parts of a client share that work on one log. */
@@ -150,6 +153,8 @@ export interface CallOptions {
   /** Ends the call with `TIMEOUT`. Default: `retry.maxElapsedMs` of the client. */
   readonly timeoutMs?: number | undefined;
 }
+
+export const CALL_OPTIONS: Names<CallOptions> = { signal: true, timeoutMs: true };
 
 /** @throws LogError INVALID_ARGUMENT when `timeoutMs` is no duration; the signal's reason */
 export function checkCallOptions({ signal, timeoutMs }: CallOptions): void {

@@ -9,14 +9,23 @@ import { accessOf, type Identity } from "../wire/identity.ts";
 import { ClientConnections } from "../wire/client-connections.ts";
 import { logService } from "../wire/protos.ts";
 import { startAppend } from "../wire/tracing.ts";
-import type { CallOptions, ClientPorts } from "./calls.ts";
-import { type Client, type ClientSettings, openClient } from "./log-client.ts";
+import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./calls.ts";
+import { processMistakes } from "./client-warnings.ts";
+import { type Client, CLIENT_SETTINGS, type ClientSettings, openClient } from "./log-client.ts";
 import { refuseOtherLog } from "./log-option.ts";
+import type { Names } from "./mistakes.ts";
 
 export interface ClientOptions extends ClientSettings, Identity {
   /** Any members, as `host:port`; a string may hold several with commas. */
   readonly endpoints: string | readonly string[];
 }
+
+const CLIENT_OPTIONS: Names<ClientOptions> = {
+  endpoints: true,
+  tls: { ca: true, cert: true, key: true },
+  token: true,
+  ...CLIENT_SETTINGS,
+};
 
 /**
  * Connects to a cluster through any of its members. All endpoints are asked once, and the first
@@ -30,6 +39,8 @@ export async function connect(
   call: CallOptions = {},
 ): Promise<Client> {
   const given: ClientOptions = typeof options === "string" ? { endpoints: options } : options;
+  processMistakes.checkOptions("connect()", given, CLIENT_OPTIONS);
+  processMistakes.checkOptions("connect(…, options)", call, CALL_OPTIONS);
   const endpoints = readEndpoints(given.endpoints);
   checkClusterId(given.clusterId);
   refuseOtherLog(given);
@@ -44,6 +55,7 @@ export async function connect(
     random: systemRandom,
     network: new ClientConnections(await accessOf(given)),
     startSpan: startAppend,
+    mistakes: processMistakes,
   };
   return openClient(ports, endpoints, given, call);
 }

@@ -13,6 +13,7 @@ const SETTLED_MS = 1000;
 
 /** Errors that stay when the call is made again. */
 export const FINAL: ReadonlySet<ErrorCode> = new Set([
+  "EXPECTATION_FAILED",
   "INVALID_ARGUMENT",
   "LOG_NOT_FOUND",
   "OFFSET_BEYOND_END",

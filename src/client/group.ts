@@ -6,7 +6,15 @@ import { Sequencer } from "../common/promises.ts";
 import type { GroupOpened } from "../wire/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import { changed } from "./binding.ts";
-import { Backoff, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
+import {
+  Backoff,
+  CALL_OPTIONS,
+  type CallOptions,
+  type ClientContext,
+  openScope,
+  sawEnd,
+} from "./calls.ts";
+import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "./conditions.ts";
 import { FINAL, GroupMember } from "./group-member.ts";
 import { sourceContext } from "./group-source.ts";
 import {
@@ -21,6 +29,8 @@ import {
   spanOf,
   type Turn,
 } from "./group-turn.ts";
+import type { Results } from "./member-stream.ts";
+import type { Mistakes, Names } from "./mistakes.ts";
 import {
   type AppendInput,
   type Codec,
@@ -36,6 +46,9 @@ import {
   checkFrom,
   checkReadOptions,
   type From,
+  FROM_NAMES,
+  keyFilter,
+  READ_OPTIONS,
   type ReadOptions,
   startOffset,
 } from "./read-options.ts";
@@ -62,12 +75,28 @@ export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface GroupAppendOptions<W> extends CallOptions {
+export const GROUP_OPTIONS: Names<GroupOptions> = {
+  source: true,
+  from: FROM_NAMES,
+  ...READ_OPTIONS,
+  autoCommit: { everyMs: true },
+  leaseMs: true,
+  signal: true,
+};
+
+export interface GroupAppendOptions<W> extends CallOptions, ConditionOptions {
   /** The records that the inputs come of, or the last of them: the group continues after it. */
   readonly commit: Processed;
   /** Of the inputs. Default: strings and bytes as they are, other values by the group's codec. */
   readonly codec?: Codec<W> | undefined;
 }
+
+const GROUP_APPEND_OPTIONS: Names<GroupAppendOptions<unknown>> = {
+  commit: "opaque",
+  codec: "opaque",
+  ...CONDITION_OPTIONS,
+  ...CALL_OPTIONS,
+};
 
 /**
  * Reads the log together with other members of the group: one is active, the others wait in their
@@ -125,6 +154,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
   readonly #source: ClientContext;
   readonly #name: string;
   readonly #options: GroupOptions<V>;
+  /** The loop gets only the records of some keys. */
+  readonly #selectsKeys: boolean;
   readonly #onClosed: () => void;
   readonly #member: GroupMember;
   /** Ends with the signal or with `close`: the loop gets no more records. */
@@ -154,6 +185,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#source = sourceContext(context, options.source);
     this.#name = name;
     this.#options = options;
+    this.#selectsKeys = keyFilter(options) !== undefined;
     this.#onClosed = onClosed;
     this.#member = new GroupMember(context, {
       name,
@@ -188,7 +220,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
-    checkBatchesOptions(options);
+    checkBatchesOptions(this.#context, options);
     const { maxRecords = DEFAULT_MAX_RECORDS } = options;
     return this.#loop((tail) => tail.batches({ maxRecords }));
   }
@@ -247,6 +279,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   async commit(upTo?: Processed<V>, options: CallOptions = {}): Promise<void> {
+    this.#context.mistakes?.checkOptions("group.commit()", options, CALL_OPTIONS);
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
     const next = upTo === undefined ? reached(turn) : spanOf(upTo, turn).next;
@@ -264,7 +297,10 @@ export class LogGroup<V> implements GroupConsumer<V> {
   ): Promise<AppendAck[]> {
     // Plain JavaScript may give no options.
     const { codec, commit: records, ...options } = { ...given };
-    const batch = encodeResults(inputs, codec ?? plainOr(this.#options.codec), records);
+    const { mistakes } = this.#context;
+    mistakes?.checkOptions("group.append()", given, GROUP_APPEND_OPTIONS);
+    const batch = encodeResults(inputs, codec ?? plainOr(this.#options.codec), records, mistakes);
+    const expect = conditionIn("group.append()", options, inputs[0], mistakes);
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
     const span = spanOf(records, turn);
@@ -279,12 +315,16 @@ export class LogGroup<V> implements GroupConsumer<V> {
       });
       return [];
     }
-    const append = () => this.#append(turn, span, batch, length, scope.signal);
+    const results = { batch, recordCount: length, expect };
+    const append = () => this.#append(turn, span, results, scope.signal);
     const { duplicate, index, offset, term } = await this.#inOrder(append);
     return Array.from({ length }, (_, at) => ({ offset: offset + at, term, index, duplicate }));
   }
 
   async seek(from: From, options: CallOptions = {}): Promise<void> {
+    this.#context.mistakes?.checkOptions("group.seek()", options, CALL_OPTIONS);
+    if (typeof from === "object")
+      this.#context.mistakes?.checkOptions("group.seek()", from, FROM_NAMES);
     checkFrom(from);
     using scope = openScope(this.#context, options);
     const { signal } = scope;
@@ -357,10 +397,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
   /** @param before the turn that this one continues */
   #beginTurn(generation: number, offset: number, before?: Turn<V>): void {
     this.#endTurn();
-    const { codec, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
+    const { codec, key, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
     const tail = new TailIterator<V>(this.#source, {
       from: { offset },
       codec,
+      key,
       keyPrefix,
       onTrimmed,
       joinsMessages: true,
@@ -392,10 +433,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   #commitLater(): void {
-    const { autoCommit, keyPrefix } = this.#options;
-    if (autoCommit === false && keyPrefix === undefined) return;
+    const { autoCommit } = this.#options;
+    if (autoCommit === false && !this.#selectsKeys) return;
     if (this.#cancelCommit !== undefined || this.#left !== undefined) return;
-    const everyMs = typeof autoCommit === "object" ? autoCommit.everyMs : COMMIT_EVERY_MS;
+    const everyMs =
+      (typeof autoCommit === "object" ? autoCommit?.everyMs : null) ?? COMMIT_EVERY_MS;
     this.#cancelCommit = this.#context.scheduler.after(everyMs, () => {
       void this.#commitFinished().then(() => {
         this.#cancelCommit = undefined;
@@ -408,9 +450,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async #commitFinished(): Promise<void> {
     const turn = this.#turn;
     if (turn === undefined) return;
-    const { autoCommit, keyPrefix } = this.#options;
+    const { autoCommit } = this.#options;
     // A program cannot commit records of other keys, since it never gets them.
-    const onlyLeftOut = keyPrefix !== undefined && turn.delivered <= (this.#committed ?? 0);
+    const onlyLeftOut = this.#selectsKeys && turn.delivered <= (this.#committed ?? 0);
     if (autoCommit === false && !onlyLeftOut) return;
     const { finished } = turn;
     using scope = openScope(this.#context, {}).follow(turn.scope.signal);
@@ -451,8 +493,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async #append(
     turn: Turn<V>,
     span: Span,
-    batch: Uint8Array,
-    recordCount: number,
+    results: Results,
     signal: AbortSignal,
   ): Promise<AppendAck> {
     checkAppendable(turn, span);
@@ -463,10 +504,10 @@ export class LogGroup<V> implements GroupConsumer<V> {
       for (;;) {
         const stream = await this.#member.active(signal);
         try {
-          const ack = await stream.append(batch, recordCount, next, signal);
+          const ack = await stream.append(results, next, signal);
           appended(turn, next);
           this.#committed = Math.max(next, this.#committed ?? 0);
-          sawEnd(this.#context, ack.offset + recordCount);
+          sawEnd(this.#context, ack.offset + results.recordCount);
           return ack;
         } catch (thrown) {
           maybeWritten ||= signal.aborted || LogError.from(thrown).outcome === "unknown";
@@ -475,10 +516,10 @@ export class LogGroup<V> implements GroupConsumer<V> {
         await sleep(this.#context.scheduler, backoff.next(), signal);
       }
     } catch (thrown) {
-      const { code, hint, message, outcome } = LogError.from(thrown);
+      const { actualOffset, code, hint, message, outcome } = LogError.from(thrown);
       if (!FINAL.has(code)) turn.givenUp ??= next;
       const details = { hint, outcome: maybeWritten ? "unknown" : outcome, cause: thrown } as const;
-      throw new LogError(code, message, details);
+      throw new LogError(code, message, { ...details, actualOffset });
     }
   }
 }
@@ -494,10 +535,11 @@ function encodeResults<W>(
   inputs: readonly AppendInput<W>[],
   codec: Codec<W>,
   records: Processed,
+  mistakes: Mistakes | undefined,
 ): Uint8Array | undefined {
   if (Array.isArray(inputs) && inputs.length === 0) return undefined;
   try {
-    return encodeInputs(inputs, codec);
+    return encodeInputs(inputs, codec, mistakes);
   } catch (thrown) {
     const { code, message } = LogError.from(thrown);
     const isTooMuch = message.startsWith("the batch has") || inputs?.length > MAX_BATCH_RECORDS;

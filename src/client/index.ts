@@ -19,7 +19,8 @@ export type {
   SegmentOutlook,
   SnapshotTransfer,
 } from "./admin.ts";
-export type { AppendAck, AppendExpectation, ProducerOptions } from "./append-buffer.ts";
+export type { AppendAck, ProducerOptions } from "./append-buffer.ts";
+export type { AppendExpectation, ConditionOptions } from "./conditions.ts";
 export type { LeaderInfo } from "./endpoints.ts";
 export type { Log, LogOffsets } from "./log.ts";
 export type { Client } from "./log-client.ts";

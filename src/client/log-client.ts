@@ -6,6 +6,7 @@ import { randomInteger } from "../common/ports.ts";
 import { ClusterBinding } from "./binding.ts";
 import {
   Backoff,
+  CALL_OPTIONS,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
@@ -17,6 +18,7 @@ import { Endpoints, type LeaderInfo } from "./endpoints.ts";
 import { type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./log-binding.ts";
 import { createLogs, idIn, type LogOptions, type Logs } from "./logs.ts";
+import type { Names, Signatures } from "./mistakes.ts";
 import { Scope, sleep } from "./scope.ts";
 
 /** How a client behaves, whatever carries its calls. */
@@ -29,6 +31,20 @@ export interface ClientSettings {
   /** False: every call is tried once, and appends on a stream that breaks fail. */
   readonly retry?: RetryOptions | false | undefined;
 }
+
+export const CLIENT_SETTINGS: Names<ClientSettings> = {
+  clusterId: true,
+  retry: { maxElapsedMs: true, initialMs: true, maxMs: true },
+};
+
+const LOG_OPTIONS: Names<LogOptions> = { id: true };
+
+const LOGS_SIGNATURES: Signatures<Logs> = {
+  create: [true, "opaque", { ifNotExists: "boolean", ...CALL_OPTIONS }],
+  list: [CALL_OPTIONS],
+  describe: [true, CALL_OPTIONS],
+  delete: [true, { ...LOG_OPTIONS, ...CALL_OPTIONS }],
+};
 
 /** A connection to a cluster. As a {@link Log} it is the default log. */
 export interface Client extends Log, AsyncDisposable {
@@ -116,7 +132,8 @@ class LogClient extends LogHandle implements Client {
     this.#context = context;
     this.#writers = writers;
     this.#end = end;
-    this.logs = createLogs(context, (log) => new LogHandle(log, writers));
+    const logs = createLogs(context, (log) => new LogHandle(log, writers));
+    this.logs = context.mistakes?.checking("logs.", logs, LOGS_SIGNATURES) ?? logs;
   }
 
   get clusterId(): string | undefined {
@@ -124,7 +141,9 @@ class LogClient extends LogHandle implements Client {
   }
 
   log(name: string, options?: LogOptions): Log {
-    return new LogHandle(this.#context.forLog(name, idIn(options)), this.#writers);
+    const context = this.#context.forLog(name, idIn(options));
+    context.mistakes?.checkOptions("log()", options, LOG_OPTIONS);
+    return new LogHandle(context, this.#writers);
   }
 
   close(): Promise<void> {

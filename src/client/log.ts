@@ -1,15 +1,23 @@
 import { LogError } from "../common/errors.ts";
 import { type Admin, createAdmin } from "./admin.ts";
 import { checkProducerOptions } from "./append-arguments.ts";
-import type { ProducerOptions } from "./append-buffer.ts";
-import { callCluster, type CallOptions, type ClientContext, sawEnd } from "./calls.ts";
+import { PRODUCER_OPTIONS, type ProducerOptions } from "./append-buffer.ts";
+import {
+  CALL_OPTIONS,
+  callCluster,
+  type CallOptions,
+  type ClientContext,
+  sawEnd,
+} from "./calls.ts";
 import type { LeaderInfo } from "./endpoints.ts";
-import { type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
+import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
+import type { AnyNames } from "./mistakes.ts";
 import { LogProducer, type Producer } from "./producer.ts";
-import type { TailOptions } from "./read-options.ts";
+import { TAIL_OPTIONS, type TailOptions } from "./read-options.ts";
+import type { Codec } from "./record.ts";
 import { type Tail, TailIterator } from "./tail.ts";
-import { KeyValueView, type View, type ViewOptions } from "./view.ts";
+import { CHANGE_CALL, KeyValueView, type View, VIEW_OPTIONS, type ViewOptions } from "./view.ts";
 
 export interface LogOffsets {
   /** First offset that may be read. */
@@ -73,17 +81,12 @@ export class LogHandle implements Log {
   }
 
   producer<V = string | Uint8Array>(options: ProducerOptions<V> = {}): Producer<V> {
-    checkProducerOptions(options);
-    this.#check(options);
-    const { all } = this.#writers;
-    const producer = new LogProducer<V>(this.#context, options, () => void all.delete(producer));
-    all.add(producer);
-    return producer;
+    return this.#producer(options, "append()");
   }
 
   group<V = Uint8Array>(name: string, options: GroupOptions<V> = {}): GroupConsumer<V> {
-    this.#check(options);
     refuseMisspeltSource(options);
+    this.#check("group()", options, GROUP_OPTIONS);
     const { all } = this.#writers;
     const group = new LogGroup<V>(this.#context, name, options, () => all.delete(group));
     all.add(group);
@@ -91,30 +94,49 @@ export class LogHandle implements Log {
   }
 
   tail<V = Uint8Array>(options: TailOptions<V> = {}): Tail<V> {
-    this.#check(options);
+    this.#check("tail()", options, TAIL_OPTIONS);
     return new TailIterator<V>(this.#context, options);
   }
 
   view<V = Uint8Array>(options: ViewOptions<V> = {}): View<V> {
-    this.#check(options);
-    return new KeyValueView<V>(this.#context, options, (codec) => this.producer({ codec }));
+    this.#check("view()", options, VIEW_OPTIONS);
+    const newProducer = (codec: Codec<V>) => this.#producer({ codec }, CHANGE_CALL);
+    return new KeyValueView<V>(this.#context, options, newProducer);
   }
 
   async offsets(options: CallOptions = {}): Promise<LogOffsets> {
-    this.#check(options);
+    this.#check("offsets()", options, CALL_OPTIONS);
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const answer = await callCluster(this.#context, "read", "Offsets", request, options);
     sawEnd(this.#context, answer.highWatermark);
     return { logStartOffset: answer.logStartOffset, highWatermark: answer.highWatermark };
   }
 
-  on(_event: "leader", listener: (leader: LeaderInfo) => void): this {
+  on(event: "leader", listener: (leader: LeaderInfo) => void): this {
+    if (event !== "leader")
+      this.#context.mistakes?.report(
+        "on()",
+        String(event),
+        () => `knows only the event "leader", and takes ${JSON.stringify(event)} for it.`,
+      );
     this.#context.view.onLeader(listener);
     return this;
   }
 
-  #check(options: object): void {
+  /** @param appendCall how warnings name the appends of this producer */
+  #producer<V>(options: ProducerOptions<V>, appendCall: string): Producer<V> {
+    checkProducerOptions(options);
+    this.#check("producer()", options, PRODUCER_OPTIONS);
+    const { all } = this.#writers;
+    const onClosed = (): void => void all.delete(producer);
+    const producer = new LogProducer<V>(this.#context, options, appendCall, onClosed);
+    all.add(producer);
+    return producer;
+  }
+
+  #check(call: string, options: object, names: AnyNames): void {
     if (this.#writers.isClosed) throw new LogError("CLOSED", "the client is closed");
     refuseOtherLog(options, this.name);
+    this.#context.mistakes?.checkOptions(call, options, names);
   }
 }

@@ -10,10 +10,18 @@ import type {
 } from "../wire/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import type { ClientContext } from "./calls.ts";
+import { type AppendExpectation, wireCondition } from "./conditions.ts";
 import { Scope } from "./scope.ts";
 
 /** Often, so that nearly all of the lease is left when a pause of the process begins. */
 const HEARTBEAT_MS = 250;
+
+/** What a group appends with a commit. */
+export interface Results {
+  readonly batch: Uint8Array;
+  readonly recordCount: number;
+  readonly expect: AppendExpectation | undefined;
+}
 
 /** One `JoinGroup` call: a member for as long as the call lasts. */
 export class MemberStream {
@@ -73,13 +81,13 @@ export class MemberStream {
 
   /** Appends the batch, and moves the group to `next`, by one entry of the log. */
   async append(
-    batch: Uint8Array,
-    recordCount: number,
+    { batch, recordCount, expect }: Results,
     next: number,
     signal: AbortSignal,
   ): Promise<AppendAck> {
     const { producerEpoch = 0, producerId = 0 } = this.#opened ?? {};
-    const request = { batch, recordCount, producerId, producerEpoch, producerSequence: next };
+    const stamp = { producerId, producerEpoch, producerSequence: next };
+    const request = { batch, recordCount, ...stamp, ...wireCondition(expect) };
     // A lost leader may never answer.
     using scope = new Scope().follow(signal).follow(this.#life.signal);
     this.#appends++;

@@ -11,9 +11,7 @@ export interface RecordOutput {
 }
 
 export interface PrintOptions
-  extends Pick<GroupOptions, "from" | "keyPrefix" | "onSkipped" | "onTrimmed"> {
-  /** Only records with this key are printed. */
-  readonly key?: string | undefined;
+  extends Pick<GroupOptions, "from" | "key" | "keyPrefix" | "onSkipped" | "onTrimmed"> {
   /** Ends after so many records, 1 or more. Absent: never. */
   readonly count?: number | undefined;
   /** No further record is printed. */
@@ -31,7 +29,7 @@ export async function printGroup(
   client: Log,
   name: string,
   output: RecordOutput,
-  { abandon: given, count, key, ...options }: PrintOptions = {},
+  { abandon: given, count, ...options }: PrintOptions = {},
 ): Promise<void> {
   const abandon = given ?? options.signal ?? new AbortController().signal;
   await using group = client.group(name, options);
@@ -39,7 +37,6 @@ export async function printGroup(
   let left = count ?? Number.POSITIVE_INFINITY;
   // The group commits a record only when the loop has asked for the next one.
   for await (const record of group) {
-    if (key !== undefined && record.key !== key) continue;
     try {
       await within(abandon, output.write(record));
     } catch (thrown) {

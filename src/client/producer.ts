@@ -1,10 +1,9 @@
 import { countHolding } from "../common/binary-search.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
-import { checkAppendOptions, checkedExpectation, kindOf } from "./append-arguments.ts";
+import { checkAppendOptions, kindOf } from "./append-arguments.ts";
 import {
   type AppendAck,
-  type AppendExpectation,
   AppendBuffer,
   type PendingAppend,
   type ProducerLimits,
@@ -13,6 +12,7 @@ import {
 } from "./append-buffer.ts";
 import { BatchSender } from "./append-stream.ts";
 import {
+  CALL_OPTIONS,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
@@ -20,18 +20,15 @@ import {
   openScope,
   sawEnd,
 } from "./calls.ts";
+import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "./conditions.ts";
 import { refuseOtherLog } from "./log-option.ts";
+import type { Names } from "./mistakes.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type Appendable, type Codec, encodeInputs, plainValues } from "./record.ts";
 import { abortError, within } from "./scope.ts";
 import { TimeSlice } from "./time-slice.ts";
 
-export interface AppendOptions extends CallOptions {
-  /**
-   * The append is written only if this is true of the log; otherwise it fails with
-   * `EXPECTATION_FAILED`, and the error has the `actualOffset`. Later appends wait for its outcome.
-   */
-  readonly expect?: AppendExpectation | undefined;
+export interface AppendOptions extends CallOptions, ConditionOptions {
   /**
    * The program's own number for the record (or for the first one of a batch), if the producer has
    * a name. The numbers rise, and may have gaps. After an append has failed, higher numbers fail
@@ -41,6 +38,12 @@ export interface AppendOptions extends CallOptions {
    */
   readonly sequence?: number | undefined;
 }
+
+const APPEND_OPTIONS: Names<AppendOptions> = {
+  ...CONDITION_OPTIONS,
+  sequence: true,
+  ...CALL_OPTIONS,
+};
 
 /** Appends records in order; each is written at most once, whatever connections do meanwhile. */
 export interface Producer<V = string | Uint8Array> extends AsyncDisposable {
@@ -88,6 +91,8 @@ export class LogProducer<V> implements Producer<V> {
   readonly #session: ProducerSession;
   readonly #signals = new Map<AbortSignal, SignalGroup>();
   readonly #onClosed: () => void;
+  /** How warnings name an append. */
+  readonly #call: string;
   readonly #name: string | undefined;
   readonly #stopsOnFailure: boolean;
   readonly #failed = new FailedSequences();
@@ -106,10 +111,16 @@ export class LogProducer<V> implements Producer<V> {
   #timerMs = Number.POSITIVE_INFINITY;
   #cancelTimer: Cancel | undefined;
 
-  constructor(context: ClientContext, options: ProducerOptions<V>, onClosed: () => void) {
+  constructor(
+    context: ClientContext,
+    options: ProducerOptions<V>,
+    call: string,
+    onClosed: () => void,
+  ) {
     this.#context = context;
     this.#slice = new TimeSlice(context);
     this.#onClosed = onClosed;
+    this.#call = call;
     this.#codec = options.codec ?? (plainValues as unknown as Codec<V>);
     this.#limits = producerLimits(options);
     this.#buffer = new AppendBuffer(this.#limits, {
@@ -149,6 +160,7 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   async drain(options: CallOptions = {}): Promise<void> {
+    this.#context.mistakes?.checkOptions("drain()", options, CALL_OPTIONS);
     // A loop that waits for nothing else would send nothing until the buffer is half full.
     if (this.#slice.isOver) await this.#slice.next();
     const low = this.#limits.maxBufferedBytes / 2;
@@ -156,6 +168,7 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   async flush(options: CallOptions = {}): Promise<void> {
+    this.#context.mistakes?.checkOptions("flush()", options, CALL_OPTIONS);
     await this.#sender.flushUntil(this.#wait(this.#buffer.allSettled(), options));
   }
 
@@ -183,7 +196,7 @@ export class LogProducer<V> implements Producer<V> {
       checkAppendOptions(options);
       refuseOtherLog(options, this.#context.binding.name);
       if (sequence !== undefined) this.#checkNoneIsMissing(sequence);
-      this.#enqueue(encodeInputs(inputs, this.#codec), inputs.length, options, caller);
+      this.#enqueue(inputs, options, caller);
     } catch (thrown) {
       this.#noteFailure(sequence, LogError.from(thrown));
       throw thrown;
@@ -191,15 +204,17 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   #enqueue(
-    payload: Uint8Array,
-    recordCount: number,
+    inputs: readonly Appendable<V>[],
     options: AppendOptions,
     { isBatch, resolve, reject }: Caller,
   ): void {
+    const { mistakes } = this.#context;
+    mistakes?.checkOptions(this.#call, options, APPEND_OPTIONS);
+    const payload = encodeInputs(inputs, this.#codec, mistakes);
+    const recordCount = inputs.length;
     checkCallOptions(options);
     const { sequence } = options;
-    const isConditional = options.expect !== undefined && options.expect !== null;
-    const expect = isConditional ? checkedExpectation(options.expect) : undefined;
+    const expect = conditionIn(this.#call, options, inputs[0], mistakes);
     const bytes = payload.length + APPEND_OVERHEAD_BYTES;
     this.#checkRoom(bytes);
     this.#isNumbered = sequence !== undefined;

@@ -2,8 +2,9 @@ import { LogError } from "../common/errors.ts";
 import { MAX_BATCH_BYTES } from "../common/limits.ts";
 import type { OffsetsResponse } from "../wire/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
-import { callCluster, type CallOptions, type ClientContext } from "./calls.ts";
-import type { Codec, LogRecord } from "./record.ts";
+import { CALL_OPTIONS, callCluster, type CallOptions, type ClientContext } from "./calls.ts";
+import type { Names } from "./mistakes.ts";
+import { type Codec, type LogRecord, readKey } from "./record.ts";
 
 /**
  * Where a tail begins. `last`: so many records before the end; `timestamp`: milliseconds or a Date.
@@ -19,6 +20,8 @@ export type From =
 export interface ReadOptions<V = Uint8Array> {
   /** Default: values are bytes. */
   readonly codec?: Codec<V> | undefined;
+  /** Only records with this key. The others are not decoded. */
+  readonly key?: string | Uint8Array | undefined;
   /** Only records whose key begins with it. The others are not decoded. */
   readonly keyPrefix?: string | undefined;
   /**
@@ -65,11 +68,41 @@ export interface BatchesOptions {
   readonly maxRecords?: number | undefined;
 }
 
+export const FROM_NAMES: Names<Exclude<From, string>> = {
+  offset: true,
+  timestamp: true,
+  last: true,
+};
+
+export const CONSISTENCIES = { oneOf: { linearizable: true, local: true } } as const;
+
+export const READ_OPTIONS: Names<ReadOptions> = {
+  codec: "opaque",
+  key: true,
+  keyPrefix: true,
+  onUndecodable: true,
+  onTrimmed: { oneOf: { error: true, "skip-to-start": true } },
+  onSkipped: true,
+};
+
+export const TAIL_OPTIONS: Names<TailOptions> = {
+  from: FROM_NAMES,
+  to: true,
+  ...READ_OPTIONS,
+  consistency: CONSISTENCIES,
+  session: "boolean",
+  maxBytes: true,
+  ...CALL_OPTIONS,
+};
+
+const BATCHES_OPTIONS: Names<BatchesOptions> = { maxRecords: true };
+
 /** @throws LogError INVALID_ARGUMENT */
-export function checkBatchesOptions(options: BatchesOptions): void {
+export function checkBatchesOptions({ mistakes }: ClientContext, options: BatchesOptions): void {
   const example = "batches({ maxRecords: 100 })";
   if (typeof options !== "object" || options === null)
     throw invalid(`the options of batches are ${kindOf(options)}`, example);
+  mistakes?.checkOptions("batches()", options, BATCHES_OPTIONS);
   const { maxRecords = 1 } = options;
   if (!Number.isSafeInteger(maxRecords) || maxRecords < 1)
     throw invalid(`maxRecords is ${kindOf(maxRecords)}`, `give 1, 2, 3 …: ${example}`);
@@ -90,6 +123,9 @@ export function checkTailOptions(options: Omit<TailOptions, "codec">): void {
 
 /** @throws LogError INVALID_ARGUMENT naming the option */
 export function checkReadOptions(options: Omit<ReadOptions, "codec">): void {
+  const key: unknown = options.key ?? "";
+  if (typeof key !== "string" && !(key instanceof Uint8Array))
+    throw invalid(`key is ${kindOf(key)}`, "give a string or bytes: convert it with String()");
   const types = { keyPrefix: "string", onSkipped: "function", onUndecodable: "function" };
   for (const [name, type] of Object.entries(types)) {
     const given = typeof options[name as keyof typeof types];
@@ -98,6 +134,38 @@ export function checkReadOptions(options: Omit<ReadOptions, "codec">): void {
         hint: `give a ${type}`,
       });
   }
+}
+
+/** The records that `key` and `keyPrefix` choose. */
+export interface KeyFilter {
+  /** The nodes may leave out the records whose key does not begin with it. */
+  readonly prefix: Uint8Array;
+  readonly has: (record: LogRecord) => boolean;
+}
+
+/** Undefined if the options choose all records. */
+export function keyFilter({
+  key,
+  keyPrefix,
+}: Pick<ReadOptions, "key" | "keyPrefix">): KeyFilter | undefined {
+  const hasItsPrefix = (record: LogRecord) =>
+    keyPrefix === undefined || hasPrefix(record, keyPrefix);
+  if (key === undefined || key === null)
+    return keyPrefix === undefined
+      ? undefined
+      : { prefix: Buffer.from(keyPrefix), has: hasItsPrefix };
+  const bytes = Buffer.from(key);
+  const wanted = readKey(bytes);
+  const isWanted = (found: LogRecord["key"]) =>
+    found instanceof Uint8Array ? Buffer.compare(found, bytes) === 0 : found === wanted;
+  return { prefix: bytes, has: (record) => isWanted(record.key) && hasItsPrefix(record) };
+}
+
+function hasPrefix({ key }: LogRecord, prefix: string): boolean {
+  if (key === null) return false;
+  if (typeof key === "string") return key.startsWith(prefix);
+  const bytes = Buffer.from(prefix);
+  return Buffer.compare(key.subarray(0, bytes.length), bytes) === 0;
 }
 
 /** @throws LogError INVALID_ARGUMENT */

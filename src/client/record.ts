@@ -10,6 +10,7 @@ import {
   recordSize,
 } from "../wire/record-batch.ts";
 import { classOf, invalid, kindOf } from "./append-arguments.ts";
+import type { Mistakes, Names } from "./mistakes.ts";
 
 /** A record of the log. */
 export interface LogRecord<V = Uint8Array> {
@@ -40,6 +41,19 @@ export interface AppendInput<V = string | Uint8Array> {
 /** A record to append, or only its value if that is a string or bytes. */
 export type Appendable<V = string | Uint8Array> = AppendInput<V> | (V & (string | Uint8Array));
 
+const INPUT_FIELDS: Names<AppendInput> = { key: true, value: true, headers: "opaque" };
+
+/** The copy of a record gets its own place in the log, so it need not keep these fields. */
+const READ_FIELDS: Names<LogRecord> = {
+  ...INPUT_FIELDS,
+  headers: "opaque",
+  offset: true,
+  term: true,
+  index: true,
+  timestamp: true,
+  producer: "opaque",
+};
+
 const NO_HEADERS: ReadonlyMap<string, string> = new Map();
 const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
 
@@ -48,7 +62,11 @@ const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
  * would burden V8.
  * @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE
  */
-export function encodeInputs<V>(inputs: readonly Appendable<V>[], codec: Codec<V>): Uint8Array {
+export function encodeInputs<V>(
+  inputs: readonly Appendable<V>[],
+  codec: Codec<V>,
+  mistakes?: Mistakes,
+): Uint8Array {
   if (!Array.isArray(inputs))
     throw invalid(`the batch is ${kindOf(inputs)}, not an array`, "give [{ value }, { value }]");
   if (inputs.length === 0 || inputs.length > MAX_BATCH_RECORDS)
@@ -60,7 +78,7 @@ export function encodeInputs<V>(inputs: readonly Appendable<V>[], codec: Codec<V
   const records: BatchRecord[] = [];
   try {
     for (const input of inputs) {
-      const record = toBatchRecord(input, codec);
+      const record = toBatchRecord(input, codec, mistakes);
       records.push(
         copies ? { ...record, value: record.value && Buffer.from(record.value) } : record,
       );
@@ -98,14 +116,15 @@ function batchTooLarge(bytes: number): LogError {
 
 const RECORD_HINT = "a record is { key, value, headers }; only the value is needed";
 
-/**
- * Other properties are ignored, such as the offset of a record that was read. These are not: they
- * are misspelt, or belong to the options.
- */
+/** Other fields get a warning. These are refused: they are misspelt, or belong to the options. */
 const MISPLACED = /^(keys?|headers?|sequence|expect|ifOffset)$/i;
 
 /** @throws LogError INVALID_ARGUMENT unless the log would hold what the caller gave */
-export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRecord {
+export function toBatchRecord<V>(
+  input: Appendable<V>,
+  codec: Codec<V>,
+  mistakes?: Mistakes,
+): BatchRecord {
   if (typeof input === "string" || input instanceof Uint8Array)
     return { key: undefined, value: encode(input as V, codec), headers: NO_WIRE_HEADERS };
   if (Array.isArray(input))
@@ -114,11 +133,17 @@ export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRe
     throw invalid(`the record is ${kindOf(input)}`, isOtherBytes(input) ? BYTES_HINT : RECORD_HINT);
   const { key, value, headers } = input;
   if (value === undefined) throw noValue(input);
-  for (const name in input)
-    if (name !== "value" && name !== "key" && name !== "headers" && MISPLACED.test(name))
+  let hasOthers = false;
+  for (const name in input) {
+    if (name === "value" || name === "key" || name === "headers") continue;
+    if (MISPLACED.test(name))
       throw invalid(`a record has no "${name}"`, `${RECORD_HINT}; options are the second argument`);
+    hasOthers = true;
+  }
   if (typeof (input as { readonly log?: unknown }).log === "string")
     throw invalid('a record has no "log"', `${RECORD_HINT}; client.log(name) chooses the log`);
+  if (hasOthers)
+    mistakes?.checkFields(input, "offset" in input && "term" in input ? READ_FIELDS : INPUT_FIELDS);
   return {
     key: key === undefined || key === null ? undefined : bytesOf(key, "the key"),
     value: value === null ? undefined : encode(value, codec),
@@ -243,7 +268,8 @@ function advance(producer: ProducerStamp, by: number): ProducerStamp {
   return by === 0 ? producer : { ...producer, sequence: producer.sequence + by };
 }
 
-function readKey(key: Uint8Array): string | Uint8Array {
+/** A key as a record has it. */
+export function readKey(key: Uint8Array): string | Uint8Array {
   const text = utf8(key);
   // Invalid bytes become U+FFFD, which is also a valid character.
   return text.includes("\uFFFD") && Buffer.compare(Buffer.from(text), key) !== 0 ? key : text;

@@ -21,6 +21,8 @@ import {
   type BatchesOptions,
   checkBatchesOptions,
   checkTailOptions,
+  type KeyFilter,
+  keyFilter,
   offsetOf,
   type TailOptions,
 } from "./read-options.ts";
@@ -86,6 +88,7 @@ export class TailIterator<V> implements Tail<V> {
   readonly #options: InnerTailOptions<V>;
   readonly #slice: TimeSlice;
   readonly #consistency: WireConsistency;
+  readonly #keys: KeyFilter | undefined;
   readonly #closing = new AbortController();
   #position: number | undefined;
   #end: number | undefined;
@@ -100,6 +103,7 @@ export class TailIterator<V> implements Tail<V> {
     checkCallOptions({ timeoutMs: options.timeoutMs });
     this.#context = context;
     this.#options = options;
+    this.#keys = keyFilter(options);
     this.#slice = new TimeSlice(context);
     this.#consistency =
       options.consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE";
@@ -131,7 +135,7 @@ export class TailIterator<V> implements Tail<V> {
   }
 
   async *batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
-    checkBatchesOptions(options);
+    checkBatchesOptions(this.#context, options);
     using scope = this.#openScope();
     const { signal } = scope;
     for await (const records of this.#iterate(signal)) {
@@ -291,19 +295,14 @@ export class TailIterator<V> implements Tail<V> {
     signal: AbortSignal,
     served: () => void,
   ): AsyncGenerator<LogRecord[], void, void> {
-    const {
-      joinsMessages = false,
-      keyPrefix,
-      maxBytes = DEFAULT_MAX_BYTES,
-      newestOnly,
-    } = this.#options;
+    const { joinsMessages = false, maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
     const request: TailRequest = {
       fromOffset: this.#position ?? 0,
       consistency: this.#consistency,
       rawFrames: true,
       maxBytes,
       minHighWatermark: this.#bound,
-      keyPrefix: keyPrefix === undefined ? undefined : Buffer.from(keyPrefix),
+      keyPrefix: this.#keys?.prefix,
       newestOnly,
     };
     const { binding, scheduler } = this.#context;
@@ -321,10 +320,8 @@ export class TailIterator<V> implements Tail<V> {
           nextOffset > request.fromOffset || nextOffset >= highWatermark;
         if (messages.some(isServed)) served();
         const { fault, next, records } = this.#unpack(messages);
-        // An older node does not select by key.
-        yield keyPrefix === undefined
-          ? records
-          : records.filter((one) => hasPrefix(one, keyPrefix));
+        // A node selects by prefix only, and an older one not at all.
+        yield this.#keys === undefined ? records : records.filter(this.#keys.has);
         if (fault !== undefined) throw fault;
         if (next <= (this.#position ?? 0)) continue;
         // There are no more records before `next`, which may be the end of the tail.
@@ -416,12 +413,4 @@ function decodeInPlace<V>(record: LogRecord, codec: Codec<V>): LogRecord<V> {
 
 function refuseUndecodable(_record: LogRecord, { cause, code, hint, message }: LogError): never {
   throw new LogError(code, message, { cause, hint: `${hint}; or skip it with onUndecodable` });
-}
-
-/** Whether the record has a key that begins with `prefix`. */
-export function hasPrefix({ key }: LogRecord, prefix: string): boolean {
-  if (key === null) return false;
-  if (typeof key === "string") return key.startsWith(prefix);
-  const bytes = Buffer.from(prefix);
-  return Buffer.compare(key.subarray(0, bytes.length), bytes) === 0;
 }

@@ -3,14 +3,23 @@ import { Semaphore } from "../common/semaphore.ts";
 import type { GetResponse, TailResponse } from "../wire/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import { callCluster, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
+import {
+  CALL_OPTIONS,
+  callCluster,
+  type CallOptions,
+  type ClientContext,
+  openScope,
+  sawEnd,
+} from "./calls.ts";
+import { CONDITION_OPTIONS, type ConditionOptions } from "./conditions.ts";
 import { LinearizableGets } from "./get-stream.ts";
+import type { Names } from "./mistakes.ts";
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
 import { Scope } from "./scope.ts";
 import { type InnerTailOptions, TailIterator } from "./tail.ts";
 import { refuseOtherLog } from "./log-option.ts";
-import type { ReadOptions } from "./read-options.ts";
+import { CONSISTENCIES, READ_OPTIONS, type ReadOptions, type TailOptions } from "./read-options.ts";
 
 export interface ViewOptions<V = Uint8Array> {
   /** Default: values are bytes. */
@@ -27,16 +36,9 @@ export interface GetOptions extends CallOptions {
   readonly consistency?: "linearizable" | "local" | undefined;
 }
 
-export interface ChangeOptions extends CallOptions {
-  /**
-   * Compare and set: the change is made only if the newest record of the key has this offset.
-   * `null`: only if there is no such key. Otherwise it fails with `EXPECTATION_FAILED`, and the
-   * error has the `actualOffset`.
-   */
-  readonly ifOffset?: number | null | undefined;
-}
+export interface ChangeOptions extends CallOptions, ConditionOptions {}
 
-export interface ScanOptions extends CallOptions, Pick<ReadOptions, "onUndecodable"> {
+export interface ScanOptions extends CallOptions, Pick<ReadOptions, "key" | "onUndecodable"> {
   /** Only keys that begin with it. Default: the view's prefix. */
   readonly prefix?: string | undefined;
 }
@@ -45,6 +47,36 @@ export interface WatchOptions extends ScanOptions {
   /** Offset of the first change. Default: `position` of the view. */
   readonly from?: number | undefined;
 }
+
+export const VIEW_OPTIONS: Names<ViewOptions> = { codec: "opaque", prefix: true };
+
+const GET_OPTIONS: Names<GetOptions> = { consistency: CONSISTENCIES, ...CALL_OPTIONS };
+
+const CHANGE_OPTIONS: Names<ChangeOptions> = { ...CONDITION_OPTIONS, ...CALL_OPTIONS };
+
+/** How warnings name the appends of a view. */
+export const CHANGE_CALL = "put() or del()";
+
+/** A scan passes these on to its tail, so they work although its type lacks them. */
+type PassedOn = Pick<TailOptions, "consistency" | "session" | "maxBytes" | "onSkipped">;
+
+const SCAN_OPTIONS: Names<ScanOptions & PassedOn> = {
+  prefix: true,
+  key: true,
+  onUndecodable: true,
+  ...CALL_OPTIONS,
+  consistency: CONSISTENCIES,
+  session: "boolean",
+  maxBytes: true,
+  onSkipped: true,
+};
+
+const WATCH_OPTIONS: Names<WatchOptions & PassedOn & Pick<TailOptions, "to" | "onTrimmed">> = {
+  from: true,
+  ...SCAN_OPTIONS,
+  to: true,
+  onTrimmed: READ_OPTIONS.onTrimmed,
+};
 
 /** The newest value of a key, and where it is in the log. */
 export interface Entry<V = Uint8Array> {
@@ -126,6 +158,7 @@ export class KeyValueView<V> implements View<V> {
   }
 
   async entry(key: string, options: GetOptions = {}): Promise<Entry<V> | undefined> {
+    this.#context.mistakes?.checkOptions("get() or entry()", options, GET_OPTIONS);
     const { record } = await this.#ask(this.#own(key), options);
     if (record === null || record.value === undefined) return undefined;
     const { offset, value } = record;
@@ -144,10 +177,11 @@ export class KeyValueView<V> implements View<V> {
     return this.#append(key, null, options);
   }
 
-  async *entries({
-    prefix = this.#prefix,
-    ...options
-  }: ScanOptions = {}): AsyncGenerator<[key: string, value: V, offset: number], void, void> {
+  async *entries(
+    given: ScanOptions = {},
+  ): AsyncGenerator<[key: string, value: V, offset: number], void, void> {
+    this.#context.mistakes?.checkOptions("entries()", given, SCAN_OPTIONS);
+    const { prefix = this.#prefix, ...options } = given;
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const context = this.#context;
     const ends = await callCluster(context, "read", "Offsets", request, options);
@@ -177,11 +211,9 @@ export class KeyValueView<V> implements View<V> {
     }
   }
 
-  async *watch({
-    prefix = this.#prefix,
-    from,
-    ...options
-  }: WatchOptions = {}): AsyncGenerator<KeyChange<V>, void, void> {
+  async *watch(given: WatchOptions = {}): AsyncGenerator<KeyChange<V>, void, void> {
+    this.#context.mistakes?.checkOptions("watch()", given, WATCH_OPTIONS);
+    const { prefix = this.#prefix, from, ...options } = given;
     const offset = from ?? this.#position;
     using stop = new Scope().follow(this.#closing.signal).follow(options.signal);
     const tail = this.#tail(prefix, {
@@ -204,6 +236,7 @@ export class KeyValueView<V> implements View<V> {
   }
 
   async ready(options: CallOptions = {}): Promise<void> {
+    this.#context.mistakes?.checkOptions("ready()", options, GET_OPTIONS);
     // Any key will do: its answer waits until the node has read all keys.
     const { highWatermark } = await this.#ask(this.#prefix, options);
     this.#position ??= highWatermark;
@@ -245,14 +278,10 @@ export class KeyValueView<V> implements View<V> {
     }
   }
 
-  #append(
-    key: string,
-    value: V | null,
-    { ifOffset, ...options }: ChangeOptions = {},
-  ): Promise<AppendAck> {
+  #append(key: string, value: V | null, options?: ChangeOptions): Promise<AppendAck> {
+    this.#context.mistakes?.checkOptions(CHANGE_CALL, options, CHANGE_OPTIONS);
     this.#producer ??= this.#newProducer();
-    const expect = ifOffset === undefined ? undefined : { lastKeyOffset: ifOffset };
-    return this.#producer.append({ key: this.#own(key), value }, { ...options, expect });
+    return this.#producer.append({ key: this.#own(key), value }, { ...options });
   }
 
   #tail(prefix: string, options: InnerTailOptions<V>): TailIterator<V> {

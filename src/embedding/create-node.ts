@@ -1,6 +1,8 @@
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
+import { processMistakes } from "../client/client-warnings.ts";
+import type { Names } from "../client/mistakes.ts";
 import { loadConfig } from "../server/node-config.ts";
 import { LOG_FORMATS, type LogFormat, openNodeLogger, quietLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";
@@ -12,7 +14,12 @@ import { ReplicatedState, type StateMachine, type StateNode } from "./replicated
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
-export type { StateCallOptions, StateMachine, StateNode } from "./replicated-state.ts";
+export type {
+  StateAppendOptions,
+  StateCallOptions,
+  StateMachine,
+  StateNode,
+} from "./replicated-state.ts";
 
 export interface NodeOptions<Result> {
   readonly stateMachine: StateMachine<Result>;
@@ -42,6 +49,17 @@ export interface NodeOptions<Result> {
   readonly onFatal?: ((error: Error) => void) | undefined;
 }
 
+const NODE_OPTIONS: Names<NodeOptions<unknown>> = {
+  stateMachine: "opaque",
+  config: true,
+  settings: "opaque",
+  // It becomes part of the options of `connect`, which checks them.
+  client: "opaque",
+  log: true,
+  snapshotEveryBytes: true,
+  onFatal: true,
+};
+
 /** A node that runs in this process. */
 export interface EmbeddedNode<Result> extends StateNode<Result>, AsyncDisposable {
   /** Where clients of the log reach it. */
@@ -62,6 +80,7 @@ const PIECE_BYTES = 512 << 10;
 export async function createNode<Result>(
   options: NodeOptions<Result>,
 ): Promise<EmbeddedNode<Result>> {
+  processMistakes.checkOptions("createNode()", options, NODE_OPTIONS);
   const { config: file, settings = {}, stateMachine, onFatal = throwUncaught } = options;
   for (const name of Object.keys(settings))
     if (name !== "config" && !CONFIG_KEYS.some(({ flag }) => flag === name))

@@ -1,5 +1,8 @@
 import { setMaxListeners } from "node:events";
+import { processMistakes } from "../client/client-warnings.ts";
+import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "../client/conditions.ts";
 import { refuseOtherLog } from "../client/log-option.ts";
+import type { Names } from "../client/mistakes.ts";
 import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import { TimeSlice } from "../client/time-slice.ts";
 import { type NodeId, Offset } from "../common/brand.ts";
@@ -34,6 +37,11 @@ export interface StateCallOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+export interface StateAppendOptions extends StateCallOptions, ConditionOptions {}
+
+export const STATE_CALL_OPTIONS: Names<StateCallOptions> = { timeoutMs: true };
+const APPEND_OPTIONS: Names<StateAppendOptions> = { ...CONDITION_OPTIONS, ...STATE_CALL_OPTIONS };
+
 /** A node as the program sees it that has its state machine. */
 export interface StateNode<Result = unknown> {
   readonly nodeId: NodeId;
@@ -42,7 +50,7 @@ export interface StateNode<Result = unknown> {
    * this node. The record is written at most once, whatever happens to the leader.
    * @throws LogError whose `outcome` says whether the record may have been written
    */
-  append(input: AppendInput, options?: StateCallOptions): Promise<Result>;
+  append(input: AppendInput, options?: StateAppendOptions): Promise<Result>;
   /**
    * Resolves when the state on this node has everything that was appended, on any node, before the
    * call: a read of the state is linearizable then.
@@ -53,7 +61,7 @@ export interface StateNode<Result = unknown> {
 interface Appender {
   append(
     input: AppendInput,
-    options: { readonly timeoutMs: number; readonly signal: AbortSignal },
+    options: ConditionOptions & { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<{ readonly offset: number }>;
 }
 
@@ -139,8 +147,10 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     return this.#options.node.nodeId;
   }
 
-  async append(input: AppendInput, options: StateCallOptions = {}): Promise<Result> {
+  async append(input: AppendInput, options: StateAppendOptions = {}): Promise<Result> {
     refuseOtherLog(options);
+    processMistakes.checkOptions("node.append()", options, APPEND_OPTIONS);
+    const expect = conditionIn("node.append()", { ...options }, input, processMistakes);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const { clock, producer } = this.#options;
     const { signal } = this.#stopping;
@@ -149,7 +159,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const append = { from: this.#next };
     this.#appends.add(append);
     try {
-      const { offset } = await producer.append(input, { timeoutMs, signal });
+      const { offset } = await producer.append(input, { expect, timeoutMs, signal });
       if (this.#next <= offset)
         await this.#within(endMs - clock.nowMs(), (ending) =>
           this.#applied.wait(Offset(offset), { signal: ending }),
@@ -164,7 +174,9 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     }
   }
 
-  async readable({ timeoutMs = DEFAULT_TIMEOUT_MS }: StateCallOptions = {}): Promise<void> {
+  async readable(options: StateCallOptions = {}): Promise<void> {
+    processMistakes.checkOptions("node.readable()", options, STATE_CALL_OPTIONS);
+    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const { node, scheduler } = this.#options;
     await this.#within(timeoutMs, async (signal) => {
       while (!signal.aborted)

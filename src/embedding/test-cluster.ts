@@ -1,10 +1,14 @@
+import { processMistakes } from "../client/client-warnings.ts";
+import type { ConditionOptions } from "../client/conditions.ts";
 import { refuseOtherLog } from "../client/log-option.ts";
+import type { Names } from "../client/mistakes.ts";
+import { CONSISTENCIES, type ReadOptions } from "../client/read-options.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Cancel, Random } from "../common/ports.ts";
 import type { LogSettings } from "../client/admin.ts";
-import type { Client, ClientSettings } from "../client/log-client.ts";
+import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../client/log-client.ts";
 import type { Producer } from "../client/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
@@ -14,6 +18,7 @@ import type { SimHost } from "../sim/host.ts";
 import { Simulation } from "../sim/simulation.ts";
 import {
   ReplicatedState,
+  STATE_CALL_OPTIONS,
   type StateCallOptions,
   type StateMachine,
   type StateNode,
@@ -63,7 +68,7 @@ export interface TestLogOptions extends StateCallOptions {
   readonly log?: string | undefined;
 }
 
-export interface TestReadOptions extends TestLogOptions {
+export interface TestReadOptions extends TestLogOptions, Pick<ReadOptions, "key" | "keyPrefix"> {
   /** Default: the start of the log. */
   readonly from?: number | undefined;
   /** The node that is asked; default: any that answers. */
@@ -74,6 +79,25 @@ export interface TestReadOptions extends TestLogOptions {
    */
   readonly consistency?: "linearizable" | "local" | undefined;
 }
+
+const CLUSTER_OPTIONS: Names<TestClusterOptions> = {
+  seed: true,
+  stateMachine: true,
+  snapshotEveryBytes: true,
+  settings: "opaque",
+  maxSimulatedMs: true,
+};
+
+const LOG_OPTIONS: Names<TestLogOptions> = { log: true, ...STATE_CALL_OPTIONS };
+
+const READ_OPTIONS: Names<TestReadOptions> = {
+  from: true,
+  key: true,
+  keyPrefix: true,
+  node: true,
+  consistency: CONSISTENCIES,
+  ...LOG_OPTIONS,
+};
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 const MAX_SIMULATED_MS = 300_000;
@@ -102,6 +126,7 @@ export async function createTestCluster<Machine extends StateMachine>(
   nodes: number,
   options: TestClusterOptions<Machine>,
 ): Promise<TestCluster<Machine>> {
+  processMistakes.checkOptions("createTestCluster()", options, CLUSTER_OPTIONS);
   const { maxSimulatedMs, seed, settings } = { ...options };
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES)
     throw new LogError("INVALID_ARGUMENT", `a cluster of ${nodes} nodes`, {
@@ -193,6 +218,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   async connect(settings?: ClientSettings): Promise<Client> {
     this.#limitTime();
     refuseOtherLog(settings);
+    processMistakes.checkOptions("cluster.connect()", settings, CLIENT_SETTINGS);
     const { clusterId, retry } = settings ?? {};
     const connecting = connectWhenUp(this.#caller, { clusterId, retry });
     return withTime(this.#time, "client", await this.#time.wait("cluster.connect()", connecting));
@@ -236,7 +262,10 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
-  async append(input: AppendInput, options?: TestLogOptions): Promise<AppendAck> {
+  async append(
+    input: AppendInput,
+    options?: TestLogOptions & ConditionOptions,
+  ): Promise<AppendAck> {
     const { log, ...call } = withLog(options);
     const isKnown = this.#producers.has(log);
     const producer = this.#producerOf(log);
@@ -256,6 +285,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   /** The committed records, with their values as text. */
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
     const { node, timeoutMs } = withLog(options);
+    processMistakes.checkOptions("cluster.read()", options, READ_OPTIONS);
     const hosts = node === undefined ? this.#simulation.hosts : [this.#host(node)];
     return this.#time.wait(
       "cluster.read()",
@@ -268,6 +298,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   /** The node that leads, confirmed by a majority. Waits for it. */
   leader(options?: TestLogOptions): Promise<string> {
     const { log, timeoutMs } = withLog(options);
+    processMistakes.checkOptions("cluster.leader()", options, LOG_OPTIONS);
     const { hosts } = this.#simulation;
     const leads = (host: SimHost): boolean => {
       const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
@@ -306,6 +337,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** Lets time pass until the condition is true. @throws LogError TIMEOUT */
   async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
+    processMistakes.checkOptions("cluster.until()", options, STATE_CALL_OPTIONS);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     checkDuration("timeoutMs", timeoutMs);
     const endMs = this.nowMs + timeoutMs;
@@ -528,7 +560,7 @@ function checkDuration(name: string, ms: number): void {
 
 async function readAll(
   client: Client,
-  { from, consistency, log = DEFAULT_LOG_NAME }: TestReadOptions,
+  { from, consistency, key, keyPrefix, log = DEFAULT_LOG_NAME }: TestReadOptions,
 ): Promise<LogRecord<string>[]> {
   const start = from === undefined ? "start" : { offset: from };
   const records: LogRecord<string>[] = [];
@@ -536,6 +568,8 @@ async function readAll(
     from: start,
     to: "end",
     consistency,
+    key,
+    keyPrefix,
     codec: codecs.text,
   }))
     records.push(record);

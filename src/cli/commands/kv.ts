@@ -1,4 +1,4 @@
-import type { Log, View } from "../../client/index.ts";
+import type { ChangeOptions, Log, View } from "../../client/index.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
@@ -60,7 +60,7 @@ export const put = defineCommand({
   async run(args) {
     const { key, ifOffset, writeOut } = args;
     const value = args.value === undefined ? await readStdin() : Buffer.from(args.value);
-    const ack = await withView(args, (view) => view.put(key, value, { ifOffset }));
+    const ack = await withView(args, (view) => view.put(key, value, onlyIf(ifOffset)));
     await printObject(writeOut, ack, offsetText(writeOut, ack.offset));
     if (args.value === undefined) warnOfTextMarks(value);
   },
@@ -73,7 +73,7 @@ export const del = defineCommand({
   examples: [["kv del svc/api", "the key is gone"]],
   async run(args) {
     const { key, ifOffset, writeOut } = args;
-    const ack = await withView(args, (view) => view.del(key, { ifOffset }));
+    const ack = await withView(args, (view) => view.del(key, onlyIf(ifOffset)));
     await printObject(writeOut, ack, offsetText(writeOut, ack.offset));
   },
 });
@@ -141,6 +141,10 @@ function withView<T>(args: LogCommandArguments, use: (view: View) => Promise<T>)
     await using view = log.view();
     return await use(view);
   });
+}
+
+function onlyIf(ifOffset: number | null | undefined): ChangeOptions {
+  return ifOffset === undefined ? {} : { ifOffset };
 }
 
 function offsetText(format: OutputFormat, offset: number): string {

@@ -172,7 +172,8 @@ async function* recordsFrom(
   until: ReadUntil | undefined,
   { key, keyPrefix, count = Number.POSITIVE_INFINITY, exitAtEnd, fromNode, onTrimmed }: Arguments,
 ): AsyncGenerator<readonly LogRecord[]> {
-  const { hasPrefix } = await import("../../client/tail.ts");
+  const { keyFilter } = await import("../../client/read-options.ts");
+  const keys = keyFilter({ key, keyPrefix });
   let left = count;
   const { offset: endOffset, timestamp: endMs = Number.POSITIVE_INFINITY } = until ?? {};
   // After a time that has passed, no record of an earlier one can be appended.
@@ -182,7 +183,7 @@ async function* recordsFrom(
     to: exits ? "end" : endOffset,
     consistency: fromNode === undefined ? "linearizable" : "local",
     // The nodes must not leave out the record whose time ends the tail.
-    keyPrefix: until?.timestamp === undefined ? keyPrefix : undefined,
+    ...(until?.timestamp === undefined ? { key, keyPrefix } : {}),
     onTrimmed,
     onSkipped: reportSkipped,
   });
@@ -190,13 +191,10 @@ async function* recordsFrom(
     typeof from === "object" && "offset" in from ? reportIfBeyond(log, from.offset) : undefined;
   const isAfter = (record: LogRecord) =>
     record.timestamp >= endMs || record.offset >= (endOffset ?? Number.POSITIVE_INFINITY);
-  const isWanted = (record: LogRecord) =>
-    (key === undefined || record.key === key) &&
-    (keyPrefix === undefined || hasPrefix(record, keyPrefix));
   for await (const batch of records.batches()) {
     const end = until === undefined ? -1 : batch.findIndex(isAfter);
     const before = end === -1 ? batch : batch.slice(0, end);
-    const wanted = (key ?? keyPrefix) === undefined ? before : before.filter(isWanted);
+    const wanted = keys === undefined ? before : before.filter(keys.has);
     yield left < wanted.length ? wanted.slice(0, left) : wanted;
     left -= wanted.length;
     if (left <= 0 || end !== -1) return;

@@ -6,7 +6,7 @@ import { type SimHost, SimProcess } from "../host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
 import type { CallerLink, SimCallNetwork } from "./network.ts";
 
-export interface SimClientOptions extends ClientSettings {
+export interface SimClientOptions extends ClientSettings, Pick<ClientPorts, "mistakes"> {
   /** Default: all nodes. The address of a simulated node is its name. */
   readonly endpoints?: readonly string[] | undefined;
 }
@@ -47,7 +47,7 @@ export class ClientProcess {
   }
 
   async connect(
-    { endpoints, ...settings }: SimClientOptions = {},
+    { endpoints, mistakes, ...settings }: SimClientOptions = {},
     call?: CallOptions,
   ): Promise<Client> {
     const { hosts } = this.#simulation;
@@ -59,6 +59,7 @@ export class ClientProcess {
       endOfTick: (run) => scheduler.defer(run),
       random: this.#random,
       network: this.openNetwork(),
+      mistakes,
     };
     const client = await openClient(
       ports,

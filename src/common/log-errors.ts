@@ -11,7 +11,9 @@ export function deletedLog(name?: string): LogError {
 /** The position of the group means nothing in a later log of the same name. */
 export function deletedSource(group: string): LogError {
   return new LogError("LOG_NOT_FOUND", `the source of the group ${group} was deleted`, {
-    hint: "a new log of that name is another log: to read it, first run `balsa group delete NAME`",
+    hint:
+      "a new log of that name is another log: to read it, first delete the group and its " +
+      `position with \`balsa group delete ${group}\``,
   });
 }
 

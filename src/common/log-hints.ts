@@ -37,7 +37,7 @@ export function namingLog(text: string, log: string | undefined): string {
  */
 export function messageAbout(log: string | undefined, message: string): string {
   if (log === undefined || log === DEFAULT_LOG_NAME) return message;
-  const isNamed = new RegExp(`(?<!-)\\blog ${log.replaceAll(".", "\\.")}(?![\\w.-])`).test(message);
+  const isNamed = message.match(/(?<!-)\blog [\w.-]+/g)?.includes(`log ${log}`) === true;
   return namingLog(isNamed ? message : `log ${log}: ${message}`, log);
 }
 

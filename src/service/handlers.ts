@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { errorAbout } from "../common/log-hints.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
@@ -9,6 +10,7 @@ import {
   type CallNetwork,
   clusterMismatch,
   type Handlers,
+  isOwnError,
   type ServerCall,
   type ServerDuplex,
   type ServerStream,
@@ -98,7 +100,11 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     async (received: Received<Request>, call: ServerCall): Promise<Response> => {
       const request = accept(received);
       const context = logs.of(call.logId);
-      return handler(context, request, context.calls.track(call), call);
+      try {
+        return await handler(context, request, context.calls.track(call), call);
+      } catch (thrown) {
+        throw ofLog(context, thrown);
+      }
     };
   const contextOf = (call: ServerCall): Received<ServiceContext> => {
     try {
@@ -112,14 +118,14 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     (request: Received<Request>, call: ServerStream<Response>): void => {
       const context = contextOf(call);
       if (context instanceof LogError) refuse(call, request, context);
-      else handler(context, request, call);
+      else handler(context, request, endingWithLog(context, call));
     };
   const duplex =
     <Request, Response>(handler: DuplexHandler<Request, Response>) =>
     (call: ServerDuplex<Request, Response>): void => {
       const context = contextOf(call);
       if (context instanceof LogError) refuseDuplex(call, context);
-      else handler(context, call);
+      else handler(context, endingWithLog(context, call));
     };
   return {
     Append: unary((context, request) => append(context, pending, request)),
@@ -159,6 +165,22 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     CreateLog: unary(createLog),
     DeleteLog: unary(deleteLog),
   };
+}
+
+/** Clients in other languages show an error as it comes, so the node names the log in it. */
+function ofLog({ node }: ServiceContext, thrown: unknown): unknown {
+  return isOwnError(thrown) ? errorAbout(node.named?.name, thrown) : thrown;
+}
+
+/** Makes a stream name its log in the error that ends it. */
+function endingWithLog<Call extends ServerStream<never>>(
+  context: ServiceContext,
+  call: Call,
+): Call {
+  if (context.node.named === undefined) return call;
+  const end = call.end.bind(call);
+  call.end = (thrown) => end(ofLog(context, thrown));
+  return call;
 }
 
 /** That the caller means another cluster is the better reason: that one may well have the log. */

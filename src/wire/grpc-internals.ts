@@ -18,6 +18,9 @@ export function credentialsOf(open: (socket: Socket) => Promise<Socket>): Channe
   made._createSecureConnector = (...args) => ({
     ...create(...args),
     connect: async (tcp) => {
+      // The library hands the socket over without a listener. An error also closes the socket, and
+      // that is how the attempt fails.
+      tcp.on("error", () => undefined);
       const socket = await open(tcp);
       return { socket, secure: socket !== tcp };
     },

@@ -81,8 +81,8 @@ export function keepAlive(
     const handle = handleOf(tcp);
     if (tcp.destroyed || handle === undefined) return;
     session ??= findSession();
-    if (session === undefined) keepalive.awaitSession();
-    else if (!session.destroyed) keepalive.tick(handle, session);
+    if (session === undefined || session.destroyed) keepalive.tickWithoutSession();
+    else keepalive.tick(handle, session);
     backgroundScheduler.after(TICK_MS, tick);
   };
   backgroundScheduler.after(TICK_MS, tick);
@@ -101,8 +101,8 @@ class Keepalive {
   #sincePingMs = 0;
   /** Time since one ping waited behind moving data for more than one tick: the link was slow. */
   #sinceSlowMs = Number.POSITIVE_INFINITY;
-  /** Time without a byte from a peer that has not finished its handshake. */
-  #handshakeSilentMs = 0;
+  /** Time without a byte from the peer, before or after the session. */
+  #sessionlessSilentMs = 0;
   #tickMs = systemClock.nowMs();
 
   constructor(tcp: Socket, times: KeepaliveTimes, watchers: ConnectionWatchers) {
@@ -111,13 +111,16 @@ class Keepalive {
     this.#watchers = watchers;
   }
 
-  /** The system accepts connections for a paused process, which then never begins a session. */
-  awaitSession(): void {
+  /**
+   * The system accepts connections for a paused process, which then never begins a session. After
+   * a session, Node keeps the socket until the peer closes it, which a vanished peer never does.
+   */
+  tickWithoutSession(): void {
     const { bytesRead } = this.#tcp;
-    this.#handshakeSilentMs = bytesRead > this.#read ? 0 : this.#handshakeSilentMs + TICK_MS;
+    this.#sessionlessSilentMs = bytesRead > this.#read ? 0 : this.#sessionlessSilentMs + TICK_MS;
     this.#read = bytesRead;
     const { everyMs, timeoutMs } = this.#times;
-    if (this.#handshakeSilentMs >= everyMs + timeoutMs) this.#tcp.destroy();
+    if (this.#sessionlessSilentMs >= everyMs + timeoutMs) this.#tcp.destroy();
   }
 
   tick(handle: TcpHandle, session: Http2Session): void {

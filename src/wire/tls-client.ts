@@ -19,10 +19,12 @@ export function secure(
   const { address } = expected;
   const host = hostOf(address);
   return new Promise((resolve, reject) => {
+    const closed = () => new Error(`${address} closed the connection`);
+    // A handshake on a socket that has ended would neither succeed nor fail.
+    if (!socket.writable || !socket.readable) return reject(closed());
     const fail = (reason: string | undefined) => {
       secured.destroy();
-      const why = reason === undefined ? " closed the connection" : `: ${NO_TLS}: ${reason}`;
-      reject(new Error(`${address}${why}`));
+      reject(reason === undefined ? closed() : new Error(`${address}: ${NO_TLS}: ${reason}`));
     };
     const secured = connect({
       ...credentials.options,

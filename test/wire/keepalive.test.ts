@@ -21,8 +21,9 @@ class Link {
   windowBytes = 65_535;
   #answer: ((error: null, tookMs: number) => void) | undefined;
 
-  constructor() {
+  constructor({ hasSessionEnded = false } = {}) {
     const session = {
+      destroyed: hasSessionEnded,
       state: {},
       ping: (answer: () => void) => (this.#answer = answer),
       setLocalWindowSize: (bytes: number) => (this.windowBytes = bytes),
@@ -57,6 +58,10 @@ class Link {
 }
 
 describe("silence", () => {
+  it("ends a connection whose peer does not close it after the session", () => {
+    expect(new Link({ hasSessionEnded: true }).fallSilent().endMs).toBe(6000);
+  });
+
   it("ends the contact on a fast link at once", () => {
     const link = new Link();
     link.receive("fast", 8, 1 << 20);

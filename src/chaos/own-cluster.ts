@@ -178,6 +178,8 @@ class OwnNode {
     this.#trace = trace;
     this.#exits = exits;
     this.#log = createWriteStream(join(directory, `${nodeId}.ndjson`), { flags: "a" });
+    // The verdict does not depend on this copy of the node's output.
+    this.#log.on("error", () => {});
   }
 
   start(): void {
@@ -218,8 +220,10 @@ class OwnNode {
   }
 
   #read(stream: ChildProcess["stdout"]): void {
-    if (stream === null) return;
-    createInterface({ input: stream }).on("line", (line) => {
+    // A process that could not be started for lack of file descriptors has no streams.
+    if (!stream) return;
+    const lines = createInterface({ input: stream }).on("error", () => {});
+    lines.on("line", (line) => {
       this.#log.write(`${line}\n`);
       const fields = parseObject(line);
       if (fields === undefined) this.#lastText = line;

@@ -25,7 +25,7 @@ interface Job {
  */
 export class SystemCompactionWorkers implements CompactionWorkers {
   readonly #threads: number;
-  readonly #idle: Worker[] = [];
+  readonly #idle = new Set<Worker>();
   readonly #all = new Set<Worker>();
   readonly #waiting: Job[] = [];
   readonly #running = new Set<Job>();
@@ -73,8 +73,9 @@ export class SystemCompactionWorkers implements CompactionWorkers {
       for (const waiting of this.#waiting.splice(0)) waiting.reject(closed());
       return;
     }
-    const worker = this.#idle.pop() ?? this.#start();
+    const [worker = this.#start()] = this.#idle;
     if (worker === undefined) return;
+    this.#idle.delete(worker);
     this.#waiting.shift();
     this.#carryOut(worker, job);
   }
@@ -85,7 +86,12 @@ export class SystemCompactionWorkers implements CompactionWorkers {
     // An idle thread does not keep the process running.
     worker.unref();
     this.#all.add(worker);
-    worker.on("exit", () => this.#all.delete(worker));
+    // A thread that fails between two tasks must neither end the process nor get the next task.
+    const forget = (): void => {
+      this.#all.delete(worker);
+      this.#idle.delete(worker);
+    };
+    worker.on("error", forget).on("exit", forget);
     return worker;
   }
 
@@ -96,13 +102,12 @@ export class SystemCompactionWorkers implements CompactionWorkers {
       this.#running.delete(job);
       signal?.removeEventListener("abort", stop);
       worker.removeAllListeners("message");
-      worker.removeAllListeners("error");
+      worker.off("error", lost);
       worker.off("exit", died);
-      if (idle) this.#idle.push(worker);
+      if (idle) this.#idle.add(worker);
       this.#next();
     };
     const lost = (cause: unknown): void => {
-      this.#all.delete(worker);
       job.reject(new LogError("UNAVAILABLE", "the compaction's thread ended early", { cause }));
       ended(false);
     };

@@ -1,6 +1,8 @@
+import { once } from "node:events";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import type { Worker } from "node:worker_threads";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { SimDisk } from "../../src/sim/disk/index.ts";
 import type { CompactionWorkers } from "../../src/storage/compaction/index.ts";
@@ -61,6 +63,17 @@ describe("compaction on worker threads", () => {
       );
       expect(prefix.counters.recordsDropped).toBe(230);
     }
+  });
+
+  it("starts another thread when one has failed between two tasks", async () => {
+    const started = once(process, "worker");
+    await compactAll(await open("a"), source);
+    const [idle] = (await started) as [Worker];
+    idle.emit("error", new Error("out of memory"));
+    await idle.terminate();
+    const later = await open("b");
+    await compactAll(later, source);
+    expect(later.counters.recordsDropped).toBe(230);
   });
 
   it("compresses on them as well, several files at once", async () => {

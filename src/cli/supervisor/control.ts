@@ -77,7 +77,9 @@ export async function serveControl(
     socket.on("data", () => {
       if (socket.bytesRead > MAX_REQUEST_BYTES) socket.destroy();
     });
-    createInterface({ input: socket }).once("line", (line) => {
+    // The interface repeats the errors of its input.
+    const lines = createInterface({ input: socket }).on("error", () => undefined);
+    lines.once("line", (line) => {
       socket.setTimeout(0);
       const request = parseRequest(line, token);
       if (request === undefined) return void socket.destroy();

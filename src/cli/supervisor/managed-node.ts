@@ -164,10 +164,11 @@ export class ManagedNode {
   }
 
   #read(stream: Readable | null, onText?: (line: string) => void): void {
-    if (stream === null) return;
-    // The end of the process is handled elsewhere.
-    stream.on("error", () => {});
-    createInterface({ input: stream }).on("line", (raw) => {
+    // A process that could not be started for lack of file descriptors has no streams.
+    if (!stream) return;
+    // The interface takes the errors of its input. The end of the process is handled elsewhere.
+    const lines = createInterface({ input: stream }).on("error", () => {});
+    lines.on("line", (raw) => {
       this.#log.write(raw);
       const line = parseLogLine(raw);
       if (line.event === undefined) onText?.(raw);
@@ -186,11 +187,10 @@ export class ManagedNode {
   }
 
   async #watch(child: ChildProcess): Promise<void> {
-    const failed = once(child, "error").then(([error]) => {
-      this.#reason = (error as Error).message;
-    });
     // "close" comes after the last line of output, "exit" may come before it.
-    await Promise.race([once(child, "close"), failed]);
+    await once(child, "close").catch((error: Error) => {
+      this.#reason = error.message;
+    });
     // Somebody may delete the data directory now. The next start makes a new file.
     await this.#log.close();
     const { exitCode, signalCode } = child;

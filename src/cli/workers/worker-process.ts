@@ -59,7 +59,7 @@ class WorkerProcess<Q, A> {
       execArgv: [...inheritedOptions(), ...ENGINE_OPTIONS],
       serialization: "advanced",
     });
-    this.#process.once("error", (error) => this.#gone.abort(error));
+    this.#process.on("error", (error) => this.#gone.abort(error));
     this.#process.once("exit", (code, signal) => {
       const message =
         `a worker process ended (${signal ?? `exit code ${code}`}) before it had answered: ` +

@@ -18,3 +18,14 @@ it.each([
   await until(() => !node.isUp);
   expect(node.report().reason).toBe(reason);
 });
+
+it("A node whose process cannot be started is down, and has the cause as its reason", async () => {
+  const dataDirectory = mkdtempSync(join(tmpdir(), "balsa-managed-"));
+  onTestFinished(() => rmSync(dataDirectory, { recursive: true, force: true }));
+  const spec = { name: "n1", command: "true", dataDirectory } as NodeProcess;
+  const deleted = join(dataDirectory, "deleted");
+  const node = new ManagedNode(spec, deleted, { logged() {}, ended() {} }, () => {});
+  node.start();
+  await until(() => !node.isUp);
+  expect(node.report().reason).toContain("ENOENT");
+});

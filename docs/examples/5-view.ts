@@ -5,6 +5,7 @@ interface Service {
 }
 
 // The log must be compacted by key: `balsa config set cleanup.policy=compact`.
+// That deletes all records of a key except the newest.
 await using client = await connect(process.env["BALSA_ENDPOINTS"] ?? "127.0.0.1:7101");
 await using services = client.view({ codec: codecs.json<Service>(), prefix: "svc/" });
 

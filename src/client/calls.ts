@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { errorAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
@@ -22,7 +23,7 @@ export interface ClientPorts {
   readonly random: Random;
   readonly network: CallNetwork;
   /** Begins the span of an append, if the program is traced. */
-  readonly startSpan?: (recordCount: number) => AppendSpan | undefined;
+  readonly startSpan?: (recordCount: number, log: string) => AppendSpan | undefined;
   /** Warns of options and fields that are not followed. Absent where only Balsa's code calls. */
   readonly mistakes?: Mistakes | undefined;
 }
@@ -92,7 +93,7 @@ export async function callCluster<Name extends UnaryName>(
   for (;;) {
     const elapsedMs = clock.nowMs() - startedMs;
     if (scope.error !== undefined)
-      throw withOutcome(gaveUp(scope.error, last, elapsedMs), maybeDone);
+      throw withOutcome(errorAbout(binding.name, gaveUp(scope.error, last, elapsedMs)), maybeDone);
     const address = isChange ? view.leaderOrNext() : view.anyMember();
     let isSent = false;
     try {

@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_BATCH_RECORDS } from "../common/limits.ts";
-import { namingLog } from "../common/log-hints.ts";
+import { errorAbout, namingLog } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
 import { Sequencer } from "../common/promises.ts";
 import type { GroupOpened } from "../wire/log-messages.ts";
@@ -519,7 +519,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
       const { actualOffset, code, hint, message, outcome } = LogError.from(thrown);
       if (!FINAL.has(code)) turn.givenUp ??= next;
       const details = { hint, outcome: maybeWritten ? "unknown" : outcome, cause: thrown } as const;
-      throw new LogError(code, message, { ...details, actualOffset });
+      const error = new LogError(code, message, { ...details, actualOffset });
+      throw errorAbout(this.#context.binding.name, error);
     }
   }
 }

@@ -1,5 +1,6 @@
 import { countHolding } from "../common/binary-search.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
+import { errorAbout } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
 import { checkAppendOptions, kindOf } from "./append-arguments.ts";
 import {
@@ -223,7 +224,7 @@ export class LogProducer<V> implements Producer<V> {
       this.#failed.repeated(this.#nextSequence);
     }
     const { signal, timeoutMs = this.#context.policy.maxElapsedMs } = options;
-    const span = this.#context.startSpan?.(recordCount);
+    const span = this.#context.startSpan?.(recordCount, this.#context.binding.name);
     const append: PendingAppend = {
       payload,
       recordCount,
@@ -315,7 +316,7 @@ export class LogProducer<V> implements Producer<V> {
   #failedLate(append: PendingAppend, error: LogError): void {
     const { recordCount, sequence, serial, span } = append;
     span?.end(error);
-    append.reject(error);
+    append.reject(errorAbout(this.#context.binding.name, error));
     if (sequence !== undefined && error.outcome === "unknown") {
       this.#sequencesUsed(sequence);
       this.#buffer.mayBeWritten(sequence + recordCount);

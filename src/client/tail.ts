@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { errorAbout } from "../common/log-hints.ts";
 import { iterateFrames } from "../wire/frame-records.ts";
 import type {
   OffsetsResponse,
@@ -166,7 +167,8 @@ export class TailIterator<V> implements Tail<V> {
 
   /** A loop that was stopped ends without an error; one whose time is over, or client, does not. */
   #throwUnlessStopped(thrown: unknown): void {
-    if (!this.#closing.signal.aborted && this.#options.signal?.aborted !== true) throw thrown;
+    if (this.#closing.signal.aborted || this.#options.signal?.aborted === true) return;
+    throw thrown instanceof LogError ? errorAbout(this.#context.binding.name, thrown) : thrown;
   }
 
   async *#iterate(signal: AbortSignal): AsyncGenerator<LogRecord<V>[], void, void> {

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { errorAbout } from "../common/log-hints.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import type { GetResponse, TailResponse } from "../wire/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
@@ -231,7 +232,8 @@ export class KeyValueView<V> implements View<V> {
     } catch (thrown) {
       if (!(thrown instanceof LogError) || thrown.code !== "OFFSET_TRIMMED") throw thrown;
       const { code, logStartOffset, message } = thrown;
-      throw new LogError(code, message, { logStartOffset, hint: LIST_AGAIN, cause: thrown });
+      const details = { logStartOffset, hint: LIST_AGAIN, cause: thrown };
+      throw errorAbout(this.#context.binding.name, new LogError(code, message, details));
     }
   }
 

@@ -65,10 +65,10 @@ export class AppendSpan {
 }
 
 /** A client's append, in the trace that is active. Absent unless it is traced. */
-export function startAppend(recordCount: number): AppendSpan | undefined {
+export function startAppend(recordCount: number, log: string): AppendSpan | undefined {
   const tracer = registeredTracer();
   if (tracer === undefined) return undefined;
-  const attributes = { "messaging.system": "balsa", "messaging.batch.message_count": recordCount };
+  const attributes = { ...destination(log), "messaging.batch.message_count": recordCount };
   return start(tracer, "append", attributes, api().context.active());
 }
 

@@ -143,6 +143,19 @@ describe("an append", () => {
     expect(new Set(traceparents()).size).toBe(2);
   });
 
+  it.each(["default", "orders"])("names the log %s in every span", async (name) => {
+    await using client = await connect(nodes.endpoints);
+    if (name !== "default") await client.logs.create(name);
+    const exporter = registerSdk();
+    await using producer = client.log(name).producer();
+    const spans = () => exporter.getFinishedSpans();
+    // A follower of a new log may get the first entries only after their commit, without a trace.
+    while (!spans().some((span) => span.name === "balsa.replicate"))
+      await producer.append({ value: "a" });
+    const names = spans().map(({ attributes }) => attributes["messaging.destination.name"]);
+    expect(new Set(names)).toEqual(new Set([name]));
+  });
+
   it("is not traced when its trace context is invalid or not sampled", () => {
     const exporter = registerSdk();
     const trace = "0af7651916cd43dd8448eb211c80319c";

@@ -65,8 +65,8 @@ export const MIN_OPEN_FILES = 192;
 export const MAX_CLIENT_CONNECTIONS = 4096;
 /** Connections of the peer port: each other node needs one or two. */
 export const MAX_PEER_CONNECTIONS = 64;
-/** Connections of the HTTP port: probes and scrapers need few. */
-export const MAX_HTTP_CONNECTIONS = 64;
+/** Connections of the HTTP port. Appends, reads and event streams get a fifth each. */
+export const MAX_HTTP_CONNECTIONS = 160;
 /**
  * Voters and learners: more than a cluster should have. A node's record of their disks has room for
  * them, for founders that were removed, and for the longest names.

@@ -1,6 +1,7 @@
 import { createUnzip } from "node:zlib";
 import { LogError } from "../common/errors.ts";
 import { beginsLikeGzip, withHead } from "../wire/input-encoding.ts";
+import { HttpError } from "./http-headers.ts";
 import { invalid } from "./http-query.ts";
 
 type Decoder = (chunks: AsyncIterable<Buffer>) => AsyncIterable<Buffer>;
@@ -12,7 +13,7 @@ const MAX_EXPANSION = 200;
 
 /**
  * The decoder for a request with this `Content-Encoding`.
- * @throws LogError INVALID_ARGUMENT
+ * @throws HttpError 415
  */
 export function bodyDecoder(contentEncoding = ""): Decoder {
   const encoding = contentEncoding.toLowerCase();
@@ -20,10 +21,10 @@ export function bodyDecoder(contentEncoding = ""): Decoder {
   // Some clients name their character set here.
   if (/^(identity|utf-?8)$/.test(encoding)) return (chunks) => chunks;
   if (/^(gzip|x-gzip|deflate)$/.test(encoding)) return inflated;
-  throw invalid(
-    `Content-Encoding "${contentEncoding}" is not decoded here`,
-    "send the body as it is, or with gzip or deflate",
-  );
+  const message = `Content-Encoding "${contentEncoding}" is not decoded here`;
+  const hint = "send the body as it is, or with gzip or deflate";
+  const accepted = { "accept-encoding": "gzip, deflate" };
+  throw new HttpError(415, { code: "INVALID_ARGUMENT", message, hint }, accepted);
 }
 
 /** A gzip file would be cut into records wherever it has the byte of a newline. */

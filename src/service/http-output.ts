@@ -3,6 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import type { LogRecord } from "../wire/log-messages.ts";
 import { recordJson } from "../wire/record-lines.ts";
+import { EVENTS_TYPE, LINES_TYPE } from "./http-headers.ts";
 
 /** So often a quiet event stream sends a comment, which distinguishes it from a lost node. */
 export const HEARTBEAT_MS = 10_000;
@@ -39,7 +40,7 @@ export class RecordOutput {
   }
 
   begin(from: number): void {
-    const type = this.#scheduler === undefined ? "application/x-ndjson" : "text/event-stream";
+    const type = this.#scheduler === undefined ? LINES_TYPE : EVENTS_TYPE;
     writeHead(this.#response, type);
     this.#response.flushHeaders();
     if (this.#scheduler === undefined) return;
@@ -81,7 +82,7 @@ export class RecordOutput {
  * would end an event without an id, which may reset the reader's position.
  */
 export function postponeEvents(response: ServerResponse, cause: object): void {
-  writeHead(response, "text/event-stream");
+  writeHead(response, EVENTS_TYPE);
   const text = `retry: ${RECONNECT_MS}\n: ${JSON.stringify(cause)}\n`;
   response.write(text, () => response.socket?.destroySoon());
 }

@@ -22,20 +22,15 @@ export function queryOf(request: IncomingMessage): Query {
   const from = last === undefined ? readFromIn(wanted) : afterEvent(last);
   if (from === undefined) {
     const hint = "start, end, an offset, -N for the last N, or @time: @2026-01-31T12:00:00Z";
-    throw invalid(`"${last ?? wanted}" is no position`, hint);
+    throw invalid(`"${last ?? wanted}" is not a position`, hint);
   }
   const limit = Number(query.get("limit") ?? Number.POSITIVE_INFINITY);
   if (!(limit > 0) || (query.has("limit") && !Number.isSafeInteger(limit)))
-    throw invalid(`limit: "${query.get("limit")}" is no number of records`, "limit=100");
+    throw invalid(`limit: "${query.get("limit")}" is not a number of records`, "limit=100");
   const consistency = query.get("consistency") ?? "linearizable";
   if (consistency !== "linearizable" && consistency !== "local")
     throw invalid(`consistency: "${consistency}" is not known`, "linearizable, or local");
   return { from, limit, consistency, logId };
-}
-
-/** Whether the request asks for an event stream. */
-export function wantsEvents({ method, headers }: IncomingMessage): boolean {
-  return method === "GET" && headers.accept?.includes("text/event-stream") === true;
 }
 
 /** @throws LogError INVALID_ARGUMENT when there are others than `known`, or they are ambiguous */

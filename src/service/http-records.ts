@@ -7,7 +7,8 @@ import { namingLog } from "../common/log-hints.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
-import { type ServerCall, visibleError } from "../wire/call-port.ts";
+import { clusterMismatch, type ServerCall, visibleError } from "../wire/call-port.ts";
+import { CLUSTER_ID_KEY } from "../wire/grpc-channel.ts";
 import type { GuardedCall } from "../wire/grpc-port.ts";
 import type { Connection } from "../wire/connections.ts";
 import { LOG_ID_KEY } from "../wire/log-routing.ts";
@@ -17,13 +18,23 @@ import type { AccessControl } from "./access.ts";
 import type { ServiceContext } from "./context.ts";
 import { bodyDecoder } from "./http-body.ts";
 import {
+  acceptsEvents,
+  ALLOW,
+  awaitsContinue,
+  checkMethod,
+  HttpError,
+  kindOf,
+  meetsConditions,
+  type RequestKind,
+} from "./http-headers.ts";
+import {
   breakOff,
   HEARTBEAT_MS,
   postponeEvents,
   RecordOutput,
   SAFE_HEADERS,
 } from "./http-output.ts";
-import { invalid, parametersOf, queryOf, wantsEvents } from "./http-query.ts";
+import { parametersOf, queryOf } from "./http-query.ts";
 import { type AppendHandlers, Upload } from "./http-upload.ts";
 import { idOfLog } from "./logs.ts";
 import type { ServedLogs } from "./served-logs.ts";
@@ -39,7 +50,7 @@ interface RecordsOptions extends LogHandlers {
   readonly scheduler: Scheduler;
   /** `http` or `https`: how the other nodes are reached, too. */
   readonly scheme: string;
-  /** Requests that are served at the same time. */
+  /** Requests of one kind that are served at the same time. */
   readonly maxRequests: number;
   /** Keeps the connection of a request that is served, until it ends. */
   readonly keep: (connection: Connection) => void;
@@ -57,6 +68,7 @@ interface Exchange {
 
 interface HttpCall extends GuardedCall {
   readonly log: string;
+  readonly kind: RequestKind;
 }
 
 /** How long a client may send nothing in the middle of a request. */
@@ -148,10 +160,12 @@ export class HttpRecords {
     const { pending } = this.#options;
     let exchange: Exchange = { request, response, log };
     try {
+      checkMethod(request);
+      if (method === "OPTIONS")
+        return void response.writeHead(204, { ...SAFE_HEADERS, ...ALLOW }).end();
       const call = this.#admit(exchange, connection);
       const context = await this.#contextOf(exchange, call);
-      const upload =
-        method === "POST" ? new Upload({ context, pending }, headers["content-type"]) : undefined;
+      const upload = method === "POST" ? new Upload({ context, pending }, headers) : undefined;
       exchange = { ...exchange, context, upload };
       if (upload === undefined) await this.#read(exchange, context);
       else await this.#append(exchange, context, upload);
@@ -166,15 +180,23 @@ export class HttpRecords {
     call: GuardedCall,
   ): Promise<ServiceContext> {
     const { access, context, logs } = this.#options;
-    const query = request.method === "GET" ? queryOf(request) : undefined;
+    const query = request.method === "POST" ? undefined : queryOf(request);
+    const cluster = request.headers[CLUSTER_ID_KEY]?.toString();
+    const mismatch = cluster && clusterMismatch(context.node.status().clusterId, cluster);
+    if (mismatch) throw mismatch;
     const rights = access?.rightsOf(call);
-    const id = await idOfLog(context.host, log, query?.consistency ?? "linearizable", { rights });
-    const expected = query?.logId ?? request.headers[LOG_ID_KEY] ?? id;
-    if (expected !== id && id === undefined)
+    const consistency = query?.consistency ?? "linearizable";
+    const expected = [query?.logId, request.headers[LOG_ID_KEY]];
+    let id = await idOfLog(context.host, log, consistency, { rights });
+    const isOther = () => expected.some((given) => given !== undefined && given !== id);
+    // A node that is behind may still have an earlier log of this name.
+    if (isOther() && consistency === "local")
+      id = await idOfLog(context.host, log, "linearizable", { rights });
+    if (isOther() && id === undefined)
       throw new LogError("LOG_NOT_FOUND", "the request has the id of a named log", {
         hint: "/records is the default log; a named one is at /logs/NAME/records",
       });
-    if (expected !== id) {
+    if (isOther()) {
       const { hint, message } = deletedLog(log);
       throw new LogError("LOG_NOT_FOUND", `${message}, or the id is another log's`, { hint });
     }
@@ -197,15 +219,14 @@ export class HttpRecords {
       headers,
       connection,
       log: checkLogName(log),
+      kind: kindOf(request),
     };
     const refusal = access?.refusal(call, log);
-    if (refusal !== undefined) throw refusal;
-    if (this.#open.size >= maxRequests)
-      throw new LogError("BACKPRESSURE", `this node serves ${maxRequests} requests already`, {
+    if (refusal !== undefined) throw this.#withChallenge(refusal, call);
+    if ([...this.#open.values()].filter(({ kind }) => kind === call.kind).length >= maxRequests)
+      throw new LogError("BACKPRESSURE", `this node serves ${maxRequests} ${call.kind} already`, {
         hint: "send again a little later, or to another node",
       });
-    if (method !== "GET" && method !== "POST")
-      throw invalid(`${method} is not served here`, "GET reads, POST appends");
     this.#open.set(response, call);
     response.once("close", () => this.#open.delete(response));
     connection.socket.setNoDelay(true);
@@ -215,12 +236,23 @@ export class HttpRecords {
     return call;
   }
 
+  /** A caller without a valid token or certificate gets 401, which tells it to identify itself. */
+  #withChallenge(refusal: LogError, call: HttpCall): LogError {
+    const hasToken = call.headers.authorization !== undefined;
+    const isKnown = hasToken
+      ? this.#options.access?.rightsOf(call).length !== 0
+      : call.connection.caller?.name !== undefined;
+    if (isKnown) return refusal;
+    const challenge = `Bearer realm="balsa"${hasToken ? ', error="invalid_token"' : ""}`;
+    return new HttpError(401, refusal, { "www-authenticate": challenge });
+  }
+
   /** With TLS the caller has checked the name. Another site cannot have an address as its name. */
   #isOwnName(name: string): boolean {
     const { context, scheme } = this.#options;
     if (scheme === "https" || name === "localhost" || isIP(name) > 0) return true;
     const own = context.node.status().clientAddresses.get(context.node.nodeId);
-    return own !== undefined && hostOf(own) === name;
+    return own !== undefined && hostOf(own).toLowerCase() === name;
   }
 
   async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
@@ -231,8 +263,9 @@ export class HttpRecords {
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
     const name = parametersOf(request, ["producer"]).get("producer");
     const decode = bodyDecoder(request.headers["content-encoding"]);
+    meetsConditions(request);
     if (name !== null) await upload.open(name);
-    if (request.headers.expect !== undefined) response.writeContinue();
+    if (awaitsContinue(request)) response.writeContinue();
     await upload.append(decode(this.#chunksOf(exchange)));
     this.#answer(request, response, 200, upload.written);
   }
@@ -262,7 +295,7 @@ export class HttpRecords {
   async #read({ request, response }: Exchange, context: ServiceContext): Promise<void> {
     const { scheduler } = this.#options;
     const { from: wanted, limit, consistency } = queryOf(request);
-    const follows = wantsEvents(request);
+    const follows = acceptsEvents(request.headers);
     const signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     if (follows && consistency === "linearizable") context.calls.needLeader(signal);
     const ends = await context.node.log().reader.offsets(consistency, { signal });
@@ -285,7 +318,12 @@ export class HttpRecords {
       // Until the first record is read, an error can still be the answer.
       const hasNone = message.records.length === 0;
       if (hasNone && left > 0 && message.nextOffset < ends.highWatermark) continue;
-      if (!response.headersSent) output.begin(from);
+      if (!response.headersSent) {
+        const isWanted = meetsConditions(request);
+        if (!isWanted) response.writeHead(304, SAFE_HEADERS);
+        else output.begin(from);
+        if (!isWanted || request.method === "HEAD") break;
+      }
       const records = message.records.filter(({ offset }) => offset < end).slice(0, left);
       left -= records.length;
       await output.write(records);
@@ -328,9 +366,12 @@ export class HttpRecords {
       const follow = `send it to ${leader}; curl -L does so`;
       return this.#answer(request, response, 307, { ...answer, hint: follow });
     }
-    const status = STATUS_OF_CODE[code];
-    if (retryable) response.setHeader("retry-after", "1");
-    if (wantsEvents(request) && TEMPORARY.has(status)) return postponeEvents(response, answer);
+    const { status, headers } =
+      error instanceof HttpError ? error : { status: STATUS_OF_CODE[code], headers: {} };
+    for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
+    if (retryable || TEMPORARY.has(status)) response.setHeader("retry-after", "1");
+    if (kindOf(request) === "event streams" && TEMPORARY.has(status))
+      return postponeEvents(response, answer);
     this.#answer(request, response, status, answer);
   }
 

@@ -1,19 +1,26 @@
+import { isAscii } from "node:buffer";
+import type { IncomingHttpHeaders } from "node:http";
 import { LogError, type Outcome } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import type { CursorOpened } from "../runtime/replica/appends/append-api.ts";
 import { JsonRecords } from "../wire/json-records.ts";
-import { asUtf8 } from "../wire/input-encoding.ts";
+import { asUtf8, TextMarks } from "../wire/input-encoding.ts";
 import { type BatchRecord, encodeRecordBatch, recordSize } from "../wire/record-batch.ts";
 import { batchRecordOf } from "../wire/record-lines.ts";
 import { LineSplitter } from "../wire/line-splitter.ts";
 import { append, type PendingAppends } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
+import { HttpError, ignoredHeaders, mediaTypeIn } from "./http-headers.ts";
 
 /** A request of at most so many lines and bytes is one batch: all of it is written, or nothing. */
 const BATCH_RECORDS = 10_000;
 const BATCH_BYTES = 1 << 20;
 /** In JSON a byte may need several characters. */
 const MAX_JSON_LINE_BYTES = 2 * MAX_RECORD_BYTES;
+
+/** What `curl` calls a body that is given with `-d` or `--data-binary`. */
+const FORM_TYPE = "application/x-www-form-urlencoded";
+const JOINED_LINES = "`curl -d @FILE` removes the line ends of a file: use --data-binary @FILE";
 
 /** What an upload shares with the appends by gRPC. */
 export interface AppendHandlers {
@@ -41,6 +48,11 @@ export class Upload {
   /** Present: the lines are JSON. */
   readonly #json: JsonRecords | undefined;
   readonly #splitter: LineSplitter;
+  readonly #isForm: boolean;
+  /** The character set that the request names, unless it is UTF-8. */
+  readonly #otherCharset: string | undefined;
+  readonly #marks = new TextMarks();
+  readonly #warnings: Set<string>;
   #lines = 0;
   /** The lines without the blank ones of JSON. */
   #records = 0;
@@ -50,20 +62,40 @@ export class Upload {
   #producer: CursorOpened | undefined;
   #written: Written = { records: 0 };
 
-  constructor(log: AppendHandlers, contentType = "") {
+  /** @throws HttpError 415 */
+  constructor(log: AppendHandlers, headers: IncomingHttpHeaders) {
+    const { "content-type": contentType = "" } = headers;
+    const { type, parameters } = mediaTypeIn(contentType);
+    if (type.startsWith("multipart/"))
+      throw new HttpError(415, {
+        code: "INVALID_ARGUMENT",
+        message: `the body is ${type}, whose boundaries and part headers would become records`,
+        hint: "send the file itself as the body: curl --data-binary @FILE, not -F",
+      });
+    const charset = parameters.get("charset") ?? "utf-8";
     this.#log = log;
+    this.#isForm = type === FORM_TYPE;
+    this.#otherCharset = /^utf-?8$/.test(charset) ? undefined : charset;
+    this.#warnings = new Set(ignoredHeaders(headers));
     this.#json = /json/i.test(contentType) ? new JsonRecords() : undefined;
     const maxBytes = this.#json === undefined ? MAX_RECORD_BYTES : MAX_JSON_LINE_BYTES;
     this.#splitter = new LineSplitter(maxBytes, (lineNumber) => {
-      throw tooLarge(`line ${lineNumber} has more than ${maxBytes} bytes`);
+      const message = `line ${lineNumber} has more than ${maxBytes} bytes`;
+      throw lineNumber === 1 ? mayBeJoined(tooLarge(message)) : tooLarge(message);
     });
   }
 
   get written(): Written {
-    const { ignoredFields, warning } = this.#json ?? {};
-    if (ignoredFields === undefined || warning === undefined) return this.#written;
-    // Where nothing was appended, that is the more urgent warning.
-    return { warning, ...this.#written, ignoredFields };
+    const { ignoredFields = [], warning: ofFields } = this.#json ?? {};
+    // The warnings describe stored records, and would only distract from an error before those.
+    if (this.#written.records === 0) return this.#written;
+    const warnings = [this.#written.warning, ofFields, this.#marks.warning, ...this.#warnings];
+    const warning = warnings.filter((text) => text !== undefined).join(". Also: ");
+    return {
+      ...this.#written,
+      ...(warning !== "" && { warning }),
+      ...(ignoredFields.length > 0 && { ignoredFields }),
+    };
   }
 
   /** Continues after the lines that earlier requests with this name have appended. */
@@ -86,7 +118,8 @@ export class Upload {
 
   async #end(): Promise<void> {
     const last = this.#splitter.rest();
-    if (last !== undefined) this.#take(last);
+    if (last !== undefined && this.#lines === 0) this.#takeWhole(last);
+    else if (last !== undefined) this.#take(last);
     if (this.#batch.length > 0) await this.#send();
     const beyondInput = (this.#producer?.next ?? 0) - this.#records;
     const warning =
@@ -98,6 +131,20 @@ export class Upload {
     throw new LogError("INVALID_ARGUMENT", "the request has no records", {
       hint: "each line of its body is one: curl --data-binary @FILE",
     });
+  }
+
+  /** Takes a body without a line end. The request does not show whether `curl -d` removed some. */
+  #takeWhole(body: Buffer): void {
+    if (this.#isForm)
+      this.#warnings.add(
+        `the body has no line end, so it is one record, stored as it came. ${JOINED_LINES}. ` +
+          "Content-Type: text/plain ends this warning; application/json reads a key and a value",
+      );
+    try {
+      this.#take(body);
+    } catch (thrown) {
+      throw thrown instanceof LogError && body.includes("}{") ? mayBeJoined(thrown) : thrown;
+    }
   }
 
   /** Returns whether the batch is full. */
@@ -119,9 +166,19 @@ export class Upload {
   }
 
   #recordIn(line: Buffer, place: string): BatchRecord | undefined {
-    if (this.#json === undefined) return { key: undefined, value: line, headers: [] };
-    const input = this.#json.read(line, place);
-    return input && batchRecordOf(input);
+    if (this.#json !== undefined) {
+      const input = this.#json.read(line, place);
+      return input && batchRecordOf(input);
+    }
+    this.#marks.note(line);
+    const charset = this.#otherCharset;
+    // Some clients name Latin-1 for every text, which makes no difference to ASCII.
+    if (charset !== undefined && (!isAscii(line) || line.includes(0)))
+      this.#warnings.add(
+        `the body is stored byte for byte in ${charset}, and readers expect UTF-8: ` +
+          `convert it first with iconv -f ${charset} -t UTF-8`,
+      );
+    return { key: undefined, value: line, headers: [] };
   }
 
   async #send(): Promise<void> {
@@ -141,6 +198,10 @@ export class Upload {
     const lastOffset = offset + recordCount - 1;
     this.#written = { ...this.#written, records: this.#records, firstOffset, lastOffset };
   }
+}
+
+function mayBeJoined({ code, message, hint }: LogError): LogError {
+  return new LogError(code, message, { hint: `${JOINED_LINES}; otherwise, ${hint}` });
 }
 
 function tooLarge(message: string): LogError {

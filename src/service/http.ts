@@ -4,6 +4,7 @@ import { FIRST_CALL_TIMEOUT_MS } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
+import { normalizeTarget } from "../wire/http-target.ts";
 import { portLimits } from "../wire/port-limits.ts";
 import { Port } from "../wire/port.ts";
 import { type Connection, type ConnectionLimits, Connections } from "../wire/connections.ts";
@@ -34,7 +35,8 @@ export interface HttpService {
  * Serves metrics and health over HTTP, for scrapers and probes, and records. A connection carries
  * one request. It ends after a fixed time, however slow its client is, unless it carries records;
  * when the port is full, a new connection replaces the oldest one. So idle connections cannot keep
- * probes out, and neither can records, which get half of the port.
+ * probes out, and neither can records: appends, reads and event streams get a fifth of the port
+ * each, which together is less than one address may use.
  * @throws FatalError "io" when another program has the port, "config" when the address is no use
  */
 export async function startHttp(
@@ -50,16 +52,21 @@ export async function startHttp(
     ...log,
     scheduler,
     scheme: tls === undefined ? "http" : "https",
-    maxRequests: Math.ceil(limits.connections / 2),
+    maxRequests: Math.max(1, Math.floor(limits.connections / 5)),
     keep: (connection) => connections.use(connection, true),
   });
   const serve = (request: IncomingMessage, response: ServerResponse) => {
+    normalizeTarget(request);
     const connection = connectionOf.get(request.socket);
     const name = logOfUrl(request.url);
-    if (connection === undefined || name === undefined) answer(node, request, response);
+    if (connection === undefined || name === undefined)
+      send(request, response, pageOf(node, request));
     else void records.serve(request, response, connection, name);
   };
   const server = createServer(serve).on("checkContinue", serve);
+  server.on("checkExpectation", (request, response) =>
+    send(request, response, text(417, "the only expectation that is met here is 100-continue")),
+  );
   server.maxRequestsPerSocket = 1;
   const emit = (connection: Connection, socket: Socket) => {
     connectionOf.set(socket, connection);
@@ -89,29 +96,29 @@ export async function startHttp(
   };
 }
 
-function answer(
-  node: NodeApi,
-  { method, url = "/" }: IncomingMessage,
-  response: ServerResponse,
-): void {
-  const { status, contentType, body } = pageOf(node, method, url);
+function send({ method }: IncomingMessage, response: ServerResponse, page: Page): void {
+  const { status, contentType, body } = page;
+  const namesMethods = status === 405 || (method === "OPTIONS" && status !== 404);
   response.writeHead(status, {
     "content-type": contentType,
     "content-length": Buffer.byteLength(body),
     "cache-control": "no-store",
     connection: "close",
-    ...(status === 405 && { allow: "GET, HEAD" }),
+    ...(namesMethods && { allow: PAGE_METHODS.join(", ") }),
+    ...(status === 503 && { "retry-after": "1" }),
   });
   response.end(method === "HEAD" ? undefined : body);
 }
 
 /** Never throws: an error while a page is made is answered with status 500. */
-function pageOf(node: NodeApi, method: string | undefined, url: string): Page {
-  if (method !== "GET" && method !== "HEAD")
-    return text(405, `only GET and HEAD; records are appended at ${RECORDS.join(" and ")}`);
+function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage): Page {
   const [path = "/"] = url.split("?", 1);
+  const page = PAGES.get(method === "OPTIONS" && path === "*" ? "/" : path);
+  if (page === undefined) return text(404, `no such page; there are ${paths()}`);
+  if (!PAGE_METHODS.includes(method))
+    return text(405, `this page is only read; records are appended at ${RECORDS.join(" and ")}`);
   try {
-    return PAGES.get(path)?.(node) ?? text(404, `no such page; there are ${paths()}`);
+    return page(node);
   } catch (thrown) {
     const reason = thrown instanceof Error ? thrown.message : String(thrown);
     return text(500, `cannot make this page: ${reason}`);
@@ -126,6 +133,9 @@ interface Page {
 
 /** Here are the records, with GET and POST. */
 const RECORDS = ["/records", "/logs/NAME/records"];
+
+/** OPTIONS gets the status of the page, because some load balancers probe with it. */
+const PAGE_METHODS = ["GET", "HEAD", "OPTIONS"];
 
 /** The pages by path. */
 const PAGES: ReadonlyMap<string, (node: NodeApi) => Page> = new Map([

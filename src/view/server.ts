@@ -17,6 +17,7 @@ import {
 } from "../common/scene.ts";
 import { changedBy } from "../common/scene-changes.ts";
 import { systemClock } from "../common/system-ports.ts";
+import { normalizeTarget } from "../wire/http-target.ts";
 
 /** What the user wants to do to a node of the scene, or to the cluster. */
 export interface Action {
@@ -65,6 +66,10 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
   css: "text/css; charset=utf-8",
   js: "text/javascript; charset=utf-8",
 };
+
+/** The paths that take a body, and the paths of data that are only read. */
+const POSTED: ReadonlySet<string> = new Set(["/act", "/inspect", "/table"]);
+const READ: ReadonlySet<string> = new Set(["/logs", "/scene"]);
 
 const SAFE_HEADERS = {
   "content-security-policy":
@@ -179,24 +184,32 @@ export class ViewServer {
   }
 
   async #route(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    normalizeTarget(request);
     const { method = "", headers, url = "/" } = request;
     const foreign = foreignSite(headers, "http", isThisMachine);
     if (foreign !== undefined) throw new RequestError(foreign.status, foreign.message);
     const [path = "/", search] = url.split("?", 2);
-    const isRead = method === "GET" || method === "HEAD";
     const file = path === "/" ? "index.html" : path.slice(1);
-    const bytes = isRead ? this.#options.files.get(file) : undefined;
-    if (bytes !== undefined) return sendFile(response, file, bytes, method === "HEAD");
-    if (isRead && path.startsWith("/open/")) return this.#open(path.slice(6), response);
+    const bytes = this.#options.files.get(file);
+    const isTicket = path.startsWith("/open/");
+    const isRead = bytes !== undefined || isTicket || READ.has(path);
+    if (isRead || POSTED.has(path)) {
+      const methods = isRead ? ["GET", "HEAD", "OPTIONS"] : ["POST", "OPTIONS"];
+      response.setHeader("allow", methods.join(", "));
+      if (!methods.includes(method)) throw new RequestError(405, `${path} takes ${methods[0]}`);
+      if (method === "OPTIONS") return void response.writeHead(204).end();
+    }
+    const isHeadOnly = method === "HEAD";
+    if (bytes !== undefined) return sendFile(response, file, bytes, isHeadOnly);
+    if (isTicket) return this.#open(path.slice(6), response, isHeadOnly);
     if (!this.#isToken(headers.authorization))
       throw new RequestError(401, "the address of the page has a token: open it as it was printed");
     const { source: cluster } = this.#options;
-    if (method === "GET" && path === "/logs")
-      return this.#work(response, async () => (await cluster.logs?.()) ?? []);
+    if (path === "/logs") return this.#work(response, async () => (await cluster.logs?.()) ?? []);
     const log = new URLSearchParams(search).get("log") ?? DEFAULT_LOG_NAME;
     const source = (await cluster.ofLog?.(log)) ?? cluster;
-    if (method === "GET" && path === "/scene") return this.#sendScene(source, response);
-    if (method === "POST" && path === "/act") {
+    if (path === "/scene") return this.#sendScene(source, response, isHeadOnly);
+    if (path === "/act") {
       if (source.act === undefined) throw new RequestError(403, "this page can only look");
       const action = actionIn(await this.#bodyOf(request));
       return this.#work(response, async () => {
@@ -204,12 +217,12 @@ export class ViewServer {
         return {};
       });
     }
-    if (method === "POST" && path === "/inspect") {
+    if (path === "/inspect") {
       if (source.inspect === undefined) throw new RequestError(404, "a recording has no bytes");
       const subject = subjectIn(await this.#bodyOf(request));
       return this.#work(response, async () => (await source.inspect?.(subject)) ?? []);
     }
-    if (method === "POST" && path === "/table") {
+    if (path === "/table") {
       if (source.table === undefined) throw new RequestError(404, "a recording has no such table");
       const query = queryIn(await this.#bodyOf(request));
       return this.#work(response, async () => (await source.table?.(query)) ?? {});
@@ -217,7 +230,7 @@ export class ViewServer {
     throw new RequestError(404, `${method} ${path} is not served here`);
   }
 
-  #open(secret: string, response: ServerResponse): void {
+  #open(secret: string, response: ServerResponse, isHeadOnly: boolean): void {
     const ticket = this.#ticket;
     if (
       ticket === undefined ||
@@ -225,11 +238,17 @@ export class ViewServer {
       !isEqual(secret, ticket.secret)
     )
       throw new RequestError(403, "this address works only once: open the one that was printed");
+    // A program that only checks the address must not use it up, and so does not get the token.
+    if (isHeadOnly) return void response.writeHead(302, { "cache-control": "no-store" }).end();
     this.#ticket = undefined;
     response.writeHead(302, { location: `/${this.#fragment}`, "cache-control": "no-store" }).end();
   }
 
-  async #sendScene(source: ViewSource, response: ServerResponse): Promise<void> {
+  async #sendScene(
+    source: ViewSource,
+    response: ServerResponse,
+    isHeadOnly: boolean,
+  ): Promise<void> {
     if (this.#scenes >= MAX_SCENES) throw new RequestError(503, "too many pages are open");
     this.#scenes++;
     try {
@@ -239,6 +258,10 @@ export class ViewServer {
         "cache-control": "no-store",
       });
       response.flushHeaders();
+      if (isHeadOnly) {
+        scene.destroy();
+        return void response.end();
+      }
       await pipeline(scene, response);
     } finally {
       this.#scenes--;
@@ -273,7 +296,7 @@ export class ViewServer {
   }
 
   #isToken(authorization: string | undefined): boolean {
-    return isEqual(authorization ?? "", `Bearer ${this.#token}`);
+    return isEqual(/^Bearer +(.*)$/i.exec(authorization ?? "")?.[1] ?? "", this.#token);
   }
 }
 
@@ -304,6 +327,8 @@ function sendJson(response: ServerResponse, status: number, value: object): void
     "content-type": "application/json; charset=utf-8",
     "content-length": Buffer.byteLength(body),
     "cache-control": "no-store",
+    ...(status === 401 && { "www-authenticate": 'Bearer realm="balsa view"' }),
+    ...(status === 503 && { "retry-after": "1" }),
     // The rest of a refused request is not read.
     ...(status >= 400 && { connection: "close" }),
   });

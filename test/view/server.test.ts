@@ -92,6 +92,24 @@ describe("the server of the page", () => {
     expect(acted).toEqual([]);
   });
 
+  it("answers HEAD, OPTIONS, other methods and a missing token as RFC 9110 says", async () => {
+    const server = await serve();
+    const { authorization = "" } = tokenOf(server);
+    const headers = { authorization: authorization.replace("Bearer", "bearer") };
+    for (const [method, path, status, allow] of [
+      ["HEAD", "/scene", 200, "GET, HEAD, OPTIONS"],
+      ["HEAD", "/logs", 200, "GET, HEAD, OPTIONS"],
+      ["OPTIONS", "/", 204, "GET, HEAD, OPTIONS"],
+      ["PUT", "/page.css", 405, "GET, HEAD, OPTIONS"],
+      ["GET", "/act", 405, "POST, OPTIONS"],
+    ] as const)
+      expect(await ask(server, path, { method, headers })).toMatchObject({
+        status,
+        headers: { allow },
+      });
+    expect((await ask(server, "/scene")).headers["www-authenticate"]).toMatch(/^Bearer realm=/);
+  });
+
   it("refuses a foreign Host and a foreign Origin, even with the token", async () => {
     const server = await serve();
     const headers = tokenOf(server);
@@ -109,6 +127,8 @@ describe("the server of the page", () => {
     const { address, addressForOnce } = server.addresses();
     expect(addressForOnce).not.toContain(tokenOf(server)["authorization"]?.slice(7));
     expect((await ask(server, "/open/guess")).status).toBe(403);
+    const checked = await ask(server, new URL(addressForOnce).pathname, { method: "HEAD" });
+    expect(checked.headers.location).toBeUndefined();
     const opened = await ask(server, new URL(addressForOnce).pathname);
     expect(opened.status).toBe(302);
     expect(new URL(opened.headers.location ?? "", address).href).toBe(address);

@@ -109,7 +109,7 @@ describe("POST /records", () => {
   it("makes a record of every line, also of an empty one and of an unfinished one", async () => {
     await using served = await serve();
     const [url] = served.urls;
-    expect(await post(url, "a\n\nb\r\nc")).toEqual({
+    expect(await post(url, "a\n\nb\r\nc")).toMatchObject({
       status: 200,
       body: { records: 4, firstOffset: 0, lastOffset: 3 },
     });
@@ -296,7 +296,16 @@ describe("POST /records of a file as people write it", () => {
     ["are no object", 400, Buffer.from(`{"value":"a","headers":"${"x".repeat(2e6)}"}`), NDJSON],
     ["line 2 makes a record of", 413, Buffer.from(`\n{"value":"${"x".repeat(2e6)}"}`), NDJSON],
     ["does not say so", 400, gzipSync("a"), {}],
-    ['"br" is not decoded', 400, Buffer.from("a"), { "content-encoding": "br" }],
+    ['"br" is not decoded', 415, Buffer.from("a"), { "content-encoding": "br" }],
+    [
+      "boundaries",
+      415,
+      Buffer.from("--a\r\n"),
+      { "content-type": "Multipart/Form-Data; boundary=a" },
+    ],
+    ["If-Match cannot hold", 412, Buffer.from("a"), { "if-match": '"7"' }],
+    ["the log exists", 412, Buffer.from("a"), { "if-none-match": "*" }],
+    ["not to cluster other", 421, Buffer.from("a"), { "balsa-cluster-id": "other" }],
     ["incorrect header check", 400, Buffer.from("a\nb\n"), GZIP],
     ["unexpected end of file", 400, gzipSync("a\n".repeat(20_000)).subarray(0, -4), GZIP],
     ["other bytes follow", 400, Buffer.concat([deflateSync("a\n"), Buffer.from("b")]), GZIP],
@@ -324,6 +333,38 @@ describe("POST /records of a file as people write it", () => {
       status: 200,
       body: { ignoredFields: ["sensor"], warning: expect.stringContaining('ignored "sensor"') },
     });
+  });
+
+  const FORM = { "content-type": "application/x-www-form-urlencoded" };
+  const LATIN = { "content-type": 'text/plain; Charset="ISO-8859-1"' };
+
+  it.each<[string, Buffer, Record<string, string>]>([
+    ["--data-binary @FILE", Buffer.from("ab"), FORM],
+    ["iconv -f iso-8859-1", Buffer.from("ü", "latin1"), LATIN],
+    ["byte order mark", Buffer.from("\uFEFFa"), {}],
+    ["UTF-16", Buffer.from("\uFEFFa", "utf16le"), {}],
+    ["\\r", Buffer.from("a\r"), {}],
+    ["ignored the header Idempotency-Key", Buffer.from("a"), { "idempotency-key": "1" }],
+  ])("stores the body as it came and warns: %s", async (warning, body, headers) => {
+    await using served = await serve();
+    expect(await post(served.urls[0], body, headers)).toMatchObject({
+      status: 200,
+      body: { records: 1, warning: expect.stringContaining(warning) },
+    });
+    const [{ value } = {}] = await read(served.urls[0]);
+    expect([body.toString(), { base64: body.toString("base64") }]).toContainEqual(value);
+  });
+
+  it.each([FORM, LATIN, { "if-match": "*" }])("takes a line with %j silently", async (headers) => {
+    await using served = await serve();
+    const { body } = await post(served.urls[0], "a\n", headers);
+    expect(body).toEqual({ records: 1, firstOffset: 0, lastOffset: 0 });
+  });
+
+  it("names `curl -d` when the lines of JSON are joined", async () => {
+    await using served = await serve();
+    const { body } = await post(served.urls[0], '{"value":"a"}{"value":"b"}', NDJSON);
+    expect(body["hint"]).toContain("--data-binary @FILE");
   });
 
   it("gives a blank line no sequence", async () => {
@@ -384,7 +425,37 @@ describe("GET /records", () => {
         hint: "string",
       });
     }
-    expect((await fetch(url, { method: "DELETE" })).status).toBe(400);
+  });
+
+  it.each([
+    ["application/json", "application/x-ndjson"],
+    ["Text/Event-Stream", "text/event-stream"],
+    ["application/json, text/event-stream", "text/event-stream"],
+    ["text/event-stream;q=0, */*", "application/x-ndjson"],
+    ["text/event-stream; q=0.5, application/x-ndjson", "application/x-ndjson"],
+  ])("answers Accept: %s with %s, to HEAD as to GET", async (accept, type) => {
+    await using served = await serve();
+    await post(served.urls[0], "a");
+    for (const method of ["GET", "HEAD"]) {
+      const head = `${method} /records?limit=1 HTTP/1.1\r\nhost: localhost\r\naccept: ${accept}`;
+      const answer = (await raw(served.urls[0], `${head}\r\n\r\n`).toArray()).join("");
+      expect(answer).toMatch(new RegExp(`^HTTP/1.1 200 .*content-type: ${type};`, "s"));
+      expect(answer.includes('"value":"a"')).toBe(method === "GET");
+    }
+  });
+
+  it("answers HEAD with the status that GET would get", async () => {
+    await using served = await serve();
+    const [url] = served.urls;
+    await post(url, "a\nb");
+    served.cluster.node("n1").logStartOffset = 1;
+    const statusOf = async (query: string, headers = {}) =>
+      (await fetch(`${url}?${query}`, { method: "HEAD", headers })).status;
+    expect(await statusOf("from=0")).toBe(410);
+    expect(await statusOf("form=1")).toBe(400);
+    expect(await statusOf("from=1", { "if-match": '"1"' })).toBe(412);
+    expect(await statusOf("from=1", { "if-none-match": "*" })).toBe(304);
+    expect(await statusOf("from=1", { "if-none-match": '"1"' })).toBe(200);
   });
 
   it("says when to try again while there is no leader", async () => {
@@ -501,8 +572,11 @@ describe("records over HTTP", () => {
     await using served = await serve({ access: guard });
     const [url] = served.urls;
     const token = { authorization: "Bearer secret" };
-    expect((await post(url, "a")).status).toBe(403);
-    expect((await post(url, "a", { authorization: "Bearer guess" })).status).toBe(403);
+    for (const headers of [{}, { authorization: "Bearer guess" }]) {
+      const response = await fetch(url, { method: "POST", body: "a", headers });
+      expect(response.status).toBe(401);
+      expect(response.headers.get("www-authenticate")).toMatch(/^Bearer realm=/);
+    }
     expect((await post(url, "a", token)).status).toBe(200);
     expect((await fetch(url, { headers: token })).status).toBe(403);
     guard.rules = { ...rules, anonymous: ["read"] };
@@ -513,7 +587,7 @@ describe("records over HTTP", () => {
     await until(() => guard.rules === rules);
     served.http[0]?.endRefused();
     await following;
-    expect((await fetch(url)).status).toBe(403);
+    expect((await fetch(url)).status).toBe(401);
   });
 
   it("know a caller by its certificate", async () => {
@@ -540,7 +614,7 @@ describe("records over HTTP", () => {
       });
     expect(await statusFor("GET", alice)).toBe(200);
     expect(await statusFor("POST", alice)).toBe(403);
-    expect(await statusFor("GET")).toBe(403);
+    expect(await statusFor("GET")).toBe(401);
     await http.close();
     await service.close();
   });
@@ -559,18 +633,60 @@ describe("records over HTTP", () => {
     expect(await ask(`host: ${host}\r\norigin: http://evil.example`)).toBe("403");
     expect(await ask(`host: ${host}\r\norigin: null`)).toBe("403");
     expect(await ask("host: evil.example")).toBe("403");
+    expect(await ask("host: LocalHost")).toBe("200");
     expect((await post(url, "a", { origin: "http://evil.example" })).status).toBe(403);
     expect(served.cluster.node("n1").nextOffset).toBe(0);
   });
 
-  it("leave half of the port to probes", async () => {
-    await using served = await serve({ connections: 4 });
+  it("name their methods to OPTIONS and to a method that they lack", async () => {
+    await using served = await serve({ access: access() });
+    for (const [method, status] of Object.entries({ OPTIONS: 204, PUT: 405, DELETE: 405 })) {
+      const response = await fetch(served.urls[0], { method });
+      expect(response.status).toBe(status);
+      expect(response.headers.get("allow")).toBe("GET, HEAD, POST, OPTIONS");
+    }
+  });
+
+  it("take a whole URL as the target, whose host replaces the header", async () => {
+    await using served = await serve();
+    const [leader, follower] = served.urls;
+    const ask = async (target: string) => {
+      const head = `POST ${target} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\na`;
+      return (await raw(follower, head).toArray()).join("");
+    };
+    expect(await ask(`${follower}?producer=p`)).toContain(`location: ${leader}?producer=p\r\n`);
+    expect(await ask("http://other.example/records")).toMatch(/^HTTP\/1.1 403 /);
+  });
+
+  it("send no 100 to a client of HTTP/1.0", async () => {
+    await using served = await serve();
+    const headers = "host: localhost\r\nexpect: 100-continue\r\ncontent-length: 1";
+    const socket = raw(served.urls[0], `POST /records HTTP/1.0\r\n${headers}\r\n\r\na`);
+    expect((await socket.toArray()).join("")).toMatch(/^HTTP\/1.1 200 /);
+  });
+
+  it("leave room for appends, reads and probes while event streams use their share", async () => {
+    await using served = await serve();
     const [url] = served.urls;
-    const open = [1, 2].map(() => events(url));
+    const open = Array.from({ length: 32 }, () => events(url));
     for (const stream of open) await stream.next();
-    const response = await fetch(url);
-    expect([response.status, response.headers.get("retry-after")]).toEqual([429, "1"]);
-    expect((await fetch(url.replace("records", "livez"))).status).toBe(200);
+    const head = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
+    expect((await raw(url, head).toArray()).join("")).toContain("32 event streams already");
+    expect((await post(url, "a")).status).toBe(200);
+    expect(await values(url)).toEqual(["a"]);
+    expect((await fetch(url.replace("records", "metrics"))).status).toBe(200);
     for (const stream of open) await stream.return(undefined);
+  });
+
+  it("refuse appends beyond their share, and still serve reads", async () => {
+    await using served = await serve({ connections: 5 });
+    const [url] = served.urls;
+    const head = "POST /records HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n";
+    const socket = raw(url, `${head}expect: 100-continue\r\n\r\n`);
+    await new Promise((resolve) => socket.once("data", resolve));
+    const response = await fetch(url, { method: "POST", body: "a" });
+    expect([response.status, response.headers.get("retry-after")]).toEqual([429, "1"]);
+    expect(await values(url)).toEqual([]);
+    socket.destroy();
   });
 });

@@ -106,14 +106,35 @@ describe("the HTTP pages", () => {
     }
   });
 
-  it("refuse methods other than GET and HEAD", async () => {
+  it("refuse methods that would change them", async () => {
     await using served = await serve();
-    for (const method of ["POST", "PUT", "DELETE", "OPTIONS"]) {
+    for (const method of ["POST", "PUT", "DELETE"]) {
       const { status, headers } = await served.get("/metrics", method);
       expect({ method, status }).toEqual({ method, status: 405 });
-      expect(headers.get("allow")).toBe("GET, HEAD");
+      expect(headers.get("allow")).toBe("GET, HEAD, OPTIONS");
     }
     expect(await served.get("/livez", "HEAD")).toMatchObject({ status: 200, body: "" });
+  });
+
+  it("answer OPTIONS with the status of the page, for probes that use it", async () => {
+    await using served = await serve();
+    const { status, headers } = await served.get("/readyz", "OPTIONS");
+    expect([status, headers.get("allow")]).toEqual([200, "GET, HEAD, OPTIONS"]);
+    served.node.healthy = false;
+    expect((await served.get("/readyz", "OPTIONS")).status).toBe(503);
+  });
+
+  it.each([
+    ["GET http://localhost/livez?a HTTP/1.1", 200],
+    ["GET HTTP://localhost HTTP/1.1", 200],
+    ["GET /live%7A HTTP/1.1", 200],
+    ["OPTIONS * HTTP/1.1", 200],
+    ["POST /record HTTP/1.1", 404],
+    ["GET /livez HTTP/1.1\r\nexpect: more", 417],
+  ])("answer %j with %i", async (start, status) => {
+    await using served = await serve();
+    const answer = await raw(served.http.address, `${start}\r\nhost: localhost\r\n\r\n`);
+    expect(answer).toMatch(`HTTP/1.1 ${status} `);
   });
 
   it("answer 500 when a page cannot be made", async () => {

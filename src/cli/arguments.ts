@@ -1,7 +1,7 @@
 import yargs, { type Argv, type Options } from "yargs";
 import { assert } from "../common/assert.ts";
 import { nearest } from "../common/nearest.ts";
-import { InvalidValue } from "../runtime/config/quantity.ts";
+import { InvalidValue, parseSwitch } from "../runtime/config/quantity.ts";
 import {
   argumentName,
   badUsage,
@@ -12,6 +12,7 @@ import {
 } from "./command.ts";
 import { invalidValue } from "./failure.ts";
 import { OUTPUT_FORMATS } from "./output.ts";
+import { say } from "./terminal.ts";
 
 /** The flags of every command. */
 export const commonFlags = {
@@ -48,7 +49,7 @@ export function readArguments(name: string, command: Command, words: readonly st
   parser
     .command(name, false, (inner) =>
       declareFlags(inner, command).middleware(() => {
-        args = argumentsOf(parser, [name], command, line);
+        args = argumentsOf(parser, [name], command, line, () => {});
       }, true),
     )
     .parseSync(line);
@@ -69,13 +70,13 @@ function optionOf(flag: Flag): Options {
     demandOption: flag.required,
     requiresArg: flag.type === undefined && flag.bare === undefined,
     ...(flag.default === undefined ? {} : { default: flag.default }),
-    ...(flag.many || flag.type === "boolean" ? {} : { coerce: oneText(flag) }),
+    // yargs would also refuse a wrong choice that a later one replaces.
+    ...(flag.choices === undefined || flag.many ? {} : { coerce: lastOf }),
   };
 }
 
-/** Of a flag that is given twice the last one counts, as in other programs. */
-function oneText({ bare = "" }: Flag): (typed: unknown) => string {
-  return (typed) => String([typed].flat().at(-1)) || bare;
+function lastOf(typed: unknown): unknown {
+  return [typed].flat().at(-1);
 }
 
 /**
@@ -108,6 +109,7 @@ export function withCommandFirst(
 
 /**
  * Makes the arguments of the command at `path` of what yargs has parsed.
+ * @param warn gets what the line says and the command does not follow
  * @throws Failure with exit code 128, or 3 where only a value is wrong
  */
 export function argumentsOf(
@@ -115,6 +117,7 @@ export function argumentsOf(
   path: readonly string[],
   command: Command,
   words: readonly string[],
+  warn = (text: string): void => say(`warning: ${text}`),
 ): Record<string, unknown> {
   assert(parsed !== false, "the words are parsed");
   const hint = helpHint(path);
@@ -139,15 +142,22 @@ export function argumentsOf(
     throw badUsage(`unknown flag ${dashed(unknown)}${meant}`, hint);
   }
   const args: Record<string, unknown> = {};
+  const warnings: string[] = [];
   for (const [long, flag] of Object.entries(flags)) {
     const shown = asTyped(long, flag, words);
-    const typed = given[long];
-    if (typed === undefined && flag.required) throw badUsage(`${shown} is missing`, hint);
     const key = argumentName(long);
-    if (flag.type === "boolean") args[key] = typed === true;
-    else if (flag.many)
-      args[key] = [typed ?? []].flat().map((text) => valueOf(flag, shown, String(text)));
-    else if (typeof typed === "string") args[key] = valueOf(flag, shown, typed);
+    if (flag.type === "boolean") {
+      args[key] = switchOf(long, flag, words) ?? given[long] === true;
+      continue;
+    }
+    const texts = textsOf(long, flag, given[long], hint);
+    const [last, ...earlier] = texts.toReversed();
+    if (last === undefined && flag.required) throw badUsage(`${shown} is missing`, hint);
+    if (flag.many) args[key] = texts.map((text) => flagValueOf(flag, shown, text));
+    else if (last !== undefined) args[key] = flagValueOf(flag, shown, last);
+    // The last one counts, as in other programs.
+    if (!flag.many && earlier.some((text) => text !== last))
+      warnings.push(`${shown} is given ${texts.length} times: only the last value counts`);
   }
   const left = [...values.slice(path.length), ...afterDashes].map(String);
   for (const [positional, flag] of Object.entries(command.positionals)) {
@@ -158,7 +168,88 @@ export function argumentsOf(
     args[positional] = flag.many ? values : values[0];
   }
   if (left[0] !== undefined) throw badUsage(`unknown command or value "${left[0]}"`, hint);
+  const defaulted = (parsed as { readonly defaulted?: object }).defaulted ?? {};
+  warnings.push(...ignoredIn(command, args, defaulted), ...takenAsSwitches(command, args, words));
+  for (const warning of warnings) warn(warning);
   return { ...args, writeOut: args["json"] === true ? "json" : args["writeOut"] };
+}
+
+/** The words in which flags may stand. */
+function beforeDashes(words: readonly string[]): readonly string[] {
+  return words.includes("--") ? words.slice(0, words.indexOf("--")) : words;
+}
+
+function spellingsOf(long: string, { alias }: Flag): readonly string[] {
+  return alias === undefined ? [`--${long}`] : [`--${long}`, `-${alias}`];
+}
+
+/** The value of `--dry-run=yes`, if the flag has one. yargs takes all but `true` for false. */
+function switchOf(long: string, flag: Flag, words: readonly string[]): boolean | undefined {
+  const spellings = [...spellingsOf(long, flag), `--no-${long}`];
+  const last = beforeDashes(words).findLast((word) =>
+    spellings.includes(word.split("=", 1)[0] ?? ""),
+  );
+  const [, shown, text] = /^(.*?)=(.*)$/s.exec(last ?? "") ?? [];
+  if (shown === undefined || text === undefined) return undefined;
+  return valueOf({ ...flag, read: parseSwitch }, shown, text) as boolean;
+}
+
+/**
+ * The texts of a flag that takes a value. yargs gives `false` for `--no-producer`, which cancels
+ * the flag. @throws Failure where the command would have a value all the same
+ */
+function textsOf(long: string, flag: Flag, typed: unknown, hint: string): readonly string[] {
+  const all: readonly unknown[] = [typed ?? []].flat();
+  if (flag.bare === "true") return all.map((text) => String(text) || "true");
+  // Those of the cluster and of a node may also come from a variable, a context or a file.
+  const hasOtherSource = flag.group !== undefined || long === "log" || long === "config";
+  if (all.at(-1) === false && (hasOtherSource || flag.default !== undefined))
+    throw badUsage(`--${long} takes a value, and cannot be switched off with --no-${long}`, hint);
+  return all.slice(all.lastIndexOf(false) + 1).map((text) => String(text) || (flag.bare ?? ""));
+}
+
+function flagValueOf(flag: Flag, shown: string, text: string): unknown {
+  const value = valueOf(flag, shown, text);
+  const isCheckedLater = flag.group !== undefined;
+  if (value !== "" || flag.mayBeEmpty || flag.default === "" || isCheckedLater) return value;
+  throw invalidValue(shown, "the value is empty", "give one, or leave the flag out");
+}
+
+/** Warnings of flags that have no effect in their combination. */
+function ignoredIn(
+  { ignores = [], positionals }: Command,
+  args: Readonly<Record<string, unknown>>,
+  defaulted: object,
+): readonly string[] {
+  const isGiven = (name: string): boolean => {
+    const value = [args[argumentName(name)] ?? []].flat();
+    return !(name in defaulted) && value.length > 0 && value[0] !== false;
+  };
+  const shown = (name: string) => (name in positionals ? `<${name}>` : `--${name}`);
+  const overridden = args["writeOut"] === "json" ? [] : [["write-out", "with", "json"] as const];
+  return [...ignores, ...overridden]
+    .filter(([name, when, other]) => isGiven(name) && isGiven(other) === (when === "with"))
+    .map(([name, when, other]) => `${shown(name)} has no effect ${when} ${shown(other)}`);
+}
+
+/** yargs takes the `true` of `append -q true` for the value of the flag: no record is left. */
+function takenAsSwitches(
+  { flags, positionals }: Command,
+  args: Readonly<Record<string, unknown>>,
+  words: readonly string[],
+): readonly string[] {
+  const hasRoom = Object.entries(positionals).some(
+    ([name, { many }]) => many || args[name] === undefined,
+  );
+  const switches = Object.entries<Flag>({ ...flags, ...commonFlags })
+    .filter(([, { type }]) => type === "boolean")
+    .flatMap(([long, flag]) => spellingsOf(long, flag));
+  return beforeDashes(words).flatMap((word, at) => {
+    const flag = words[at - 1] ?? "";
+    if (!hasRoom || !switches.includes(flag) || (word !== "true" && word !== "false")) return [];
+    const ways = `write ${flag}=${word} for that, or -- before a value`;
+    return `"${word}" is taken as the setting of ${flag}, not as a value of the command; ${ways}`;
+  });
 }
 
 function valueOf({ choiceHint, choices, read }: Flag, shown: string, text: string): unknown {

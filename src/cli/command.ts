@@ -23,6 +23,8 @@ export interface Flag<T = unknown> {
   /** The text that a flag without a value stands for: `--watch`. */
   readonly bare?: string;
   readonly required?: boolean;
+  /** An empty text is a value. For other flags it is refused: it is probably an unset variable. */
+  readonly mayBeEmpty?: boolean;
   /** A positional that takes all remaining words, or a flag that may be given several times. */
   readonly many?: boolean;
   /** Error message for a missing value, where the name alone does not explain it. */
@@ -75,7 +77,11 @@ interface Documented {
   readonly examples: readonly (readonly [string, string])[];
 }
 
+/** A flag or positional that has no effect with, or without, another one. It gets a warning. */
+type Ignored<Name = string> = readonly [name: Name, when: "with" | "without", other: Name];
+
 export interface Command extends Documented {
+  readonly ignores?: readonly Ignored[];
   readonly positionals: Flags;
   readonly flags: Flags;
   readonly run: (args: never) => Promise<void>;
@@ -103,6 +109,7 @@ export function defineCommand<const P extends Flags = {}, const F extends Flags 
   command: Documented & {
     readonly positionals?: P;
     readonly flags?: F;
+    readonly ignores?: readonly Ignored<NoInfer<keyof (P & F) & string> | "write-out" | "json">[];
     readonly run: (args: ArgumentsOf<P & F> & OutputArguments) => Promise<void>;
   },
 ): Command {

@@ -15,6 +15,21 @@ async function valuesOf(key: string): Promise<string> {
 }
 
 describe("balsa append", () => {
+  it("stores a file of Excel byte for byte, with one warning that names the way out", async () => {
+    const input = "\uFEFFo-1,tea\r\no-2,coffee\r\n";
+    const { code, stderr } = await single.balsa(["append", "-q", "-k", "excel"], { input });
+    expect(code).toBe(0);
+    expect(stderr).toMatch(
+      /^warning: .*byte order mark and has \\r.*tail -c \+4 \| tr -d '\\r'\n$/,
+    );
+    expect(await valuesOf("excel")).toBe(input);
+  });
+
+  it("warns of lines that lack the delimiter of the key", async () => {
+    const { stderr } = await single.balsa(["append", "-K", ","], { input: "a,1\nb;2\nc;3\n" });
+    expect(stderr).toContain("warning: 2 records got no key, first line 2");
+  });
+
   it("leaves a prefix when its node is paused, and completes it when repeated", async () => {
     const lines = Array.from({ length: 24_000 }, (_, at) => `${`${at}`.padEnd(1000)}\n`);
     const words = ["append", "-k", "paused", "--producer", "paused", "--sequence", "0"];

@@ -23,6 +23,12 @@ describe("kv", () => {
     expect(JSON.parse(await kv("get", "a", "--json"))).toEqual({ key: "a", value: "2", offset: 1 });
   });
 
+  it("warns of a value in UTF-16", async () => {
+    const input = Buffer.from("\uFEFFon\r\n", "utf16le");
+    const { code, stderr } = await single.balsa(["kv", "put", "binary"], { input });
+    expect([code, stderr]).toEqual([0, expect.stringContaining("the input is UTF-16")]);
+  });
+
   it("stores stdin byte for byte", async () => {
     const input = Buffer.from([0, 255, 10, 13]);
     expect((await single.balsa(["kv", "put", "binary"], { input })).code).toBe(0);

@@ -18,7 +18,7 @@ const positionals = {
 } as const;
 
 const flags = {
-  key: { alias: "k", describe: "The key of every record" },
+  key: { alias: "k", mayBeEmpty: true, describe: "The key of every record" },
   "key-delimiter": {
     alias: "K",
     describe: "Split each line at its first delimiter; the part before it is the key",
@@ -81,6 +81,7 @@ export const append = defineCommand({
     "nothing is lost, nothing is written twice.",
   positionals,
   flags,
+  ignores: [["delimiter", "with", "value"]],
   examples: [
     ['append "hello, raft"', "one record"],
     ["append < /var/log/dpkg.log", "every line of a file"],
@@ -104,6 +105,11 @@ export const append = defineCommand({
       throw invalidValue("--tombstone", "which key?", "`balsa append -Z -k KEY ''`");
     if (args.sequence !== undefined && args.producer === undefined)
       throw invalidValue("--sequence", "whose numbers are they?", "add --producer NAME");
+    const repeated = header.find(
+      ([name], at) => header.findLastIndex(([one]) => one === name) > at,
+    );
+    if (repeated !== undefined)
+      say(`warning: the header "${repeated[0]}" is given twice: only the last value is stored`);
     // Before any input is taken.
     await logIdOf(args);
     const run = new AppendRun(args);

@@ -102,6 +102,13 @@ export const renew = defineCommand({
     "new-authority": { type: "boolean", describe: "Add an authority, and renew nothing yet" },
     "only-authority": { type: "boolean", describe: "Drop the older authorities from ca.crt" },
   },
+  ignores: [
+    ["name", "with", "new-authority"],
+    ["name", "with", "only-authority"],
+    ["days", "with", "new-authority"],
+    ["days", "with", "only-authority"],
+    ["only-authority", "with", "new-authority"],
+  ],
   examples: [["certs renew", "all certificates below certs/"]],
   async run({ name, dir, days, newAuthority: isNew, onlyAuthority }) {
     if (isNew) {

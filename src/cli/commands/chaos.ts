@@ -48,6 +48,7 @@ export const run = defineCommand({
     keep: { describe: "Keep history, data and logs in this directory whatever the verdict" },
     ...procfileFlag,
   },
+  ignores: [["procfile", "with", "own"]],
   examples: [
     ["chaos run leader-kills", "on the running cluster, half a minute"],
     ["chaos run everything --own --duration 10m", "ten minutes of everything"],

@@ -18,6 +18,10 @@ export const check = defineCommand({
     format: { choices: ["nagios"], describe: "Print and exit as a plugin of Nagios" },
     ...clusterFlags,
   },
+  ignores: [
+    ["write-out", "with", "format"],
+    ["json", "with", "format"],
+  ],
   examples: [
     ["check", "is all well?"],
     ["check --stop n2 && ssh n2 systemctl stop balsa", "stop n2 only if the others go on"],

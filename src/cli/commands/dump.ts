@@ -51,6 +51,10 @@ export const dump = defineCommand({
     from: { read: integer(), default: "0", describe: "Only entries from this index on" },
     to: { read: integer(), describe: "Only entries up to this index" },
   },
+  ignores: [
+    ["encryption-key-file", "without", "records"],
+    ["records", "with", "hexdump"],
+  ],
   examples: [
     ["dump data/n1", "every frame of a node's default log"],
     ["dump data/n1 --log orders", "of another log"],

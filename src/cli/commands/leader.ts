@@ -53,6 +53,7 @@ export const transfer = defineCommand({
     "over by itself.",
   flags: {
     to: {
+      mayBeEmpty: true,
       complete: localNodeNames,
       describe: "The next leader; default: the follower with the longest log",
     },

@@ -31,6 +31,10 @@ export const lesson = defineCommand({
     sandbox: { type: "boolean", describe: "With simulated nodes" },
     ...procfileFlag,
   },
+  ignores: [
+    ["procfile", "with", "sandbox"],
+    ["sandbox", "without", "name"],
+  ],
   examples: [
     ["lesson", "the course"],
     ["lesson kill", "beside a running cluster"],

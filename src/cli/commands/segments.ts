@@ -23,6 +23,7 @@ export const list = defineCommand({
     keys: { type: "boolean", describe: "Show only which encryption keys are needed, by all logs" },
     ...logFlags,
   },
+  ignores: [["log", "with", "keys"]],
   examples: [
     ["segments list", "of the leader"],
     ["segments list n3", "of a node"],

@@ -36,6 +36,12 @@ export const matrix = defineCommand({
     only: { default: "", describe: "Cells by number: 7,4090-4095" },
     jobs: { read: integer(), describe: "Processes; default: one for each core" },
   },
+  ignores: [
+    ["every", "with", "only"],
+    ["variant", "with", "flips"],
+    ["variant", "with", "cuts"],
+    ["variant", "with", "missing"],
+  ],
   examples: [
     ["sim matrix", "all 4096 patterns"],
     ["sim matrix --variant all --every 16", "a sample, of every place of the entries"],

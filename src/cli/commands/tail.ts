@@ -23,8 +23,8 @@ const flags = {
     alias: "u",
     describe: "Stop before this offset N or @time, whose records are not printed",
   },
-  key: { alias: "k", describe: "Only records with this key" },
-  "key-prefix": { describe: "Only records whose key begins with this" },
+  key: { alias: "k", mayBeEmpty: true, describe: "Only records with this key" },
+  "key-prefix": { mayBeEmpty: true, describe: "Only records whose key begins with this" },
   count: { alias: "n", read: integer(), describe: "Stop after this many records" },
   "exit-at-end": {
     alias: "e",
@@ -80,6 +80,8 @@ export const tail = defineCommand({
   ],
   async run(args) {
     checkGroup(args);
+    if (args.format !== undefined && (args.writeOut === "json" || args.writeOut === "ndjson"))
+      say(`warning: --format decides how a record is printed, not -w ${args.writeOut}`);
     const startsAtEnd = (args.key ?? args.keyPrefix ?? args.group) === undefined;
     const from = parseFrom("-o", args.offset ?? (startsAtEnd ? "-10" : "start"));
     const until = args.until === undefined ? undefined : parseUntil("-u", args.until);

@@ -49,6 +49,11 @@ export const trace = defineCommand({
     "that `balsa sim run --trace` or `balsa trace -w ndjson` wrote; it has times of its own.",
   positionals,
   flags,
+  ignores: [
+    ["follow", "without", "out"],
+    ["event", "with", "out"],
+    ["node", "with", "out"],
+  ],
   examples: [
     ["trace --last 10s", "the latest events of all nodes"],
     ["trace n2 --event election,leader", "one node's elections"],
@@ -58,7 +63,10 @@ export const trace = defineCommand({
   ],
   async run(args) {
     const { source, from, to } = args;
-    if (source !== undefined && isFile(source)) return printFile(source, args);
+    const isOfFile = source !== undefined && isFile(source);
+    if (source !== undefined && args.out !== undefined)
+      say(`warning: ${isOfFile ? "--out has no effect with a file" : "--out records all nodes"}`);
+    if (isOfFile) return printFile(source, args);
     if (from !== undefined || to !== undefined)
       throw invalidValue(
         "--from, --to",

@@ -33,6 +33,7 @@ export const view = defineCommand({
     ...procfileFlag,
     ...clusterFlags,
   },
+  ignores: [["procfile", "with", "file"]],
   examples: [
     ["view --open", "the cluster of `balsa cluster up`"],
     ["view --endpoints 10.0.0.1:7101", "any other cluster"],

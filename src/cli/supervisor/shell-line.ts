@@ -4,6 +4,7 @@ import { promisify } from "node:util";
 import { type Command, forEachChild, parse, type SyntaxNode, type Word } from "unbash";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { BIN, shellWord } from "../shell-path.ts";
+import { checkSyntax, complaintIn } from "./bash-syntax.ts";
 
 /*
  * What a line of a Procfile gives to its node. `unbash` finds the parts of the line. The shell then
@@ -62,6 +63,7 @@ export function startsNode(command: string): boolean {
 export async function readNodeStart(command: string, directory: string): Promise<NodeStart> {
   const source = ({ pos, end }: SyntaxNode) => command.slice(pos, end);
   const { before, conditional, node, isLast } = splitAtNode(command);
+  await checkSyntax(command, partsOf(parse(command)));
   const at = programIn(node);
   const wrappers = wordsOf(node).slice(0, at);
   const words = wordsOf(node).slice(at + 2);
@@ -201,10 +203,4 @@ async function dryRun(
     names.flatMap((name, at) => (rest[at] ? [[name, rest[at]]] : [])),
   );
   return { directory, environment, words: rest.slice(names.length), doubt };
-}
-
-/** The message of the shell, without its name and line. */
-function complaintIn(error: unknown): string {
-  const { stderr, message } = error as Error & { readonly stderr?: string };
-  return (stderr || message).trim().replace(/^\/bin\/sh: ((line )?\d+: )?/, "");
 }

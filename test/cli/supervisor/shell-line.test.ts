@@ -1,4 +1,4 @@
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -37,6 +37,7 @@ describe("a line of a Procfile", () => {
     ["balsa start --data-dir ~/d", "home/d"],
     ["cd sub && balsa start --config n1.yaml", "sub/inner"],
     ["cd sub || exit 1; balsa start --data-dir $PWD/d", "sub/d"],
+    ["balsa start --data-dir '{a,b}&>' > n1.log 2>&1", "{a,b}&>"],
     ["mkdir -p start && balsa start --data-dir d 2>&1 | tee out", "d"],
   ])("`%s` has its data in %s", async (line, directory) => {
     expect(await nodeOf(`n1: ${line}\n`)).toMatchObject({
@@ -79,6 +80,36 @@ describe("a line of a Procfile", () => {
   ])("`%s` is refused with place and cause", async (line, cause) => {
     await expect(nodeOf(`\nn1: ${line}\n`)).rejects.toThrow(`Procfile:2: ${cause}`);
     expect(existsSync(join(folder, "ran"))).toBe(false);
+  });
+
+  // Where /bin/sh is bash, as on macOS, it has most of these.
+  const isDash = spawnSync("/bin/sh", ["-c", "command -v source"]).status !== 0;
+
+  it.each([
+    ["NODE &> n1.log", "write `> FILE 2>&1`"],
+    ["NODE &>> n1.log", "write `>> FILE 2>&1`"],
+    ["NODE >& n1.log", "write `> FILE 2>&1`"],
+    ["NODE |& tee n1.log", "write `2>&1 |`"],
+    ["NODE > >(tee n1.log)", "use a pipe"],
+    ["NODE <<< a", "`<<<`"],
+    ["NODE {log}> n1.log", "use a number"],
+    ["source settings; NODE", "write `. ./FILE`"],
+    ["mkdir -p {a,b} && NODE", "write each word out"],
+    ["[[ -d sub ]] && NODE", "write `[ … ]`"],
+    ["((2 > 1)) && NODE", "`(( … ))`"],
+    ["A+=1 NODE", "`NAME+=`"],
+    ["A=$'a' NODE", "use plain quotes"],
+    ['A=$"a" NODE', "use plain quotes"],
+    ["NODE > ${PLACE/a/b}", "write the value out"],
+    ["A=(a b); NODE", "/bin/sh cannot read it: "],
+  ])("`%s` is refused where /bin/sh would not run it as bash does", async (line, advice) => {
+    const text = `n1: ${line.replace("NODE", "balsa start --data-dir d")}`;
+    const result = await nodeOf(text).then(
+      (node) => node?.dataDirectory,
+      (error: Error) => error.message,
+    );
+    if (isDash) expect(result).toContain(advice);
+    else expect([advice, join(folder, "d")].some((text) => result?.includes(text))).toBe(true);
   });
 
   it("is refused if the terminal gives two nodes one directory", async () => {

@@ -109,8 +109,10 @@ function isErrorCode(code: unknown): code is ErrorCode {
   return ERROR_CODES.some((known) => known === code);
 }
 
-/** Less than a second, so that clients get the error before they give up. */
+/** Less than the second after which a client's next request begins, so that they stay in order. */
 const RETRY_FOR_MS = 800;
+/** The last attempt begins so long before the answer is due, so that its refusal is the answer. */
+const LAST_ATTEMPT_MS = 100;
 /** Some refusals end without a change of the node's state, such as too many uncommitted bytes. */
 const RETRY_EVERY_MS = 25;
 
@@ -128,10 +130,11 @@ export class Patience {
 
   /**
    * Tries again after refusals that may pass, such as a missing leader.
+   * @param dueMs when the request must be answered
    * @throws WorkbenchError (rejects) a definite one: nothing was done
    */
-  async untilAccepted<T>(attempt: () => Promise<T | LogError>): Promise<T> {
-    const endMs = this.#clock.nowMs() + RETRY_FOR_MS;
+  async untilAccepted<T>(dueMs: number, attempt: () => Promise<T | LogError>): Promise<T> {
+    const endMs = Math.min(this.#clock.nowMs() + RETRY_FOR_MS, dueMs - LAST_ATTEMPT_MS);
     for (;;) {
       const result = await attempt();
       if (!(result instanceof LogError)) return result;

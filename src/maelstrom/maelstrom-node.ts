@@ -19,7 +19,7 @@ import { type AdapterPorts, type InitMessage, RunningNode } from "./running-node
 
 /** Messages that other nodes may send before this one got its `init`. */
 const MAX_EARLY = 1024;
-/** Clients wait for five seconds. After that the workbench ignores the node. */
+/** Most clients wait for five seconds, and ignore a later answer. */
 const ANSWER_WITHIN_MS = 4000;
 /** At the end of the input there is no network: requests that need other nodes cannot end. */
 const END_WITHIN_MS = 1000;
@@ -28,6 +28,8 @@ const BETWEEN_NODES: ReadonlySet<unknown> = new Set([...TRANSPORT_TYPES, ASK, AN
 
 /** A request that waits for its turn. One of the two functions is called, once. */
 interface Request {
+  /** Default: `ANSWER_WITHIN_MS`. */
+  readonly withinMs?: number | undefined;
   readonly answer: (endMs: number) => Promise<void>;
   readonly tooLate: () => void;
 }
@@ -86,6 +88,7 @@ export class MaelstromNode {
     const waits = kind !== undefined && kind.atOnce !== true;
     const lanes = [`client ${message.src}`, ...(kind?.lane === undefined ? [] : [kind.lane])];
     await this.#inTurn(lanes, waits, {
+      withinMs: kind?.withinMs,
       answer: (endMs) => this.#carryOut(message, kind, endMs),
       tooLate: () => this.#refuse(message, unavailable("no leader, or no turn, in time")),
     });
@@ -101,17 +104,18 @@ export class MaelstromNode {
   }
 
   /**
-   * Runs a request in its turn. On a lone node its time begins with its turn, so that a long script
-   * can be piped in. Elsewhere it begins when the request arrives, and a request whose turn comes
-   * too late is not executed.
+   * Runs a request in its turn. On a lone node every request gets the full time from its turn on,
+   * so that a long script can be piped in. Elsewhere its time begins when it arrives, and a request
+   * whose turn comes too late is not executed.
    */
   async #inTurn(lanes: readonly string[], waits: boolean, request: Request): Promise<void> {
     await this.#initialised;
     const { clock, scheduler } = this.#ports;
     const isAlone = this.#isAlone;
-    const endMs = clock.nowMs() + ANSWER_WITHIN_MS;
+    const { withinMs = ANSWER_WITHIN_MS } = request;
+    const endMs = clock.nowMs() + withinMs;
     let isLate = false;
-    const cancel = scheduler.after(ANSWER_WITHIN_MS, () => {
+    const cancel = scheduler.after(withinMs, () => {
       if (isAlone) return;
       isLate = true;
       request.tooLate();

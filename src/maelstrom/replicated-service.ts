@@ -57,7 +57,7 @@ export class ReplicatedService {
    * @throws WorkbenchError 11 (rejects) if there is no majority
    */
   async current(): Promise<StateMachines> {
-    const barrier = this.#patience.untilAccepted(async () => {
+    const barrier = this.#patience.untilAccepted(this.#endMs, async () => {
       const offsets = await this.#offsets().catch((thrown: unknown) => LogError.from(thrown));
       if (!(offsets instanceof LogError)) await this.#applier.caughtUp(offsets.highWatermark);
       return offsets;
@@ -75,7 +75,9 @@ export class ReplicatedService {
   async changeSegmentBytes(segmentBytes: number): Promise<void> {
     const attempt = await this.#patience.until<Attempt>(
       this.#endMs,
-      this.#patience.untilAccepted(() => this.#leader.changeSegmentBytes(segmentBytes)),
+      this.#patience.untilAccepted(this.#endMs, () =>
+        this.#leader.changeSegmentBytes(segmentBytes),
+      ),
       () => undecided("it is not known whether the settings were changed"),
     );
     if (attempt !== "done") throw undecided("leadership changed; send the settings again");
@@ -84,7 +86,7 @@ export class ReplicatedService {
   /** Settles only if the command is certainly not in the log and never will be. */
   async #refusalOf(payload: Uint8Array): Promise<WorkbenchError> {
     try {
-      await this.#patience.untilAccepted(() => this.#leader.append(payload));
+      await this.#patience.untilAccepted(this.#endMs, () => this.#leader.append(payload));
     } catch (thrown) {
       if (thrown instanceof WorkbenchError) return thrown;
       throw thrown;

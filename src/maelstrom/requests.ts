@@ -24,27 +24,35 @@ export interface RequestKind {
   readonly lane?: string;
   /** The answer does not need the log, so there is no wait for a leader. */
   readonly atOnce?: boolean;
+  /** The time for the answer, if its clients wait less than five seconds. */
+  readonly withinMs?: number;
   /** The fields of the answer, beside `type` (the request's, and `_ok`). Rejects: WorkbenchError */
   readonly answer: (context: RequestContext, body: Body) => Promise<Body>;
 }
 
 type RequestTable = Readonly<Record<string, RequestKind>>;
 
+/** Clients of `lin-kv` wait one second. The rest of it is for the network, 100 ms each way. */
+const LIN_KV_WITHIN_MS = 800;
+
 /** The `lin-kv` workload: writes and `cas` through the log, reads by ReadIndex. */
 const linKvRequests: RequestTable = {
   read: {
+    withinMs: LIN_KV_WITHIN_MS,
     answer: async ({ service }, body) => {
       const key = anyField(body, "key");
       return { value: (await service.current()).values.read(key) };
     },
   },
   write: {
+    withinMs: LIN_KV_WITHIN_MS,
     answer: async ({ service }, body) => {
       const [key, value] = [anyField(body, "key"), anyField(body, "value")];
       return service.carryOut({ op: "write", key, value });
     },
   },
   cas: {
+    withinMs: LIN_KV_WITHIN_MS,
     answer: async ({ service }, body) => {
       const [key, from, to] = [anyField(body, "key"), anyField(body, "from"), anyField(body, "to")];
       return service.carryOut({ op: "cas", key, from, to });

@@ -218,7 +218,23 @@ describe("a bad message", () => {
 describe("a node that finds no others", () => {
   const init = { type: "init", msg_id: 1, node_id: "n1", node_ids: ["n1", "n2", "n3"] };
 
-  /** The workbench's clients leave after five seconds, and it then takes the node for dead. */
+  it("answers the clients of lin-kv first, because they wait less", async () => {
+    const running = new RunningBalsa(["maelstrom"]);
+    const bodies = [
+      init,
+      { type: "send", msg_id: 2, key: "k", msg: 1 },
+      { type: "read", msg_id: 3, key: 1 },
+      { type: "write", msg_id: 4, key: 1, value: 1 },
+      { type: "cas", msg_id: 5, key: 1, from: 1, to: 2 },
+    ];
+    running.child.stdin?.write(bodies.map((body, at) => `${request(`c${at}`, body)}\n`).join(""));
+    await running.says('"in_reply_to":2,');
+    running.child.stdin?.end();
+    const answers = (await running.finished).stdout.toString();
+    expect(answers.match(/(?<="in_reply_to":)\d(?=,"code":11,)/g)).toEqual(["3", "4", "5", "2"]);
+  });
+
+  /** The workbench's other clients give up after five seconds. */
   it("answers every request in time, and logs its own name", async () => {
     const running = new RunningBalsa(["maelstrom", "--log-format", "json"]);
     running.child.stdin?.write(`${request("c0", init)}\n`);

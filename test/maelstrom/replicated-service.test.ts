@@ -4,6 +4,7 @@ import { systemScheduler } from "../../src/common/system-ports.ts";
 import { LeaderCalls, Patience } from "../../src/maelstrom/leader-calls.ts";
 import { PeerCalls } from "../../src/maelstrom/peer-calls.ts";
 import { CommandApplier } from "../../src/maelstrom/command-applier.ts";
+import { requestKind } from "../../src/maelstrom/requests.ts";
 import { ReplicatedService } from "../../src/maelstrom/replicated-service.ts";
 import { decodeCommand } from "../../src/maelstrom/state-machines.ts";
 import { frameRecords } from "../../src/wire/frame-records.ts";
@@ -33,7 +34,7 @@ class Hands {
 
 const ANSWER_BY_MS = 4000;
 
-function serviceOf(node: FakeNode) {
+function serviceOf(node: FakeNode, endMs = ANSWER_BY_MS) {
   const hands = new Hands();
   const calls = new PeerCalls("s", () => undefined, hands.scheduler);
   const fail = (error: Error) => {
@@ -43,7 +44,7 @@ function serviceOf(node: FakeNode) {
   replica.start();
   const leader = new LeaderCalls(node, calls);
   const patience = new Patience(node, hands.clock, hands.scheduler);
-  const service = new ReplicatedService(node, replica, leader, patience, ANSWER_BY_MS);
+  const service = new ReplicatedService(node, replica, leader, patience, endMs);
   return { service, hands };
 }
 
@@ -101,6 +102,19 @@ describe("a command", () => {
     hands.pass(10_000);
     await new Promise((resolve) => setImmediate(resolve));
     expect(commandsIn(node)).toEqual([]);
+  });
+
+  it("of lin-kv gets that definite error within the second that its client waits", async () => {
+    const { service, hands } = serviceOf(new FakeNode("n1"), requestKind("write")?.withinMs);
+    // The request has waited for its turn.
+    hands.pass(300);
+    const answer = watch(service.carryOut(WRITE));
+    while (answer.settled === undefined) {
+      hands.pass(25);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    expect(answer.settled).toMatchObject({ code: 11 });
+    expect(hands.nowMs).toBeLessThan(1000);
   });
 
   it("has an unknown outcome (0) once it may be in the log", async () => {

@@ -1,0 +1,63 @@
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { describe, expect, it } from "vitest";
+
+interface Package {
+  readonly engines?: { readonly node?: string };
+  readonly optional?: boolean;
+}
+
+const pathOf = (name: string) => fileURLToPath(new URL(`../${name}`, import.meta.url));
+const read = (name: string) => readFileSync(pathOf(name), "utf8");
+
+const OURS = (JSON.parse(read("package.json")) as Package).engines?.node ?? "";
+const { "": root, ...dependencies } = (
+  JSON.parse(read("package-lock.json")) as { packages: Record<string, Package> }
+).packages;
+
+/** Whether a range admits version `major.minor.0`. It throws on a form that it does not know. */
+function admits(range: string, major: number, minor: number): boolean {
+  const holds = (comparator: string) => {
+    const found = /^(>=|\^|)(\d+)(?:\.(\d+|[x*]))?(?:\.(\d+|[x*]))?$/.exec(comparator);
+    if (found === null) throw new Error(`this test cannot read the range "${range}"`);
+    const [first = 0, second = 0, patch = 0] = found.slice(2).map((part) => Number(part) || 0);
+    if (major !== first) return found[1] === ">=" && major > first;
+    return minor > second || (minor === second && patch === 0);
+  };
+  const alternatives = range.replaceAll(/>=\s+/g, ">=").split("||");
+  return alternatives.some((all) => all.trim().split(/\s+/).every(holds));
+}
+
+describe("the versions of Node in package.json", () => {
+  // The tools for development count too, because an install from git builds with them.
+  it("are those that every required package of the lock file admits", () => {
+    const required = Object.values(dependencies).filter(({ optional }) => optional !== true);
+    const ranges = [...new Set(required.flatMap(({ engines }) => engines?.node ?? []))];
+    const wrong: string[] = [];
+    for (let major = 16; major <= 40; major++)
+      for (let minor = 0; minor <= 40; minor++) {
+        const against = ranges.find((range) => !admits(range, major, minor));
+        if (admits(OURS, major, minor) !== (against === undefined))
+          wrong.push(`${major}.${minor}: ${against ?? "all admit it"}`);
+      }
+    expect(wrong).toEqual([]);
+    expect(root?.engines?.node).toBe(OURS);
+  });
+
+  it("are those of the README", () => {
+    expect(read("README.md")).toContain(`\`${OURS}\``);
+  });
+
+  it.each([
+    [20, 18],
+    [22, 12],
+    [23, 11],
+    [26, 0],
+  ])("decide whether the command warns on Node %i.%i", (major, minor) => {
+    const pretend = `Object.defineProperty(process.versions,"node",{value:"${major}.${minor}.0"})`;
+    const words = ["--import", `data:text/javascript,${pretend}`, pathOf("bin/balsa"), "version"];
+    const { status, stderr } = spawnSync(process.execPath, words, { encoding: "utf8" });
+    expect([status, stderr.includes(OURS)]).toEqual([0, !admits(OURS, major, minor)]);
+  });
+});

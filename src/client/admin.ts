@@ -21,6 +21,7 @@ import type {
   WireSegment,
 } from "../wire/log-messages.ts";
 import { allSegments, statusWithSegments } from "../wire/segment-pages.ts";
+import { confirmUnlisted } from "../wire/unlisted-node.ts";
 import { positionOf } from "../wire/group-position.ts";
 import {
   Backoff,
@@ -155,7 +156,7 @@ export interface Admin {
    * @throws LogError INVALID_ARGUMENT naming a member that is not known to support it
    */
   upgrade(options?: CallOptions): Promise<{ readonly clusterVersion: number }>;
-  /** The members of the cluster, as the leader knows them. */
+  /** The members as the leader knows them; `unconfirmed` if no majority has answered it. */
   members(options?: CallOptions): Promise<readonly ClusterMember[]>;
   /** Adds a learner: it gets the log and does not vote. */
   addMember(
@@ -193,7 +194,7 @@ export interface Admin {
     to?: string,
     options?: CallOptions,
   ): Promise<{ readonly leaderId: string; readonly term: number }>;
-  /** The named producers and groups of the log, as the leader knows them. */
+  /** The named producers and groups of the log. It fails unless a majority confirms them. */
   names(options?: CallOptions): Promise<Names>;
   /**
    * Sets the position of a group, which is made if it is new. Its members begin again there.
@@ -295,7 +296,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
     transferLeadership: (to = "", options = {}) =>
       callCluster(context, "change", "TransferLeadership", { to }, options),
     async names(options = {}) {
-      return namesOf(await callMember(context, "Names", {}, options));
+      return namesOf(await confirmedNames(context, options));
     },
     seekGroup: (group, from, options = {}) => seekGroup(context, group, from, options),
     async forgetName(kind, name, options) {
@@ -328,10 +329,18 @@ async function seekGroup(
     // The leader refuses a seek that does not name the source that the group has.
     const isRefused = LogError.from(thrown).code === "INVALID_ARGUMENT";
     if (!isRefused || options.source !== undefined) throw thrown;
-    const source = storedSource(context, group, await callMember(context, "Names", {}, options));
+    const source = storedSource(context, group, await confirmedNames(context, options));
     if (source === context) throw thrown;
     return seekIn(source);
   }
+}
+
+/** A leader that is new, or was replaced, may lack names. The first call waits for a majority. */
+function confirmedNames(context: ClientContext, options: CallOptions): Promise<NamesResponse> {
+  return atMember(context, options, async (channel, signal) => {
+    await channel.unary("Offsets", { consistency: "CONSISTENCY_LINEARIZABLE" }, signal);
+    return channel.unary("Names", { local: true }, signal);
+  });
 }
 
 function namesOf({ highWatermark, names }: NamesResponse): Names {
@@ -557,13 +566,17 @@ function addressOf(
 ): string {
   const id = wanted ?? leader;
   if (id === null)
-    throw new LogError("NO_QUORUM", "no leader is known", { hint: "name a member to ask" });
+    throw new LogError("NO_QUORUM", "no leader is known", {
+      hint: "a majority of the nodes must be up; for segments or snapshots, name a member to ask",
+    });
   const found = members.find((one) => one.id === id);
   const names = members.map((one) => one.id).join(", ");
-  if (found === undefined)
+  if (found === undefined) {
+    confirmUnlisted(members, id);
     throw new LogError("INVALID_ARGUMENT", `there is no member ${id}`, {
       hint: `members: ${names}`,
     });
+  }
   if (found.role === "down") throw new LogError("UNAVAILABLE", `${id} is down: ${found.error}`);
   return found.clientAddress;
 }

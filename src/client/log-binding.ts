@@ -93,7 +93,8 @@ export class LogBinding {
       const undecided = new LogError(code, message, { hint, cause: thrown });
       if (!isLocal) throw undecided;
       await ask("CONSISTENCY_LOCAL", RESOLVE_TIMEOUT_MS).catch((local: unknown) => {
-        // A node that is behind cannot tell that a log does not exist.
+        // A node that is behind may have an earlier log of this name. If it runs an earlier
+        // release, it also denies every log that it does not know.
         throw LogError.from(local).code === "LOG_NOT_FOUND" ? undecided : local;
       });
     }

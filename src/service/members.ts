@@ -15,18 +15,32 @@ import type { MembersApi } from "../runtime/replica/members/members-api.ts";
 import type {
   ChangeMemberRequest,
   ChangeMemberResponse,
+  MembersRequest,
   MembersResponse,
   PreferLeadersRequest,
   WireCatchUp,
   WireVoters,
 } from "../wire/admin-messages.ts";
+import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
+
+/** `Members`. */
+export async function members(
+  context: ServiceContext,
+  { local = false }: MembersRequest,
+): Promise<MembersResponse> {
+  const { node, scheduler } = context;
+  const isConfirmed = !local && (await confirmedLogs([node], scheduler)).has(node);
+  const known = await knownMembers(context);
+  if (isConfirmed) return known;
+  return { members: known.members.map((member) => ({ ...member, unconfirmed: true })) };
+}
 
 /**
  * The members by the newest configuration of this node's log, committed or not. Those of the
  * default log are the cluster's: a change has ended when it has ended in every log.
  */
-export function members({ host, node }: ServiceContext): Promise<MembersResponse> {
+function knownMembers({ host, node }: ServiceContext): Promise<MembersResponse> {
   const { clientAddresses, peerAddresses, raft } = node.status();
   if (raft === undefined)
     throw new LogError("UNAVAILABLE", `${node.nodeId} has not recovered its log yet`);
@@ -66,6 +80,7 @@ export async function changeMember(
   request: ChangeMemberRequest,
 ): Promise<ChangeMemberResponse> {
   const log = node.log();
+  await confirmLeader(node);
   const isLost = await losesVoter(log.members, request);
   const present = log.members.present();
   const down = new Set(log.members.unavailable());
@@ -131,6 +146,7 @@ export async function preferLeaders(
   { nodeIds }: PreferLeadersRequest,
 ): Promise<MembersResponse> {
   const { node } = context;
+  await confirmLeader(node);
   const present = node.log().members.present();
   const { preferred = [], voters } = present;
   const stranger = nodeIds.find((nodeId) => !voters.includes(nodeId));
@@ -141,7 +157,7 @@ export async function preferLeaders(
   const wanted = node.named === undefined ? [...new Set(nodeIds)] : chosenLeaders(nodeIds);
   if (wanted.join() !== preferred.join())
     await node.log().members.change({ ...present, preferred: wanted });
-  return members(context);
+  return knownMembers(context);
 }
 
 /**

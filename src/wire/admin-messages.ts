@@ -94,7 +94,10 @@ export interface UpgradeResponse {
   readonly clusterVersion: number;
 }
 
-export type MembersRequest = object;
+export interface MembersRequest {
+  /** Do not ask a majority: answer at once with what this node knows. */
+  readonly local?: boolean | undefined;
+}
 
 export interface MembersResponse {
   readonly members: readonly WireMember[];
@@ -117,6 +120,8 @@ export interface WireMember {
   readonly preference: number;
   /** The named logs in which it does not vote yet, or which it has not left yet. */
   readonly awaitedBy: readonly string[];
+  /** No majority has confirmed the list. It may lack new members, or have removed ones. */
+  readonly unconfirmed?: boolean | undefined;
 }
 
 /** How far a learner is. */

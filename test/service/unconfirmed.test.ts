@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import type { Admin } from "../../src/client/admin.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { RequestOf, UnaryName } from "../../src/wire/call-port.ts";
@@ -46,6 +47,9 @@ describe("A node without a majority", () => {
       logs: ["default", "orders"].map((name) => ({ name, unconfirmed: true })),
     });
     expect(await call("n3", "Names", {})).toMatchObject({ unconfirmed: true });
+    expect(await call("n3", "Members", {})).toMatchObject({
+      members: ["n1", "n2", "n3"].map((nodeId) => ({ nodeId, unconfirmed: true })),
+    });
   });
 
   it.each([LOCAL, LINEARIZABLE] as const)("denies no log with %s", async (consistency) => {
@@ -73,12 +77,41 @@ describe("A leader that is cut off", () => {
   it.each([
     ["ForgetName", { kind: "group", name: "billing" }],
     ["TransferLeadership", { to: "n4" }],
+    ["PreferLeaders", { nodeIds: ["n4"] }],
+    [
+      "ChangeMember",
+      {
+        change: "promote",
+        nodeId: "n4",
+        peerAddress: "",
+        by: "",
+        autoPromote: false,
+        dryRun: false,
+      },
+    ],
   ] as const)("does not answer %s with what it alone knows", async (name, request) => {
     const { cluster, call, isolate } = await started();
     const { nodeId } = await cluster.leader();
     expect(await call(nodeId, name, request)).toMatchObject({ code: "INVALID_ARGUMENT" });
     isolate(nodeId);
     expect(await call(nodeId, name, request)).toMatchObject({ code: "NO_QUORUM" });
+  });
+});
+
+describe("The client", () => {
+  it("lists no groups and denies no member without a majority", async () => {
+    const { cluster, simulation, isolate, restartAlone } = await started();
+    const host = new ClientProcess(simulation, simulation.fork());
+    const { nodeId } = await cluster.leader();
+    const failure = async (endpoint: string, ask: (admin: Admin) => Promise<unknown>) => {
+      const { admin } = await cluster.result(host.connect({ endpoints: [endpoint] }));
+      isolate(endpoint);
+      return cluster.result(ask(admin).catch((thrown: unknown) => thrown));
+    };
+    expect(await failure(nodeId, (admin) => admin.names())).toMatchObject({ code: "NO_QUORUM" });
+    await restartAlone();
+    const denial = await failure("n3", (admin) => admin.segments({ member: "n4" }));
+    expect(denial).toMatchObject({ code: "NO_QUORUM" });
   });
 });
 
@@ -91,8 +124,8 @@ describe("A node with a majority", () => {
     expect(answer).toMatchObject({ code: "LOG_NOT_FOUND" });
     const logs = await call("n3", "ListLogs", { consistency: LINEARIZABLE, brief: true });
     expect(logs).toMatchObject({ logs: [{ name: "default" }, { name: "orders" }] });
-    const names = await call("n3", "Names", {});
-    expect(JSON.stringify([logs, names])).not.toContain("unconfirmed");
+    const others = [await call("n3", "Names", {}), await call("n3", "Members", {})];
+    expect(JSON.stringify([logs, others])).not.toContain("unconfirmed");
   });
 });
 

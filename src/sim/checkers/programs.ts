@@ -141,7 +141,9 @@ export const rightCluster = defineCheck({
 export const surprises = defineCheck({
   name: "errors",
   id: "K34 errors",
-  sentence: "A correct program gets no exception, and no error that blames its arguments.",
+  sentence:
+    "A correct program gets no exception, and no error that blames its arguments or denies a log " +
+    "that exists.",
   skips: withoutPrograms,
   check({ programs }, found) {
     for (const { client, error, timeMs } of programs?.surprises ?? [])

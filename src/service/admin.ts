@@ -11,7 +11,6 @@ import type {
 } from "../wire/admin-messages.ts";
 import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { pageOf } from "../wire/segment-pages.ts";
-import { confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 import { metricsText } from "./metrics-text.ts";
 import type * as admin from "../wire/admin-messages.ts";
@@ -62,8 +61,8 @@ export async function transferLeadership(
   { to }: admin.TransferLeadershipRequest,
 ): Promise<admin.TransferLeadershipResponse> {
   const { voters = [] } = node.status().raft?.configuration.membership ?? {};
-  // A transfer that can begin must not wait: this leader may have a disk that hangs.
-  if (to !== "" && !voters.includes(to)) await confirmLeader(node);
+  // This node may have missed a new voter. Other transfers must not wait: its disk may hang.
+  if (to !== "" && !voters.includes(to)) await node.log().reader.offsets("linearizable");
   return node.log().transfer.request(to === "" ? undefined : to);
 }
 

@@ -63,6 +63,14 @@ describe("A node without a majority", () => {
     });
   });
 
+  it("denies no voter", async () => {
+    const { call, restartAlone } = await started();
+    await restartAlone();
+    expect(await call("n3", "TransferLeadership", { to: "n4" })).toMatchObject({
+      code: "NO_QUORUM",
+    });
+  });
+
   it("denies no log while it still follows a leader that it cannot reach", async () => {
     const { cluster, call, isolate } = await started();
     const { nodeId } = await cluster.follower();

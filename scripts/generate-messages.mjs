@@ -23,6 +23,9 @@ const UNPREFIXED = new Set([
 
 /** Fields that Balsa leaves out of some messages. The receiver sees their default. */
 const SOMETIMES_OMITTED = new Set([
+  "NodeStatus.problems",
+  "NamesResponse.logStartOffset",
+  "GroupSource.logStartOffset",
   "FetchEntriesResponse.held",
   "JoinGroupRequest.mayGoBack",
   "NodeStatus.corruption",

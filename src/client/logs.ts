@@ -29,6 +29,8 @@ export interface LogInfo {
   readonly highWatermark: number;
   /** Size of its segments on one node. */
   readonly bytes: number;
+  /** A corrupt entry has stopped the log: its place. `highWatermark` is then not the log's end. */
+  readonly corruption?: string;
   /** The log has no majority that confirms these numbers, so they may be old. */
   readonly unconfirmed?: true;
 }
@@ -114,14 +116,17 @@ function checkedSettings(settings: Partial<LogSettings>): Partial<LogSettings> {
 
 export function logInfo({ bytes, id, name, status, unconfirmed }: WireListedLog): LogInfo {
   const { highWatermark = 0, leaderId = "", logStartOffset = 0, term = 0 } = status ?? {};
+  const corruption = status?.corruption?.stopsLog === true ? status.corruption : undefined;
   return {
     name,
     id: id || null,
-    leader: leaderId || null,
+    // A node may have won an election in such a log, but it can never take an append.
+    leader: corruption?.isLost === true ? null : leaderId || null,
     term,
     logStartOffset,
     highWatermark,
     bytes,
+    ...(corruption && { corruption: corruption.what }),
     ...(unconfirmed === true && { unconfirmed }),
   };
 }

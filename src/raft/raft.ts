@@ -89,6 +89,11 @@ export class Raft {
   status(): RaftStatus {
     return statusOf(this.#state);
   }
+
+  /** Whether a write has made no progress for longer than `limitMs`. */
+  isDiskStalled(nowMs: number, limitMs: number): boolean {
+    return this.#state.installing === undefined && this.#state.disk.stalled(nowMs, limitMs);
+  }
 }
 
 function handle(state: RaftState, event: RaftEvent): void {

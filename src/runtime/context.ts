@@ -16,6 +16,7 @@ import type { BudgetOptions, NodeBudgets } from "./budgets.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
+import type { Problem } from "./problems.ts";
 import type { EmbeddedState } from "./replica/embedded-state.ts";
 import type { Tracer } from "./tracer.ts";
 
@@ -84,6 +85,8 @@ export interface NodePorts extends Surroundings {
   readonly transport: PeerTransport;
   /** Where the node registers its metrics. Absent: the node makes its own registry. */
   readonly metrics?: NodeMetrics;
+  /** The problems of what surrounds the node, such as its access file. */
+  readonly problems?: () => readonly Problem[];
   /** Receives every trace event as it happens. Must not throw. */
   readonly trace: (event: TraceEvent) => void;
   /** Also trace what happens for every group of entries (syncs, commits, acknowledgements). */

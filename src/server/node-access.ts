@@ -1,9 +1,12 @@
+import { createHash } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { isPipe } from "../common/system-text-file.ts";
+import type { AccessRules } from "../runtime/config/access-file.ts";
 import type { NodeConfig } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import { type Problem, problemsOf } from "../runtime/problems.ts";
 import { AccessControl } from "../service/access.ts";
 import type { GrpcPort } from "../wire/grpc-port.ts";
 import { TlsCredentials } from "../wire/tls.ts";
@@ -25,7 +28,7 @@ export class NodeAccess {
   readonly #config: NodeConfig;
   readonly #logger: NodeLogger;
   /** What was wrong with the files when they were last read. */
-  #problems: readonly string[] = [];
+  problems: readonly Problem[] = [];
   /** Of the files, at the last check; and when they were last read without a problem. */
   #version = "";
   #versionInForce = "";
@@ -64,6 +67,18 @@ export class NodeAccess {
       "Seconds until this node's certificate expires, and until the newest authority does.",
       () => this.#expiries().map(({ of, inMs }) => ({ labels: { of }, value: inMs / 1000 })),
     );
+    metrics.gauge(
+      "balsa_file_hash",
+      "Hash of the access rules and of the authorities in force, or 0; equal on all nodes.",
+      () => {
+        const { rules } = this.access;
+        const authorities = this.tls?.authorities.map(({ fingerprint256 }) => fingerprint256);
+        return [
+          { labels: { file: "access" }, value: hashOf(rules && linesOf(rules)) },
+          { labels: { file: "authorities" }, value: hashOf(authorities) },
+        ];
+      },
+    );
   }
 
   /**
@@ -97,7 +112,7 @@ export class NodeAccess {
     const before = this.#version;
     this.#version = await this.#versionOfFiles();
     if (this.#version !== before || this.#version === this.#versionInForce) return;
-    const found = await Promise.all([
+    const [certificateFiles, accessFile] = await Promise.all([
       problemOf(async () => {
         if (!(await this.tls?.refresh())) return;
         this.#logger.say("uses the new certificate files");
@@ -105,11 +120,10 @@ export class NodeAccess {
       }),
       problemOf(() => this.#readRules()),
     ]);
-    const problems = found.filter((problem) => problem !== undefined);
-    for (const problem of problems)
-      if (!this.#problems.includes(problem))
-        this.#logger.warn(`${problem}; the earlier content stays in force`);
-    this.#problems = problems;
+    const problems = problemsOf({ certificateFiles, accessFile });
+    for (const { what } of problems)
+      if (!this.problems.some((known) => known.what === what)) this.#logger.warn(what);
+    this.problems = problems;
     if (problems.length === 0) this.#versionInForce = this.#version;
   }
 
@@ -177,6 +191,26 @@ async function problemOf(read: () => Promise<void>): Promise<string | undefined>
     await read();
     return undefined;
   } catch (thrown) {
-    return LogError.from(thrown).message;
+    return `${LogError.from(thrown).message}; the earlier content stays in force`;
   }
+}
+
+/** What the rules mean, without the comments and the layout of their file. */
+function linesOf({ anonymous, clients, revoked, tokens }: AccessRules): readonly string[] {
+  const line = (who: string, rights: readonly string[]) => `${who}: ${rights.toSorted().join()}`;
+  return [
+    line("anonymous", anonymous),
+    line("revoked", [...revoked]),
+    ...[...clients].map(([name, rights]) => line(`client ${name}`, rights)),
+    ...tokens.map(({ expiresMs, hash, rights }) =>
+      line(`token ${hash.toString("hex")} ${expiresMs}`, rights),
+    ),
+  ];
+}
+
+/** The same for any order of the lines. It is short, because everybody may read the metrics. */
+function hashOf(lines: readonly string[] | undefined): number {
+  if (lines === undefined) return 0;
+  const text = [...new Set(lines)].sort().join("\n");
+  return createHash("sha256").update(text).digest().readUInt32BE() + 1;
 }

@@ -51,7 +51,6 @@ export async function runNode(
   const config = await withClientPort(configured);
   const access = await NodeAccess.open(config, logger);
   const { tls } = access;
-  const { remoteStorage } = config;
   const time = { clock: systemClock, scheduler: systemScheduler, random: systemRandom };
   const transport = new GrpcPeerTransport({
     nodeId: config.node.nodeId,
@@ -78,8 +77,9 @@ export async function runNode(
     transport,
     compactionWorkers,
     encryption,
-    remoteStore: remoteStorage === undefined ? undefined : await openRemoteStore(remoteStorage),
+    remoteStore: config.remoteStorage ? await openRemoteStore(config.remoteStorage) : undefined,
     metrics,
+    problems: () => access.problems,
     trace: (event) => logger.trace(event),
     halt,
     embedded,

@@ -222,6 +222,8 @@ export interface NamesResponse {
   readonly highWatermark: number;
   /** No majority has confirmed this answer. Names may be missing, and positions may be old. */
   readonly unconfirmed?: boolean | undefined;
+  /** A group that is before it has lost records. Nodes of earlier versions send 0. */
+  readonly logStartOffset?: number | undefined;
 }
 
 export interface WireName {
@@ -247,6 +249,8 @@ export interface WireGroupSource {
   readonly highWatermark: number;
   /** A restore or a rescue has lost records that the group had passed. It needs a SeekGroup. */
   readonly stopped: boolean;
+  /** As in NamesResponse. */
+  readonly logStartOffset?: number | undefined;
 }
 
 export interface SeekGroupRequest {
@@ -498,6 +502,20 @@ export interface WireNodeStatus {
   readonly httpAddress: string;
   /** Absent: nothing is corrupt, or its repair is under way. */
   readonly corruption?: WireCorruption | null | undefined;
+  /** What needs a person. The status of the default log also has the problems of the node. */
+  readonly problems?: readonly WireProblem[] | undefined;
+}
+
+/** A fault that lasts, and that the node cannot end by itself. */
+export interface WireProblem {
+  /** As the label of the metric balsa_problem. */
+  readonly kind: string;
+  /** warning | critical */
+  readonly severity: string;
+  /** The place and the cause. */
+  readonly what: string;
+  /** What the operator can do. */
+  readonly fix: string;
 }
 
 /** Corruption for which a node has asked all others in vain. */

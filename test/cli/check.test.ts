@@ -1,9 +1,11 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { CHECKS } from "../../src/cli/health/checks.ts";
 import { mayStop } from "../../src/cli/health/may-stop.ts";
+import { parseMetrics } from "../../src/cli/health/metrics-page.ts";
 import { inEveryLog } from "../../src/cli/health/named-logs.ts";
 import type { Observed } from "../../src/cli/health/observed.ts";
 import { LogError } from "../../src/common/errors.ts";
+import { problemsOf } from "../../src/runtime/problems.ts";
 import type { WireMember } from "../../src/wire/admin-messages.ts";
 import type { WireNodeStatus } from "../../src/wire/log-messages.ts";
 import { SingleNode } from "./single-node.ts";
@@ -36,6 +38,7 @@ function cluster({
       error: isDown ? "14 UNAVAILABLE: connect ECONNREFUSED" : "",
       leaderId: isDown ? "" : "n1",
       term: 3,
+      uptimeMs: 60_000,
       lastIndex: LAST,
       peers: ids
         .filter((peer) => nodeId === "n1" && peer !== "n1")
@@ -46,7 +49,12 @@ function cluster({
   return {
     nodes,
     members: Object.entries(roles).map(([nodeId, role]) => ({ nodeId, role }) as WireMember),
-    metrics: new Map(Object.entries(metrics)),
+    metrics: new Map(
+      Object.entries(metrics).map(([nodeId, page]) => [
+        nodeId,
+        typeof page === "string" ? parseMetrics(page) : page,
+      ]),
+    ),
     ...rest,
   };
 }
@@ -57,8 +65,10 @@ function found(name: string, observed: Observed): string | readonly string[] | u
   return result.map(({ level, what }) => `${level}: ${what}`);
 }
 
-/** Only nodes that run inside a program have a state to check; groups are named when stopped. */
-const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter((name) => !["state", "groups"].includes(name));
+/** These appear only with a program's state, with a group in trouble, or with an access file. */
+const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter(
+  (name) => !["state", "groups", "access"].includes(name),
+);
 
 it("names each log with a stopped group once", () => {
   const page = [
@@ -71,6 +81,15 @@ it("names each log with a stopped group once", () => {
     ["default", "bills", "mail"].map((log) => expect.stringContaining(`log ${log}: a group is`)),
   );
 });
+
+it("parses labels that contain what looks like the end of a sample", () => {
+  const page = parseMetrics('# HELP a b 1\na{group="x\\"} 1\\n\\\\",log="b"} +Inf\n');
+  expect([...page.values()]).toEqual([
+    [{ name: "a", labels: { group: 'x"} 1\n\\', log: "b" }, value: Infinity }],
+  ]);
+});
+
+const hash = (file: string, value: number) => `balsa_file_hash{file="${file}"} ${value}\n`;
 
 describe("a cluster in which all is well", () => {
   it.each(OF_EVERY_CLUSTER)("passes the check %s, which says so in a sentence", (name) => {
@@ -143,6 +162,49 @@ describe("a check finds", () => {
       cluster({ status: { n2: { role: "nonVoter" } } }),
       "warning: n2 does not vote: its disk is not the one that the cluster knows",
     ],
+    [
+      "records that a group never read",
+      "groups",
+      cluster({ metrics: { n1: 'balsa_group_lost_records{log="a",id="1",group="mail"} 4095' } }),
+      "critical: log a: retention or a trim has deleted 4 095 records " +
+        "before the group mail read them",
+    ],
+    [
+      "a node without the access file",
+      "access",
+      cluster({ metrics: { n1: hash("access", 7), n2: hash("access", 0) } }),
+      "critical: the access file is missing at n2, so its rights do not hold there",
+    ],
+    [
+      "a node with another access file",
+      "access",
+      cluster({ metrics: { n1: hash("access", 7), n2: hash("access", 8), n3: hash("access", 7) } }),
+      "warning: the nodes have different access files: one at n1 and n3, one at n2",
+    ],
+    [
+      "a node that trusts other authorities",
+      "access",
+      cluster({ metrics: { n1: hash("authorities", 7), n2: hash("authorities", 8) } }),
+      "warning: the nodes have different authorities in `tls.ca`: one at n1, one at n2",
+    ],
+    [
+      "a problem that a node reports",
+      "problems",
+      cluster({ status: { n2: { problems: problemsOf({ accessFile: "a.yaml:1: wrong" }) } } }),
+      "critical: n2: a.yaml:1: wrong",
+    ],
+    [
+      "followers that do not reach each other",
+      "members",
+      cluster({ metrics: { n2: 'balsa_peer_reachable{peer="n3"} 0' } }),
+      "warning: n2 does not reach n3",
+    ],
+    [
+      "a node that is down only once, although no other one reaches it",
+      "members",
+      cluster({ down: ["n3"], metrics: { n2: 'balsa_peer_reachable{peer="n3"} 0' } }),
+      "warning: n3 does not answer: connection refused",
+    ],
     ["a slow follower", "lag", cluster({ lacks: { n3: 4200 } }), "warning: n3 lacks 4 200 entries"],
     [
       "a disk that is nearly full",
@@ -203,6 +265,11 @@ describe("a node may be stopped", () => {
     ["n3 is far behind", cluster({ lacks: { n3: 4000 } })],
     ["n3 does not follow n1", cluster({ status: { n3: { leaderId: "" } } })],
     ["n3 does not vote", cluster({ status: { n3: { role: "nonVoter" } } })],
+    ["n3 has a full disk", cluster({ metrics: { n3: "balsa_disk_low 1\n" } })],
+    [
+      "n3 has a disk that hangs",
+      cluster({ status: { n3: { problems: problemsOf({ diskStalled: "it hangs" }) } } }),
+    ],
     ["n3 may need n2 to repair an entry", cluster({ metrics: { n3: "balsa_raft_damaged 1\n" } })],
   ])("not when %s", (reason, observed) => {
     const what = `the log would stop without n2: ${reason}`;
@@ -268,6 +335,14 @@ describe("the checks with named logs", () => {
       { level: "critical", what: "log orders: the log would stop without n2: n3 is far behind" },
     ]);
     expect(inEveryLog((log) => mayStop(log, "n3"))(seen)).toMatch(/the 2 other logs are well too$/);
+  });
+
+  it("have one finding for a node that is behind in many logs, by different amounts", () => {
+    const lacking = (n3: number) => cluster({ lacks: { n3 } });
+    const seen = withLogs(cluster(), { a: lacking(2000), b: lacking(3000), c: lacking(4000) });
+    expect(inEveryLog(CHECKS["lag"]!)(seen)).toMatchObject([
+      { what: "log a: n3 lacks 2 000 entries; likewise in logs b and c" },
+    ]);
   });
 
   it("say each finding once, and name the log in the command that helps", () => {

@@ -124,6 +124,7 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     for (const words of [["append", "more"], ["get", "0"], ["tail", "-e"], ["status"]])
       expect(await node.run(...words)).toEqual(ends(8, place));
     expect(await node.run("check")).toEqual(ends(5, "balsa rescue"));
+    expect((await node.run("log", "list")).text).toMatch(/default +- +\d+ +0 +\? .* is corrupt/);
     expect(await node.run("wait", "--timeout", "1s")).toEqual(ends(124, place));
     const ready = await node.get("/readyz");
     expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining(place)]);

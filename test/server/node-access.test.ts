@@ -70,6 +70,28 @@ describe("a node's certificate", () => {
   });
 });
 
+it("reports a key file that cannot be read again as a problem", async () => {
+  const { access } = await open(90);
+  const check = watch(access);
+  writeFileSync(access.tls?.files.key ?? "", "half a key");
+  await checkUntil("the problem", check, () => access.problems.length > 0);
+  expect(access.problems).toMatchObject([{ kind: "certificateFiles" }]);
+});
+
+it("has the same hash for access files that differ only in order and comments", async () => {
+  const hashOf = async (text: string | undefined) => {
+    const path = join(authority.directory, "hashed.yaml");
+    writeFileSync(path, text ?? "");
+    const metrics = new NodeMetrics();
+    (await open(90, text && path)).access.addMetrics(metrics);
+    return metrics.collect().find(({ name }) => name === "balsa_file_hash")?.samples[0]?.value;
+  };
+  const hash = await hashOf("clients: { alice: [read, append], bob: [read] }");
+  expect(await hashOf("# n2\nclients: { bob: [read], alice: [append, read] }")).toBe(hash);
+  expect(await hashOf("clients: { alice: [read], bob: [read, append] }")).not.toBe(hash);
+  expect(await hashOf(undefined)).toBe(0);
+});
+
 describe("an access file with a mistake", () => {
   it("ends the start of a node, and is reported once while it runs", async () => {
     const path = join(authority.directory, "access.yaml");
@@ -82,8 +104,10 @@ describe("an access file with a mistake", () => {
     writeFileSync(path, "clients: { alice: [reed] }");
     await checkUntil("the warning", check, () => warnings.length > before);
     expect(warnings.at(-1)).toMatch(/access.yaml:1: .*; the earlier content stays in force$/);
+    expect(access.problems).toMatchObject([{ kind: "accessFile", severity: "critical" }]);
     writeFileSync(path, "clients: { bob: [append] }");
     await checkUntil("new rules", check, () => access.access.rules?.clients.has("bob"));
+    await checkUntil("the end of the problem", check, () => access.problems.length === 0);
     expect(warnings.length).toBe(before + 1);
   });
 });

@@ -1,4 +1,5 @@
 import type { LogInfo, LogSettings } from "../../client/index.ts";
+import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { WireListedLog } from "../../wire/log-messages.ts";
 import {
@@ -59,14 +60,15 @@ const COLUMNS: readonly Column<LogInfo>[] = [
   { header: "LEADER", value: ({ leader }) => leader ?? "-" },
   { header: "TERM", align: "right", value: ({ term }) => term },
   { header: "LOG START", align: "right", value: ({ logStartOffset }) => logStartOffset },
-  { header: "END", align: "right", value: ({ highWatermark }) => highWatermark },
+  { header: "END", align: "right", value: (log) => (log.corruption ? "?" : log.highWatermark) },
   { header: "BYTES", align: "right", value: ({ bytes }) => bytes },
 ];
 
 /** Only if a log has one. */
 const NOTE: Column<LogInfo> = { header: "NOTE", value: noteOn };
 
-function noteOn({ unconfirmed }: LogInfo): string {
+function noteOn({ corruption, unconfirmed }: LogInfo): string {
+  if (corruption !== undefined) return `stopped: ${corruption}; see \`balsa check\``;
   return unconfirmed === true ? "unconfirmed" : "";
 }
 
@@ -111,6 +113,11 @@ export const describe = defineCommand({
   async run(args) {
     const { log, values } = await withClient(args, async (client) => {
       const found = await client.logs.describe(args.name);
+      // Its settings may lie behind the corrupt entry.
+      if (found.corruption !== undefined && found.leader === null)
+        throw new LogError("CORRUPT", `log ${args.name}: ${found.corruption}`, {
+          hint: "`balsa check` says what to do",
+        });
       const { admin } = client.log(args.name, { id: found.id ?? undefined });
       return { log: found, values: await admin.settings() };
     });
@@ -142,8 +149,10 @@ export const remove = defineCommand({
   examples: [["log delete orders --yes", "without a question"]],
   async run(args) {
     await withClient(args, async ({ logs }) => {
-      const { highWatermark, id, logStartOffset } = await logs.describe(args.name);
-      const offsets = counted(highWatermark - logStartOffset, "offset");
+      const { corruption, highWatermark, id, logStartOffset } = await logs.describe(args.name);
+      const offsets = corruption
+        ? "all its records"
+        : counted(highWatermark - logStartOffset, "offset");
       if (!args.yes && args.name !== DEFAULT_LOG_NAME)
         await confirm(
           `delete the log ${args.name} with ${offsets} on every node, for good?`,

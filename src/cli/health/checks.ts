@@ -1,10 +1,14 @@
 import { listed } from "../../common/event-text.ts";
-import type { LogError } from "../../common/errors.ts";
+import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { majorityOf } from "../../common/membership.ts";
+import { printable } from "../../common/printable.ts";
 import { ageText, bytesText } from "../../runtime/config/quantity.ts";
+import type { MetricSample } from "../../runtime/metrics/metrics.ts";
+import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
+import type { WireNodeStatus } from "../../wire/log-messages.ts";
 import { type ClusterArguments, leaderOf } from "../cluster-client.ts";
-import { grouped } from "../numbers.ts";
+import { counted, grouped } from "../numbers.ts";
 import {
   type Check,
   critical,
@@ -13,7 +17,8 @@ import {
   unknown,
   warning,
 } from "./finding.ts";
-import { isDown, lagsOf, MAX_LAG_ENTRIES, observe, type Observed, valuesIn } from "./observed.ts";
+import { type MetricsPage, valueIn } from "./metrics-page.ts";
+import { isDown, lagsOf, observe, type Observed } from "./observed.ts";
 import { mayStop } from "./may-stop.ts";
 import { inEveryLog } from "./named-logs.ts";
 
@@ -21,6 +26,8 @@ const MIN_FREE_SHARE = 0.1;
 const DAY_SECONDS = 86_400;
 const EXPIRES_SOON_DAYS = 30;
 const EXPIRES_NOW_DAYS = 3;
+/** Nodes try to reach each other every ten seconds, so they find one that is back late. */
+const REACHED_AFTER_MS = 30_000;
 
 export const CHECKS: Readonly<Record<string, Check>> = {
   leader({ members, nodes, unconfirmed }) {
@@ -43,53 +50,46 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     const leads = `${leader.nodeId} leads term ${leader.term}`;
     if (unconfirmed === undefined) return `${leads}, and a majority follows it`;
     const { code, message } = unconfirmed;
-    if (code === "PERMISSION_DENIED")
-      return [unknown(`${leads}; whether a majority follows it, is not known: ${message}`)];
-    return [critical(`${leads}, but no majority confirms it: ${message}`, SHOW_ELECTIONS)];
+    const finding =
+      code === "PERMISSION_DENIED"
+        ? unknown(`${leads}; whether a majority follows it, is not known: ${message}`)
+        : critical(`${leads}, but no majority confirms it: ${message}`, SHOW_ELECTIONS);
+    return [{ ...finding, cause: code }];
   },
 
-  members({ nodes }) {
+  members(cluster) {
+    const { nodes } = cluster;
     const leader = leaderOf(nodes)?.nodeId;
     const found = nodes.flatMap((node) => {
-      const { error, leaderId, nodeId, role, waiting } = node;
-      if (isDown(node))
-        return warning(
-          `${nodeId} does not answer: ${/ECONNREFUSED/.test(error) ? "connection refused" : error}`,
-          "start it, or `balsa members replace` it if it is lost",
-        );
-      if (role === "waiting") return warning(`${nodeId} does not take part: ${waiting}`, SEE_LOG);
-      if (role === "nonVoter")
-        return warning(
-          `${nodeId} does not vote: its disk is not the one that the cluster knows`,
-          leader === undefined
-            ? "first there must be a leader"
-            : `\`balsa members replace ${nodeId}\` lets it vote when it has the log`,
-        );
-      if (leader !== undefined && leaderId !== leader)
-        return warning(`${nodeId} does not follow ${leader}`, SHOW_ELECTIONS);
-      return [];
+      const finding = whyApart(node, leader);
+      return finding === undefined ? [] : { ...finding, cause: node.nodeId };
     });
-    return found.length > 0 ? found : `all ${nodes.length} are up`;
+    const cuts = cluster.name === undefined ? cutsBetween(cluster) : [];
+    return found.length + cuts.length > 0 ? [...found, ...cuts] : `all ${nodes.length} are up`;
   },
 
   lag(cluster) {
     const late = [...lagsOf(cluster)].filter(([, lag]) => lag > MAX_LAG_ENTRIES);
     if (late.length === 0) return "no node is far behind the leader";
-    return late.map(([nodeId, lag]) =>
-      warning(
-        `${nodeId} lacks ${grouped(lag)} entries`,
-        "if `balsa status --watch` shows that LAG grows, its disk or its network is too slow",
-      ),
-    );
+    const fix =
+      "if `balsa status --watch` shows that LAG grows, its disk or its network is too slow";
+    return late.map(([nodeId, lag]) => ({
+      ...warning(`${nodeId} lacks ${grouped(lag)} entries`, fix),
+      cause: nodeId,
+    }));
   },
 
   disk(cluster) {
     return ofMetrics(cluster, "every node has room on its disk", (nodeId, page) => {
-      const [free = 0] = valuesIn(page, "balsa_disk_free_bytes");
-      const [total = 0] = valuesIn(page, "balsa_disk_total_bytes");
+      const free = valueIn(page, "balsa_disk_free_bytes");
+      const total = valueIn(page, "balsa_disk_total_bytes") ?? 0;
+      // A node that waits for its cluster has not measured it yet.
+      if (free === undefined) return [];
       const room = `${nodeId} has ${bytesText(free)} left of ${bytesText(total)}`;
-      const fix = "free some space, or keep less: `balsa config set retention.bytes=…`";
-      if (valuesIn(page, "balsa_disk_low")[0] === 1)
+      const fix =
+        "free some space, or delete the oldest records of a large log for good: " +
+        "`balsa config set --log NAME retention.bytes=…`";
+      if (valueIn(page, "balsa_disk_low") === 1)
         return [critical(`${room}, too little to take appends`, fix)];
       return free < total * MIN_FREE_SHARE ? [warning(room, fix)] : [];
     });
@@ -100,31 +100,68 @@ export const CHECKS: Readonly<Record<string, Check>> = {
       const { corruption } = cluster.nodes.find((node) => node.nodeId === nodeId) ?? {};
       if (corruption) {
         const level = corruption.isLost || corruption.stopsLog ? critical : warning;
-        return [level(`${nodeId}: ${corruption.what}`, corruption.fix)];
+        const finding = level(`${nodeId}: ${corruption.what}`, corruption.fix);
+        // Each lost entry has a way out of its own.
+        return [corruption.isLost ? finding : { ...finding, cause: nodeId }];
       }
-      if (valuesIn(page, "balsa_raft_damaged")[0] !== 1) return [];
+      if (valueIn(page, "balsa_raft_damaged", cluster.name) !== 1) return [];
       const fix = "start the other nodes: one of them has it";
       return [warning(`${nodeId} has a corrupt entry that is not repaired yet`, fix)];
     });
   },
 
-  groups({ metrics }) {
-    const stopped = [...metrics.values()].flatMap((page) =>
-      typeof page === "string" ? [...page.matchAll(STOPPED_GROUP)] : [],
+  problems({ nodes }) {
+    const found = nodes.flatMap(({ nodeId, problems = [] }) =>
+      problems.map(({ fix, kind, severity, what }) => ({
+        ...(severity === "critical" ? critical : warning)(`${nodeId}: ${what}`, fix),
+        cause: `${nodeId} ${kind}`,
+      })),
     );
-    const logs = new Set(stopped.map(([, log = DEFAULT_LOG_NAME]) => log));
-    return [...logs].map((log) =>
+    return found.length > 0 ? found : "no node reports a problem";
+  },
+
+  groups(cluster) {
+    const stopped = [...worstByLog(cluster, "balsa_group_stopped").keys()].map((log) =>
       warning(
         `log ${log}: a group is stopped, because its source has lost records or was deleted`,
         `\`balsa group list --log ${log}\` names it; seek it, or delete it if its source is gone`,
       ),
     );
+    const lost = [...worstByLog(cluster, "balsa_group_lost_records")].map(([log, sample]) => {
+      // An encrypted name is not in the metrics.
+      const { group } = sample.labels;
+      const who = group === undefined ? "a group" : `the group ${printable(group)}`;
+      return critical(
+        `log ${log}: retention or a trim has deleted ${counted(sample.value, "record")} before ` +
+          `${who} read them`,
+        `\`balsa group list --log ${log}\` shows all such groups; \`balsa group seek GROUP ` +
+          `--log ${log} --to start\` accepts the loss; then keep records for longer`,
+      );
+    });
+    return [...stopped, ...lost];
+  },
+
+  access(cluster) {
+    const rights = nodesByHash(cluster, "access");
+    const authorities = [...nodesByHash(cluster, "authorities").values()];
+    const without = rights.get(0);
+    const found: Finding[] = [];
+    rights.delete(0);
+    if (without !== undefined && hasAccessFile(cluster, without))
+      found.push(
+        critical(
+          `the access file is missing at ${listed(without)}, so its rights do not hold there`,
+          "start every node with the same `access.file`",
+        ),
+      );
+    if (rights.size > 1) found.push(differing("access files", [...rights.values()]));
+    if (authorities.length > 1) found.push(differing("authorities in `tls.ca`", authorities));
+    return found.length > 0 || rights.size === 0 ? found : "the nodes enforce the same rights";
   },
 
   state(cluster) {
-    const isEmbedded = (page: string | LogError) =>
-      typeof page === "string" && valuesIn(page, "balsa_embedded_state_lost").length > 0;
-    if (![...cluster.metrics.values()].some(isEmbedded)) return [];
+    const isEmbedded = (page: MetricsPage) => page.has("balsa_embedded_state_lost");
+    if (!pagesOf(cluster).some(([, page]) => isEmbedded(page))) return [];
     return ofMetrics(cluster, "no node has lost the state of its program", (nodeId, page) => {
       if (!isEmbedded(page))
         return [
@@ -133,9 +170,9 @@ export const CHECKS: Readonly<Record<string, Check>> = {
             "start it by the program that the other nodes run",
           ),
         ];
-      if (valuesIn(page, "balsa_embedded_state_lost")[0] === 1)
+      if (valueIn(page, "balsa_embedded_state_lost") === 1)
         return [critical(`${nodeId} cannot rebuild its state from the log`, LOST_STATE)];
-      if (valuesIn(page, "balsa_embedded_state_endangered")[0] !== 1) return [];
+      if (valueIn(page, "balsa_embedded_state_endangered") !== 1) return [];
       const what = `${nodeId} ignores retention and compaction, which would destroy the state`;
       return [warning(what, KEEP_ALL)];
     });
@@ -143,7 +180,8 @@ export const CHECKS: Readonly<Record<string, Check>> = {
 
   certificates(cluster) {
     return ofMetrics(cluster, "no certificate expires soon", (nodeId, page) => {
-      const inDays = Math.min(...valuesIn(page, "balsa_certificate_expiry_seconds")) / DAY_SECONDS;
+      const expiries = page.get("balsa_certificate_expiry_seconds") ?? [];
+      const inDays = Math.min(...expiries.map(({ value }) => value)) / DAY_SECONDS;
       if (inDays > EXPIRES_SOON_DAYS) return [];
       const when =
         inDays > 0 ? `expires in ${ageText(inDays * DAY_SECONDS * 1000)}` : "has expired";
@@ -154,9 +192,13 @@ export const CHECKS: Readonly<Record<string, Check>> = {
 };
 
 /** The other checks concern each log. */
-const OF_NODES: ReadonlySet<string> = new Set(["disk", "groups", "state", "certificates"]);
-
-const STOPPED_GROUP = /^balsa_group_stopped\{(?:[^}]*log="([^"]+)")?[^}]*\} 1$/gm;
+const OF_NODES: ReadonlySet<string> = new Set([
+  "disk",
+  "groups",
+  "access",
+  "state",
+  "certificates",
+]);
 
 const RESCUE =
   "most voters run on new disks: stop them and start the old disks, or, if these are lost for " +
@@ -169,14 +211,101 @@ const KEEP_ALL =
 const SHOW_ELECTIONS = "`balsa trace --last 20s --event election,leader` shows what happened";
 const SEE_LOG = "the log of that node says more";
 
+/** Why a node does not take part in a log as it should; absent: it does. */
+function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | undefined {
+  const { error, leaderId, nodeId, role, waiting } = node;
+  if (isDown(node))
+    return warning(
+      `${nodeId} does not answer: ${/ECONNREFUSED/.test(error) ? "connection refused" : error}`,
+      "start it, or `balsa members replace` it if it is lost",
+    );
+  if (role === "waiting") return warning(`${nodeId} does not take part: ${waiting}`, SEE_LOG);
+  if (role === "nonVoter")
+    return warning(
+      `${nodeId} does not vote: its disk is not the one that the cluster knows`,
+      leader === undefined
+        ? "first there must be a leader"
+        : `\`balsa members replace ${nodeId}\` lets it vote when it has the log`,
+    );
+  if (leader === undefined || leaderId === leader) return undefined;
+  return warning(`${nodeId} does not follow ${leader}`, SHOW_ELECTIONS);
+}
+
+/** Nodes that follow the leader and do not reach each other could not elect the next one. */
+function cutsBetween(cluster: Observed): readonly Finding[] {
+  const leader = leaderOf(cluster.nodes)?.nodeId;
+  const settled = cluster.nodes
+    .filter((node) => whyApart(node, leader) === undefined && node.uptimeMs > REACHED_AFTER_MS)
+    .map(({ nodeId }) => nodeId);
+  const cuts = pagesOf(cluster).flatMap(([nodeId, page]) =>
+    (page.get("balsa_peer_reachable") ?? [])
+      .filter(({ value }) => value === 0 && settled.includes(nodeId))
+      .flatMap(({ labels: { peer = "" } }) =>
+        settled.includes(peer) ? `${nodeId} does not reach ${peer}` : [],
+      ),
+  );
+  const fix = "check the network between them, and their peer addresses in `balsa members list`";
+  return cuts.length === 0 ? [] : [warning(listed(cuts), fix)];
+}
+
+function notReady(cluster: Observed): readonly Finding[] {
+  const fix = "wait until it votes in every log and has caught up; its page /readyz has the reason";
+  return pagesOf(cluster)
+    .filter(([, page]) => valueIn(page, "balsa_node_ready") === 0)
+    .map(([nodeId]) => warning(`${nodeId} is not ready`, fix));
+}
+
+/** The metrics of the nodes that show them. */
+function pagesOf({ metrics }: Observed): readonly (readonly [string, MetricsPage])[] {
+  return [...metrics].flatMap(([nodeId, page]) =>
+    page instanceof LogError ? [] : [[nodeId, page] as const],
+  );
+}
+
+/** The highest sample of a metric on any node, for each log where it is above 0. */
+function worstByLog(cluster: Observed, metric: string): ReadonlyMap<string, MetricSample> {
+  const worst = new Map<string, MetricSample>();
+  for (const [, page] of pagesOf(cluster))
+    for (const sample of page.get(metric) ?? []) {
+      const { log = DEFAULT_LOG_NAME } = sample.labels;
+      if (sample.value > (worst.get(log)?.value ?? 0)) worst.set(log, sample);
+    }
+  return worst;
+}
+
+/** The nodes by the hash of the content that they have in force; 0: they have no such file. */
+function nodesByHash(cluster: Observed, file: string): Map<number, readonly string[]> {
+  const nodes = new Map<number, readonly string[]>();
+  for (const [nodeId, page] of pagesOf(cluster)) {
+    const hash = page.get("balsa_file_hash")?.find(({ labels }) => labels["file"] === file)?.value;
+    if (hash !== undefined) nodes.set(hash, [...(nodes.get(hash) ?? []), nodeId]);
+  }
+  return nodes;
+}
+
+/** Whether a node other than these has an access file. One that refuses this caller has one. */
+function hasAccessFile({ metrics }: Observed, without: readonly string[]): boolean {
+  return [...metrics].some(([nodeId, page]) =>
+    page instanceof LogError ? page.code === "PERMISSION_DENIED" : !without.includes(nodeId),
+  );
+}
+
+function differing(what: string, groups: readonly (readonly string[])[]): Finding {
+  const places = groups.map((nodes) => `one at ${listed(nodes)}`);
+  return warning(
+    `the nodes have different ${what}: ${places.join(", ")}`,
+    "copy the right file to every node; a node reads it again by itself",
+  );
+}
+
 /** Looks at the metrics of every node that answers. */
 function ofMetrics(
   { metrics }: Observed,
   well: string,
-  look: (nodeId: string, page: string) => readonly Finding[],
+  look: (nodeId: string, page: MetricsPage) => readonly Finding[],
 ): string | readonly Finding[] {
   const found = [...metrics].flatMap(([nodeId, page]): readonly Finding[] => {
-    if (typeof page === "string") return look(nodeId, page);
+    if (!(page instanceof LogError)) return look(nodeId, page);
     return [unknown(`${nodeId} does not say: ${page.message}`)];
   });
   return found.length > 0 ? found : well;
@@ -197,8 +326,11 @@ export async function findings(
   const found = checks.flatMap(([name, look]): readonly NamedFinding[] => {
     const result = (OF_NODES.has(name) ? look : inEveryLog(look))(cluster);
     if (typeof result === "string") return [{ name, level: "ok", what: result, fix: "" }];
-    return result.map((finding) => ({ name, ...finding }));
+    return result.map(({ level, what, fix }) => ({ name, level, what, fix }));
   });
+  // Most reasons for it have a more exact finding.
+  if (stop === undefined && found.every(({ level }) => level === "ok"))
+    found.push(...notReady(cluster).map((finding) => ({ name: "ready", ...finding })));
   if (cluster.unseen !== undefined)
     found.push({ name: "logs", ...unknown(`not all logs were checked: ${cluster.unseen}`) });
   return { cluster, found };

@@ -10,9 +10,11 @@ export interface Finding {
   readonly what: string;
   /** What to do; empty where all is well. */
   readonly fix: string;
+  /** Findings of several logs with the same cause are shown as one. Default: `what`. */
+  readonly cause?: string;
 }
 
-export interface NamedFinding extends Finding {
+export interface NamedFinding extends Omit<Finding, "cause"> {
   readonly name: string;
 }
 

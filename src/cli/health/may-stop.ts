@@ -1,17 +1,20 @@
+import { LogError } from "../../common/errors.ts";
 import { listed } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
+import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
 import { leaderOf } from "../cluster-client.ts";
 import { invalidValue } from "../failure.ts";
 import { critical, type Finding } from "./finding.ts";
-import { isDown, lagsOf, MAX_LAG_ENTRIES, type Observed, valuesIn } from "./observed.ts";
+import { valueIn } from "./metrics-page.ts";
+import { isDown, lagsOf, type Observed } from "./observed.ts";
 
 /** Whether the other nodes go on when this one stops. */
 export function mayStop(cluster: Observed, nodeId: string): string | readonly Finding[] {
-  const { members, metrics, nodes } = cluster;
+  const { members, metrics, name, nodes } = cluster;
   const names = members.map((one) => one.nodeId);
   const member = members.find((one) => one.nodeId === nodeId);
   // A named log that does not have the node yet, or has let it go, does not need it.
-  if (member === undefined && "name" in cluster) return `${nodeId} is no member`;
+  if (member === undefined && name !== undefined) return `${nodeId} is no member`;
   const leader = leaderOf(nodes)?.nodeId;
   if (leader === undefined)
     return [critical("the log has stopped already: no node leads", "`balsa check` says more")];
@@ -27,11 +30,16 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   for (const other of others) {
     const status = nodes.find((one) => one.nodeId === other);
     const page = metrics.get(other);
+    const metric = (of: string, log?: string) =>
+      page === undefined || page instanceof LogError ? undefined : valueIn(page, of, log);
     if (status === undefined || isDown(status)) problems.set(other, "is down");
     else if (status.leaderId !== leader) problems.set(other, `does not follow ${leader}`);
     else if (status.role === "nonVoter") problems.set(other, "does not vote");
     else if ((lags.get(other) ?? 0) > MAX_LAG_ENTRIES) problems.set(other, "is far behind");
-    else if (typeof page === "string" && valuesIn(page, "balsa_raft_damaged")[0] === 1)
+    else if (metric("balsa_disk_low") === 1) problems.set(other, "has a full disk");
+    else if (status.problems?.some(({ kind }) => kind === "diskStalled") === true)
+      problems.set(other, "has a disk that hangs");
+    else if (metric("balsa_raft_damaged", name) === 1)
       problems.set(other, `may need ${nodeId} to repair an entry`);
   }
   const ready = others.filter((one) => !problems.has(one));
@@ -44,5 +52,6 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   const why = [...problems].map(([other, problem]) => `${other} ${problem}`).join(", ");
   if (why === "")
     return [critical(`without ${nodeId} there is no majority`, "add voters: `balsa members add`")];
-  return [critical(`the log would stop without ${nodeId}: ${why}`, "repair that first")];
+  const stops = critical(`the log would stop without ${nodeId}: ${why}`, "repair that first");
+  return [{ ...stops, cause: [...problems.keys()].join() }];
 }

@@ -1,5 +1,6 @@
+import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
 import { EXIT, reportOf } from "../failure.ts";
-import { isDown, lagsOf, MAX_LAG_ENTRIES } from "./observed.ts";
+import { isDown, lagsOf } from "./observed.ts";
 import { sentence } from "./finding.ts";
 import type { Findings } from "./checks.ts";
 

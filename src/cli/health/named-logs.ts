@@ -1,4 +1,5 @@
 import { listed } from "../../common/event-text.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { namingLog } from "../../common/log-hints.ts";
 import type { Check, Finding } from "./finding.ts";
 import type { Observed } from "./observed.ts";
@@ -6,33 +7,48 @@ import type { Observed } from "./observed.ts";
 /** More logs with the same finding are only counted. */
 const NAMES_SHOWN = 3;
 
-/** A check of one log as a check of all: the worst log decides, and each finding is said once. */
+interface LogFinding extends Finding {
+  /** Absent: the default log. */
+  readonly log: string | undefined;
+}
+
+/** A check of one log as a check of all: the worst log decides, and each cause is shown once. */
 export function inEveryLog(check: Check): Check {
   return (cluster: Observed) => {
-    const ofDefault = check(cluster);
-    const known = typeof ofDefault === "string" ? [] : ofDefault;
     const { named = [] } = cluster;
-    const others = new Map<string, { readonly finding: Finding; readonly logs: string[] }>();
-    for (const log of named) {
-      const result = check(log);
+    const ofDefault = check(cluster);
+    const byCause = new Map<string, [LogFinding, ...LogFinding[]]>();
+    for (const log of [cluster, ...named]) {
+      const result = log === cluster ? ofDefault : check(log);
       for (const finding of typeof result === "string" ? [] : result) {
-        // A node that is down, for instance.
-        if (known.some(({ what }) => what === finding.what)) continue;
-        const same = others.get(finding.what) ?? { finding, logs: [] };
-        same.logs.push(log.name);
-        others.set(finding.what, same);
+        const { cause = finding.what } = finding;
+        const one = { ...finding, log: log.name };
+        const same = byCause.get(cause);
+        if (same === undefined) byCause.set(cause, [one]);
+        else same.push(one);
       }
     }
-    const found = [...others.values()].map(({ finding: { level, what, fix }, logs }) => ({
-      level,
-      what: `${logsText(logs)}: ${what}`,
-      fix: namingLog(fix, logs[0]),
-    }));
-    if (found.length > 0 || typeof ofDefault !== "string") return [...known, ...found];
+    if (byCause.size > 0 || typeof ofDefault !== "string")
+      return [...byCause.values()].map((all) => merged(all, named.length > 0));
     if (named.length === 0) return ofDefault;
     const more = named.length === 1 ? "the other log is" : `the ${named.length} other logs are`;
     return `${ofDefault}; ${more} well too`;
   };
+}
+
+/** One finding in the words of the worst log. It names the other logs that have the same cause. */
+function merged(all: readonly [LogFinding, ...LogFinding[]], hasNamedLogs: boolean): Finding {
+  const { fix, level, log, what } = all.find((one) => one.level === "critical") ?? all[0];
+  const logsOf = (some: readonly LogFinding[]) =>
+    logsText(some.map((one) => one.log ?? DEFAULT_LOG_NAME));
+  const same = all.filter((one) => one.what === what);
+  const others = all.filter((one) => one.what !== what);
+  // What the default log says too, such as that a node is down, concerns no log in particular.
+  const prefix = log === undefined ? "" : `${logsOf(same)}: `;
+  const suffix = others.length === 0 ? "" : `; likewise in ${logsOf(others)}`;
+  // BALSA_LOG would send a command without `--log` to another log.
+  const target = hasNamedLogs ? (log ?? DEFAULT_LOG_NAME) : undefined;
+  return { level, what: `${prefix}${what}${suffix}`, fix: namingLog(fix, target) };
 }
 
 /** `log orders`, `logs a, b, c and 5 more`. */

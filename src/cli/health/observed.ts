@@ -1,21 +1,24 @@
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
-import type { WireMember } from "../../wire/admin-messages.ts";
+import type { DiagnosticsResponse, WireMember } from "../../wire/admin-messages.ts";
 import type { WireNodeStatus } from "../../wire/log-messages.ts";
 import { askStatus, clusterAccess, type ClusterArguments, leaderOf } from "../cluster-client.ts";
 import { logAccessOf } from "../cluster-logs.ts";
 import { askLogsOnNodes, type LogOnNodes } from "../node-logs.ts";
 import { requireReachable } from "../reachability.ts";
 import { resolveEndpoints } from "../endpoints.ts";
+import { type MetricsPage, parseMetrics } from "./metrics-page.ts";
 
 /** What the checks look at. */
 export interface Observed {
+  /** The name of the log; absent: the default log. */
+  readonly name?: string;
   readonly nodes: readonly WireNodeStatus[];
   /** Why no majority confirms the leader; absent: it does. */
   readonly unconfirmed?: LogError | undefined;
   readonly members: readonly WireMember[];
   /** The page of each node, or why there is none. */
-  readonly metrics: ReadonlyMap<string, string | LogError>;
+  readonly metrics: ReadonlyMap<string, MetricsPage | LogError>;
   /** The same of each named log; the rest is of the default log. */
   readonly named?: readonly ObservedLog[];
   /** Why there may be more logs than these. */
@@ -28,9 +31,6 @@ interface ObservedLog extends Observed {
 
 /** So many logs are asked at the same time, each over a connection of its own. */
 const LOGS_AT_ONCE = 10;
-
-/** More missing entries than a follower lacks for a moment under load. */
-export const MAX_LAG_ENTRIES = 1000;
 
 export function isDown({ role }: WireNodeStatus): boolean {
   return role === "down";
@@ -48,12 +48,6 @@ export function lagsOf({ nodes }: Observed): ReadonlyMap<string, number> {
   );
 }
 
-/** The values of a metric in Prometheus' text, whatever their labels. */
-export function valuesIn(page: string, name: string): readonly number[] {
-  const lines = page.matchAll(new RegExp(`^${name}(?:\\{.*\\})? (\\S+)$`, "gm"));
-  return [...lines].map(([, value]) => Number(value));
-}
-
 /** Asks all nodes. One that does not answer is a finding, and no error. */
 export async function observe(args: ClusterArguments): Promise<Observed> {
   const endpoints = resolveEndpoints(args.endpoints);
@@ -66,7 +60,7 @@ export async function observe(args: ClusterArguments): Promise<Observed> {
   ]);
   const named: ObservedLog[] = [];
   const observeLog = async ({ id, name, nodes: ofLog }: LogOnNodes): Promise<ObservedLog[]> => {
-    const log = { name, nodes: ofLog, metrics: metricsOf(name, metrics) };
+    const log = { name, nodes: ofLog, metrics };
     try {
       return [{ ...log, ...(await askLeader(ofLog, id, args.timeout)) }];
     } catch (thrown) {
@@ -91,7 +85,7 @@ async function askMetrics(
   const pages = up.map(async ({ clientAddress, nodeId }) => {
     const method = adminService().Diagnostics;
     const page = await callNode(clientAddress, method, {}, timeoutMs, access).then(
-      ({ metrics }) => metrics,
+      (answer) => parseMetrics(answer.metrics + accessHashOf(answer)),
       (thrown: unknown) => LogError.from(thrown),
     );
     return [nodeId, page] as const;
@@ -99,15 +93,10 @@ async function askMetrics(
   return new Map(await Promise.all(pages));
 }
 
-/** Of the pages only what the checks read of one named log. */
-function metricsOf(name: string, metrics: Observed["metrics"]): Observed["metrics"] {
-  const series = `balsa_raft_damaged{log="${name}"}`;
-  const ofLog = (page: string | LogError): string | LogError => {
-    if (typeof page !== "string") return page;
-    const at = page.indexOf(series);
-    return at < 0 ? "" : page.slice(at, page.indexOf("\n", at));
-  };
-  return new Map([...metrics].map(([nodeId, page]) => [nodeId, ofLog(page)]));
+/** A node of an earlier version has no hashes, but its settings show that it has no access file. */
+function accessHashOf({ configuration, metrics }: DiagnosticsResponse): string {
+  const hasFile = configuration.some(({ key, value }) => key === "access.file" && value !== "");
+  return hasFile || metrics.includes("balsa_file_hash") ? "" : 'balsa_file_hash{file="access"} 0\n';
 }
 
 async function askLeader(

@@ -44,6 +44,11 @@ export class RemoteEraser {
     this.#cancel?.();
   }
 
+  /** Why the objects of a deleted log are still there. */
+  get delay(): string | undefined {
+    return this.#erasing.length > 0 ? this.#delayedBy : undefined;
+  }
+
   get #erasing(): readonly LogId[] {
     return this.#defaultLog.replica?.state.catalogue.erasing ?? [];
   }

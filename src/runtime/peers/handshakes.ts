@@ -18,6 +18,8 @@ const RETRY_MS_MAX = 1000;
 /** Anybody can send a hint; it causes at most one question in this time. */
 const HINT_MS = 10;
 const ASK_TIMEOUT_MS = 1000;
+/** A busy node may answer one question too late. */
+const MISSES_OF_UNREACHABLE = 2;
 
 interface PeerSchedule {
   /** By this node's log. One that is added again may be another machine. */
@@ -28,6 +30,8 @@ interface PeerSchedule {
   again: boolean;
   askedMs: number;
   retryMs: number;
+  /** Questions in a row that this member has not answered. */
+  misses: number;
 }
 
 /** Asks every other member, at its address, for its mark of this node's disk. */
@@ -69,6 +73,7 @@ export class Handshakes {
         again: false,
         askedMs: Number.NEGATIVE_INFINITY,
         retryMs: RETRY_MS_MIN,
+        misses: 0,
       };
       this.#peers.set(peer, schedule);
       this.#ask(peer, schedule);
@@ -90,6 +95,12 @@ export class Handshakes {
       const sinceMs = this.#context.clock.nowMs() - schedule.askedMs;
       this.#askAfter(peer, schedule, HINT_MS - sinceMs);
     }
+  }
+
+  /** Whether each other member answers at its address. */
+  reachable(): ReadonlyMap<NodeId, boolean> {
+    const members = [...this.#peers].filter(([, { isPeer }]) => isPeer);
+    return new Map(members.map(([peer, { misses }]) => [peer, misses < MISSES_OF_UNREACHABLE]));
   }
 
   stop(): void {
@@ -120,6 +131,7 @@ export class Handshakes {
         const isThere =
           answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;
         if (!isThere && !this.#marks.isSettled(peer)) members.missed(peer);
+        schedule.misses = isThere ? 0 : schedule.misses + 1;
         schedule.isAsking = false;
         // The peer waits to hear that this node has compared its disk.
         const hasNews = this.#validation.handshake(peer).compared !== sent.compared;

@@ -4,6 +4,9 @@ import type { Core, EventPayload } from "./replica-context.ts";
 
 type RunEffect = (effect: Effect, payload: EventPayload) => void;
 
+/** A shorter stall costs at most the leadership, and needs no person. */
+const STALLED_MS = 10_000;
+
 const NO_PAYLOAD: EventPayload = {};
 
 /**
@@ -27,6 +30,12 @@ export class CoreLoop implements Core {
 
   status(): RaftStatus {
     return this.#raft.status();
+  }
+
+  /** Says so if the disk hangs. */
+  get diskStall(): string | undefined {
+    if (!this.#raft.isDiskStalled(this.#context.clock.nowMs(), STALLED_MS)) return undefined;
+    return `its disk has finished no write for more than ${STALLED_MS / 1000} seconds`;
   }
 
   /** Gives `run` every effect from now on. What it posts is stepped when all effects are done. */

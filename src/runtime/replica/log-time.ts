@@ -1,4 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
+import { listed } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import type { NodeContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
@@ -119,6 +120,21 @@ export class LogTime {
     this.#compare(lastMs);
     const other = this.#other;
     return other !== undefined && this.#context.clock.nowMs() - other.sinceMs >= this.#waitMs;
+  }
+
+  /** Names the wall clocks that are wrong, as far as a leader knows them. */
+  get wrongClocks(): string | undefined {
+    const { members, nodeId } = this.#context;
+    const agreed = this.#agreed();
+    const rightMs = agreed ?? this.#ownMs();
+    const wrong = members.peers.filter((peer) => {
+      const reading = this.#others.get(peer);
+      return this.#counts(reading) && !isNear(rightMs, reading?.originMs);
+    });
+    if (!isNear(rightMs, this.#ownMs())) wrong.push(nodeId);
+    if (wrong.length === 0) return undefined;
+    const right = agreed === undefined ? nodeId : "the majority";
+    return `the time at ${listed(wrong)} differs by more than a minute from that at ${right}`;
   }
 
   /** Starts a time period and returns its first timestamp, the majority's time. */

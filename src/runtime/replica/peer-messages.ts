@@ -17,9 +17,23 @@ export class PeerMessages {
   /** When a refused message of each peer was last traced. */
   readonly #refusedMs = new Map<NodeId, number>();
 
+  /** The commit index of the leader, when this process first heard one and when it last did. */
+  readonly #leaderCommit = { first: 0, last: 0 };
+
   constructor(context: ReplicaContext) {
     this.#context = context;
     this.confirmations = new PeerConfirmations(context);
+  }
+
+  /** The commit index that a leader has last sent. */
+  get leaderCommit(): number {
+    return this.#leaderCommit.last;
+  }
+
+  /** Whether this node has applied what was committed when it came back. */
+  get hasCaughtUp(): boolean {
+    const { first, last } = this.#leaderCommit;
+    return this.#context.state.appliedIndex >= Math.min(first, last);
   }
 
   /**
@@ -31,6 +45,10 @@ export class PeerMessages {
     const { clockMs } = message;
     if (clockMs !== undefined && message.message.type === "AppendEntries") time.received(clockMs);
     else if (clockMs !== undefined) time.heard(from, clockMs);
+    if (message.message.type === "AppendEntries" && message.message.term >= leader.term) {
+      this.#leaderCommit.last = message.message.leaderCommit;
+      this.#leaderCommit.first ||= message.message.leaderCommit;
+    }
     // Its leader sends the entries again, as after any lost message.
     if (!this.#hasRoomFor(message)) return undefined;
     const answeredIn = countedIn(message.message);

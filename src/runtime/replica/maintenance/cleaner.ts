@@ -86,6 +86,11 @@ export class Cleaner {
       });
   }
 
+  /** Why the last pass failed. */
+  get delay(): string | undefined {
+    return this.#delayedBy && `cannot delete or compact segments: ${this.#delayedBy}`;
+  }
+
   /** Stops before a snapshot replaces the log. Resolves when nothing is being written any more. */
   async suspend(): Promise<void> {
     this.#suspended = true;

@@ -1,6 +1,7 @@
 import type { LogIndex } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
+import { EVENT_TEXTS } from "../../../common/event-text.ts";
 import { randomHex } from "../../../common/ports.ts";
 import {
   isObjectOf,
@@ -18,6 +19,7 @@ import type { Footer } from "../../../storage/log/sealed-segment.ts";
 import { footerOf, upload } from "../../../storage/remote/remote-object.ts";
 import type { RemoteStore } from "../../../storage/remote/remote-store.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
+import { type Problem, problemsOf } from "../../problems.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { checkpointBefore } from "./checkpoints.ts";
@@ -28,6 +30,10 @@ const RETRY_MS = 5000;
 const REPLACE_AGAIN_MS = 600_000;
 /** Objects that one entry reports as deleted. */
 const MAX_ERASED = 100;
+
+const NO_STORE =
+  "this node leads and has no remote storage, so nothing is copied there; next: set " +
+  "remote.storage.location on every node";
 
 /** One kind of work with the store. A failure delays no other kind. */
 interface Task {
@@ -67,6 +73,8 @@ export class RemoteTier {
   #running: Promise<void> | undefined;
   /** The last term in which this node led and looked for unknown objects. */
   #listedInTerm: number | undefined;
+  /** What it found then. */
+  #unknownObjects: string | undefined;
   #lackReported = false;
   #stopped = false;
 
@@ -103,10 +111,17 @@ export class RemoteTier {
   #reportLack(): void {
     if (this.#lackReported || !this.#copies) return;
     this.#lackReported = true;
-    this.#context.tracer.trace("remote.delayed", {
-      reason:
-        "this node leads and has no remote storage, so nothing is copied there; next: set " +
-        "remote.storage.location on every node",
+    this.#context.tracer.trace("remote.delayed", { reason: NO_STORE });
+  }
+
+  get problems(): readonly Problem[] {
+    const lacksStore = this.#context.remote.store === undefined && this.#copies;
+    const failed = this.#tasks.find(({ delayedBy }) => delayedBy !== undefined);
+    return problemsOf({
+      remoteDelayed: lacksStore
+        ? NO_STORE
+        : failed && `cannot move old segments: ${failed.delayedBy}`,
+      unknownObjects: this.#leads ? this.#unknownObjects : undefined,
     });
   }
 
@@ -258,8 +273,9 @@ export class RemoteTier {
     const listed = await store.list(this.#folder);
     const unknown = listed.filter((object) => this.#isOurs(object) && !named.has(object));
     const [first] = unknown;
-    if (first !== undefined)
-      tracer.trace("remote.unknown", { place: store.place, objects: unknown.length, first });
+    const facts = { place: store.place, objects: unknown.length, first };
+    if (first !== undefined) tracer.trace("remote.unknown", facts);
+    this.#unknownObjects = first && EVENT_TEXTS["remote.unknown"]?.(facts);
     this.#listedInTerm = leader.term;
     return false;
   }

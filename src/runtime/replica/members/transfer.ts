@@ -7,6 +7,8 @@ import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { NewLeader } from "./members-api.ts";
 
+const SLOW_SHOWN_MS = 600_000;
+
 interface Running {
   readonly done: Deferred<NewLeader>;
   readonly cancelTimer: Cancel;
@@ -20,6 +22,7 @@ export class LeadershipTransfer {
   readonly #proposals: ProposalQueue;
   readonly #disk = new SlowDiskWatch();
   #running: Running | undefined;
+  #slowAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: ReplicaContext, proposals: ProposalQueue) {
     this.#context = context;
@@ -64,8 +67,15 @@ export class LeadershipTransfer {
   persisted(index: LogIndex): void {
     if (!this.#disk.persisted(index, this.#context.clock.nowMs())) return;
     this.#context.tracer.trace("disk.slow");
+    this.#slowAtMs = this.#context.clock.nowMs();
     // If no other node can take over, this one continues, and tries again later.
     this.request(undefined).catch(() => undefined);
+  }
+
+  /** Says so if the disk was recently found slow. Only a leader can compare it with the others. */
+  get slowDisk(): string | undefined {
+    if (this.#context.clock.nowMs() - this.#slowAtMs > SLOW_SHOWN_MS) return undefined;
+    return "its disk was much slower than those of the others within the last ten minutes";
   }
 
   /** This node was not replaced, and accepts appends again. */

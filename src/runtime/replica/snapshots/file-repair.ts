@@ -64,6 +64,14 @@ export class FileRepair {
     return this.#compactedRepair.transfers();
   }
 
+  /** Names a file that waits for its repair. Once no node has it, the status has a corruption. */
+  get awaited(): string | undefined {
+    const { compacted, unrepaired } = this.#context;
+    if (!this.#running || !this.#isNeeded() || unrepaired.areFilesLost) return undefined;
+    const file = compacted.corruption[0]?.file ?? "the checkpoint at the start of the log";
+    return `${file} is corrupt or missing, and not repaired yet`;
+  }
+
   #isNeeded(): boolean {
     return (
       this.#context.compacted.corruption.length > 0 ||

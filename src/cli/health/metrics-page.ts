@@ -1,0 +1,30 @@
+import type { MetricSample } from "../../runtime/metrics/metrics.ts";
+
+/** The samples of a node's metrics, by their name. */
+export type MetricsPage = ReadonlyMap<string, readonly MetricSample[]>;
+
+const SAMPLE = /^([a-z_][\w:]*)(?:\{(.*)\})? (\S+)$/gim;
+const LABEL = /(\w+)="((?:[^"\\]|\\.)*)"/g;
+
+/** Parses Prometheus' text format, as `metricsText` writes it. */
+export function parseMetrics(text: string): MetricsPage {
+  const page = new Map<string, MetricSample[]>();
+  for (const [, name = "", pairs = "", value = ""] of text.matchAll(SAMPLE)) {
+    const labels = [...pairs.matchAll(LABEL)].map(([, label = "", escaped = ""]) => {
+      return [label, escaped.replace(/\\(.)/g, (_, one: string) => (one === "n" ? "\n" : one))];
+    });
+    const samples = page.get(name) ?? [];
+    samples.push({
+      name,
+      labels: Object.fromEntries(labels),
+      value: Number(value.replace("Inf", "Infinity")),
+    });
+    page.set(name, samples);
+  }
+  return page;
+}
+
+/** The value of a metric for a named log or, without `log`, for the default log or the node. */
+export function valueIn(page: MetricsPage, name: string, log?: string): number | undefined {
+  return page.get(name)?.find(({ labels }) => labels["log"] === log)?.value;
+}

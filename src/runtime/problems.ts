@@ -1,0 +1,72 @@
+import type { NodeMetrics } from "./metrics/metrics.ts";
+
+/**
+ * The faults that last until a person acts, and that no other part of a status shows. Each kind is
+ * in the status, on the page, in `balsa check` and in the metric `balsa_problem`.
+ */
+export const PROBLEM_KINDS = {
+  accessFile: {
+    severity: "critical",
+    fix: "correct the file: the node reads it again by itself, and cannot start with it as it is",
+  },
+  certificateFiles: {
+    severity: "critical",
+    fix: "correct the files: the node reads them again by itself, and cannot start with them",
+  },
+  clock: {
+    severity: "warning",
+    fix: "synchronize the clocks: retention by age waits unless a majority agrees on the time",
+  },
+  diskSlow: { severity: "warning", fix: "see what else uses this disk, or replace it" },
+  diskStalled: { severity: "critical", fix: "repair or replace this disk" },
+  fileCorrupt: { severity: "warning", fix: "start the other nodes: one of them may have the file" },
+  keyAwaited: { severity: "warning", fix: "start every member with the same encryption keys" },
+  remoteDelayed: {
+    severity: "warning",
+    fix: "check the remote storage and its settings on this node: its disk fills meanwhile",
+  },
+  unknownDirectory: {
+    severity: "warning",
+    fix: "move it away if nobody needs it, and restart the node",
+  },
+  unknownObjects: {
+    severity: "warning",
+    fix:
+      "delete them unless a copy of this cluster needs them; the next leader looks again " +
+      "(`balsa leader transfer`)",
+  },
+  upkeepDelayed: {
+    severity: "warning",
+    fix: "remove that cause: the log grows until the node can delete and compact segments again",
+  },
+} as const;
+
+export type ProblemKind = keyof typeof PROBLEM_KINDS;
+
+/** A problem is computed from the present state, so it ends when its cause does. */
+export interface Problem {
+  readonly kind: ProblemKind;
+  readonly severity: "warning" | "critical";
+  /** The place and the cause, one line. */
+  readonly what: string;
+  /** What the operator can do, one line. */
+  readonly fix: string;
+}
+
+/** The problems that have a cause now. */
+export function problemsOf(
+  causes: Partial<Record<ProblemKind, string | undefined>>,
+): readonly Problem[] {
+  return Object.entries(causes).flatMap(([key, what]) => {
+    const kind = key as ProblemKind;
+    return what === undefined ? [] : { kind, what, ...PROBLEM_KINDS[kind] };
+  });
+}
+
+/** The causes stay out of the metric, because everybody who reaches the port may read it. */
+export function addProblemGauge(metrics: NodeMetrics, problems: () => readonly Problem[]): void {
+  metrics.gauge("balsa_problem", "1 for each kind of problem that needs a person.", () => {
+    const severities = new Map(problems().map(({ kind, severity }) => [kind, severity]));
+    return [...severities].map(([kind, severity]) => ({ labels: { kind, severity }, value: 1 }));
+  });
+}

@@ -53,11 +53,28 @@ export async function connect(
     background: backgroundScheduler,
     endOfTick: (run) => queueMicrotask(() => process.nextTick(run)),
     random: systemRandom,
-    network: new ClientConnections(await accessOf(given)),
+    network: new ClientConnections(
+      await accessOf({ tls: given.tls, token: checkedToken(given.token) }),
+    ),
     startSpan: startAppend,
     mistakes: processMistakes,
   };
   return openClient(ports, endpoints, given, call);
+}
+
+/** A call cannot wait for its token, so nobody would handle the error of an async function. */
+function checkedToken(token: Identity["token"]): Identity["token"] {
+  if (typeof token !== "function") return token;
+  return () => {
+    const newest: unknown = token();
+    if (newest instanceof Promise) {
+      newest.catch(() => undefined);
+      const advice = "Renew the token in the background, and return the newest one.";
+      const text = () => `does not wait for the promise that "token" returns. ${advice}`;
+      processMistakes.report("connect()", "token()", text);
+    }
+    return newest as string;
+  };
 }
 
 function checkClusterId(clusterId: unknown): void {

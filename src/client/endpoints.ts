@@ -28,7 +28,8 @@ export class Endpoints {
   readonly endpoints: readonly string[];
   /** Shared by all logs of a client. */
   readonly #members: Members;
-  readonly #listeners = new Set<(leader: LeaderInfo) => void>();
+  /** Each with the function that gets its errors. */
+  readonly #listeners = new Map<(leader: LeaderInfo) => unknown, (thrown: unknown) => void>();
   #leaderAddress: string | undefined;
   #leader: LeaderInfo | undefined;
 
@@ -94,11 +95,13 @@ export class Endpoints {
     const known = this.#leader;
     if (known !== undefined && (known.term > leader.term || sameLeader(known, leader))) return;
     this.#leader = leader;
-    for (const listener of this.#listeners) listener(leader);
+    for (const [listener, failed] of this.#listeners)
+      new Promise((resolve) => resolve(listener(leader))).catch(failed);
   }
 
-  onLeader(listener: (leader: LeaderInfo) => void): void {
-    this.#listeners.add(listener);
+  /** `failed` gets what the listener throws or rejects with, which must not disturb an append. */
+  onLeader(listener: (leader: LeaderInfo) => unknown, failed: (thrown: unknown) => void): void {
+    this.#listeners.set(listener, failed);
   }
 }
 

@@ -409,7 +409,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       onPassed: (position) => (turn.finished = position),
       onSkipped: (offsets) => {
         this.#skipped += offsets;
-        onSkipped?.(offsets);
+        return onSkipped?.(offsets);
       },
       onUndecodable: (record, error) => {
         if (onUndecodable === undefined)

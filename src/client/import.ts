@@ -174,7 +174,6 @@ class Import {
 
   async #openName(): Promise<void> {
     const last = this.#producer.lastSequence;
-    last.catch(() => undefined);
     this.#knownEnd = ((await within(this.#reading.signal, last)) ?? -1) + 1;
     this.#firstSequence ??= this.#knownEnd;
   }

@@ -46,7 +46,10 @@ export interface Log {
   /** Where the log begins and ends, as a majority confirms it. */
   offsets(options?: CallOptions): Promise<LogOffsets>;
   readonly admin: Admin;
-  /** Calls `listener` whenever a producer finds another leader or a newer term. */
+  /**
+   * Calls `listener` whenever a producer finds another leader or a newer term. An error of the
+   * listener becomes a process warning.
+   */
   on(event: "leader", listener: (leader: LeaderInfo) => void): Log;
 }
 
@@ -119,7 +122,11 @@ export class LogHandle implements Log {
         String(event),
         () => `knows only the event "leader", and takes ${JSON.stringify(event)} for it.`,
       );
-    this.#context.view.onLeader(listener);
+    this.#context.view.onLeader(listener, (thrown) => {
+      const { message } = LogError.from(thrown);
+      const text = () => `has a listener that failed: ${message}. Catch errors in the listener.`;
+      this.#context.mistakes?.report("on()", message, text);
+    });
     return this;
   }
 

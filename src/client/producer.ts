@@ -139,7 +139,10 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   get lastSequence(): Promise<number | undefined> {
-    return this.#findLastSequence();
+    const last = this.#findLastSequence();
+    // Loggers and debuggers read properties, and nobody awaits what they get.
+    last.catch(() => undefined);
+    return last;
   }
 
   /** Milliseconds since appends were last seen on their way over a slow link. */

@@ -33,8 +33,8 @@ export interface ReadOptions<V = Uint8Array> {
    * What happens when the next record is trimmed: an error (default), or a skip to the log start.
    */
   readonly onTrimmed?: "error" | "skip-to-start" | undefined;
-  /** Gets the number of offsets whenever `skip-to-start` skips some. */
-  readonly onSkipped?: ((offsets: number) => void) | undefined;
+  /** Gets the number of offsets whenever `skip-to-start` skips some. Its error ends the loop. */
+  readonly onSkipped?: ((offsets: number) => unknown) | undefined;
 }
 
 export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {

@@ -71,7 +71,10 @@ export function abortError(reason: unknown): LogError {
 
 /** The outcome of `promise`, unless the signal ends the wait first: then its reason is thrown. */
 export async function within<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
-  if (signal.aborted) throw LogError.from(signal.reason);
+  if (signal.aborted) {
+    promise.catch(() => undefined);
+    throw LogError.from(signal.reason);
+  }
   const ended = deferred<never>();
   const end = () => ended.reject(LogError.from(signal.reason));
   signal.addEventListener("abort", end, { once: true });

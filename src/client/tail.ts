@@ -242,7 +242,7 @@ export class TailIterator<V> implements Tail<V> {
       } catch (thrown) {
         const error = this.#naming(LogError.from(thrown));
         if (signal.aborted) throw error;
-        if (this.#skip(error)) continue;
+        if (await this.#skip(error)) continue;
         const nowMs = clock.nowMs();
         lostMs ??= nowMs;
         this.#checkPatience(binding.failed(address, error), nowMs - lostMs);
@@ -274,7 +274,7 @@ export class TailIterator<V> implements Tail<V> {
   }
 
   /** Moves the position over trimmed records, if that is allowed; returns whether it did. */
-  #skip({ code, logStartOffset }: LogError): boolean {
+  async #skip({ code, logStartOffset }: LogError): Promise<boolean> {
     const { from, onSkipped, onTrimmed } = this.#options;
     const position = this.#position ?? 0;
     if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined || logStartOffset <= position)
@@ -285,7 +285,7 @@ export class TailIterator<V> implements Tail<V> {
     if (!isNewStart) {
       const skipped = Math.min(logStartOffset, this.#end ?? logStartOffset) - position;
       this.#skipped += skipped;
-      onSkipped?.(skipped);
+      await onSkipped?.(skipped);
     }
     this.#pass(logStartOffset);
     return true;

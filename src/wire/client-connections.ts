@@ -58,7 +58,13 @@ export class ClientConnections extends NodeConnections {
           release();
           listener.end(error);
         };
-        return channel.duplex(name, { ...listener, end }, mayHaveEffect);
+        try {
+          return channel.duplex(name, { ...listener, end }, mayHaveEffect);
+        } catch (thrown) {
+          // The program's function for the token has thrown.
+          release();
+          throw thrown;
+        }
       },
     };
   }

@@ -50,7 +50,10 @@ describe("Endpoints", () => {
   it("does not announce a leader of an older term", () => {
     const view = new Endpoints(["a:1"], 0);
     const seen: number[] = [];
-    view.onLeader(({ term }) => seen.push(term));
+    view.onLeader(
+      ({ term }) => seen.push(term),
+      () => {},
+    );
     view.leaderFound("a:1", { id: "n1", term: 5 });
     view.leaderFound("b:1", { id: "n2", term: 4 });
     view.leaderFound("a:1", { id: "n1", term: 5 });

@@ -1,0 +1,86 @@
+import { describe, expect, it, vi } from "vitest";
+import { within } from "../../src/client/scope.ts";
+import { connect } from "../../src/index.ts";
+import { ClientConnections } from "../../src/wire/client-connections.ts";
+import { startFakeCluster } from "../support/fake-cluster.ts";
+import { PATIENT, turns } from "../support/until.ts";
+
+/** The process warnings during `action`. It fails if a rejected promise finds no handler. */
+async function survive(action: () => Promise<unknown>): Promise<string[]> {
+  using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  const unhandled: unknown[] = [];
+  const note = (reason: unknown) => unhandled.push(reason);
+  process.on("unhandledRejection", note);
+  try {
+    await action();
+    await turns(2);
+  } finally {
+    process.off("unhandledRejection", note);
+  }
+  expect(unhandled).toEqual([]);
+  return emit.mock.calls.map(([text]) => `${text}`);
+}
+
+const throwing = (message: string) => (): never => {
+  throw new Error(message);
+};
+/** Typed as a plain function: in JavaScript nothing refuses an async one. */
+const rejecting = (message: string) => (() => Promise.reject(new Error(message))) as () => never;
+
+describe("A function of the program that fails", () => {
+  it("becomes a warning if it listens to leaders, and disturbs no append", async () => {
+    await using cluster = await startFakeCluster(1);
+    await using client = await connect({ endpoints: cluster.addresses, retry: false });
+    const later = vi.fn<() => void>();
+    client.on("leader", throwing("at once")).on("leader", rejecting("later")).on("leader", later);
+    expect(await survive(() => client.producer().append("a"))).toEqual([
+      expect.stringContaining("on() has a listener that failed: at once"),
+      expect.stringContaining("on() has a listener that failed: later"),
+    ]);
+    expect(later).toHaveBeenCalledOnce();
+  });
+
+  it.each(["tail", "group"])("ends the loop of a %s if it is an async onSkipped", async (kind) => {
+    await using cluster = await startFakeCluster(1);
+    await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
+    for (const value of ["a", "b"]) await client.producer().append(value);
+    for (const node of cluster.nodes) node.logStartOffset = 1;
+    const onSkipped = rejecting("no pager");
+    const options = { from: { offset: 0 }, onTrimmed: "skip-to-start", onSkipped } as const;
+    const records = kind === "tail" ? client.tail(options) : client.group("billing", options);
+    await survive(() => expect(records[Symbol.asyncIterator]().next()).rejects.toThrow("no pager"));
+  });
+
+  it("becomes a warning if it is an async function for the token", async () => {
+    await using cluster = await startFakeCluster(1);
+    const options = { endpoints: cluster.addresses, token: rejecting("no vault") };
+    expect(await survive(async () => (await connect(options)).close())).toEqual([
+      expect.stringContaining('does not wait for the promise that "token" returns'),
+    ]);
+  });
+
+  it("does not use up the streams of the client if it gives the token", async () => {
+    await using cluster = await startFakeCluster(1);
+    const connections = new ClientConnections({ token: throwing("no vault") });
+    const channel = connections.channel(cluster.addressOf("n1"));
+    const listener = { message: () => {}, end: () => {} };
+    for (let attempt = 0; attempt < 3100; attempt++)
+      expect(() => channel.duplex("GetStream", listener, false)).toThrow("no vault");
+    connections.close();
+  });
+});
+
+describe("A promise that the program never asked for", () => {
+  it("does not end the process when a logger reads lastSequence", async () => {
+    await using cluster = await startFakeCluster(1);
+    await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
+    const producer = client.producer();
+    await survive(async () => Reflect.has(producer.lastSequence, "then"));
+    await expect(producer.lastSequence).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  });
+
+  it("does not end the process when the wait for it was aborted before it began", async () => {
+    const wait = () => within(AbortSignal.abort(), Promise.reject(new Error("too late")));
+    await survive(() => expect(wait()).rejects.toMatchObject({ code: "ABORTED" }));
+  });
+});

@@ -67,7 +67,9 @@ export class RecordOutput {
     let cancel: Cancel;
     const beatLater = (): void => {
       cancel = scheduler.after(HEARTBEAT_MS, () => {
-        if (!this.#response.writableNeedDrain) this.#response.write(":\n\n");
+        // An answer that has ended stays open until a slow reader has taken all of it.
+        const { writableEnded, writableNeedDrain } = this.#response;
+        if (!writableEnded && !writableNeedDrain) this.#response.write(":\n\n");
         beatLater();
       });
     };

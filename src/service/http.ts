@@ -56,6 +56,8 @@ export async function startHttp(
     keep: (connection) => connections.use(connection, true),
   });
   const serve = (request: IncomingMessage, response: ServerResponse) => {
+    // An error of one answer must end only that answer.
+    response.on("error", () => response.destroy());
     normalizeTarget(request);
     const connection = connectionOf.get(request.socket);
     const name = logOfUrl(request.url);

@@ -24,6 +24,17 @@ export function say(line: string): void {
   process.stderr.write(`${printableLines(withLogOption(line))}\n`);
 }
 
+const WAITING_EVERY_MS = 5000;
+
+/** Says on a terminal every few seconds why a command still waits, until it is disposed. */
+export function sayWhileWaiting(why: () => string): Disposable {
+  const tell = (): void => {
+    if (process.stderr.isTTY) say(`still waiting: ${why()}`);
+  };
+  const timer = setInterval(tell, WAITING_EVERY_MS).unref();
+  return { [Symbol.dispose]: () => clearInterval(timer) };
+}
+
 /** Ends the process when its output cannot be written. */
 export function leaveWhenOutputFails(): void {
   process.stdout.on("error", leaveForOutput);

@@ -92,6 +92,16 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     expect(restarted.stdout.toString()).toMatch(
       /^n3 is started again\n(n[12] is started again\n){2}$/,
     );
+    expect(restarted.stderr).toMatch(/\[1\/3] n3 starts\n[^]*\[3\/3] n[12] has caught up\n$/);
+
+    const interrupted = cluster.start("cluster", "restart", "--rolling");
+    await interrupted.says("[1/3]");
+    interrupted.child.kill("SIGINT");
+    expect(await interrupted.finished).toMatchObject({
+      code: 130,
+      stderr: expect.stringMatching(/interrupted; restarted: n\d[^]*restarts the others/),
+    });
+    expect(cluster.file().nodes.map(({ state }) => state)).toEqual(Array(3).fill("running"));
 
     const procfile = readFileSync(cluster.path("Procfile"), "utf8");
     const changed = procfile.replaceAll(/^n\d:.*/gm, "$& --heartbeat-interval 90ms");

@@ -2,13 +2,14 @@ import { constants } from "node:os";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { localNodeNames } from "../endpoints.ts";
 import { type Command, defineCommand, integer } from "../command.ts";
-import { invalidValue } from "../failure.ts";
+import { EXIT, invalidValue } from "../failure.ts";
 import { clockTime, describeLine, parseLogLine } from "../../server/log-line.ts";
 import { elapsedText } from "../numbers.ts";
 import { type OutputFormat, printObject, printRows, write } from "../output.ts";
-import { type ControlRequest, requireAnswer } from "../supervisor/control.ts";
+import { type ControlRequest, type Requester, requireAnswer } from "../supervisor/control.ts";
 import { procfileFlag, readLocalCluster } from "../supervisor/local-cluster.ts";
 import { readNodeLog } from "../supervisor/node-log.ts";
+import { say, sayWhileWaiting } from "../terminal.ts";
 
 export const status = defineCommand({
   details: "The answer of the supervisor. `balsa status` asks the nodes themselves.",
@@ -135,8 +136,8 @@ export const restart = defineCommand({
     "A node that runs is stopped gracefully first. It is started as the Procfile says now,\n" +
     "where the line of a named node may also be new.\n" +
     "With --rolling no client notices: the next node is stopped when the others have caught up\n" +
-    "and no member is changing. The leader comes last, and hands over first. The restart goes\n" +
-    "on if this command is interrupted.",
+    "and no member is changing. The leader comes last, and hands over first. Progress goes to\n" +
+    "stderr. Ctrl-C ends the restart before the next node, and leaves no node down.",
   positionals: {
     node: {
       many: true,
@@ -156,16 +157,42 @@ export const restart = defineCommand({
     ["cluster restart n4", "a node whose line was added to the Procfile"],
     ["cluster restart --rolling", "every node, while clients work"],
   ],
-  run: ({ procfile, node: nodes, rolling, writeOut }) =>
-    control(procfile, writeOut, { verb: "restart", nodes, rolling }),
+  async run({ procfile, node: nodes, rolling, writeOut }) {
+    const request = { verb: "restart", nodes, rolling } as const;
+    if (rolling) return control(procfile, writeOut, request, terminalRequester());
+    using _notice = sayWhileWaiting(() => "the nodes are being restarted");
+    await control(procfile, writeOut, request);
+  },
 });
+
+/** Prints the progress. The first Ctrl-C asks the supervisor to stop; the second one exits. */
+function terminalRequester(): Requester {
+  const interruption = new AbortController();
+  let hasProgress = false;
+  process.once("SIGINT", () => {
+    if (!hasProgress) {
+      say("interrupted; if the supervisor runs an earlier release, it finishes the restart");
+      process.exit(EXIT.interrupted);
+    }
+    say("stopping; a node that is being restarted is started first");
+    interruption.abort();
+  });
+  return {
+    signal: interruption.signal,
+    progress(text) {
+      hasProgress = true;
+      say(text);
+    },
+  };
+}
 
 /** Prints what the supervisor did. */
 async function control(
   procfile: string,
   format: OutputFormat,
   request: ControlRequest,
+  requester?: Requester,
 ): Promise<void> {
-  const answer = await requireAnswer(procfile, request);
+  const answer = await requireAnswer(procfile, request, requester);
   await printObject(format, answer, answer.lines.join("\n"));
 }

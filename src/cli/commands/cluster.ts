@@ -31,7 +31,7 @@ import {
   requireNamedOrKnown,
 } from "../supervisor/remove-data.ts";
 import { Supervisor } from "../supervisor/supervisor.ts";
-import { confirm, say } from "../terminal.ts";
+import { confirm, say, sayWhileWaiting } from "../terminal.ts";
 
 export const up = defineCommand({
   details:
@@ -123,6 +123,11 @@ async function startDetached(
   });
   closeSync(log);
   child.unref();
+  using _notice = sayWhileWaiting(() => `no node leads yet; see ${path}`);
+  process.once("SIGINT", () => {
+    say("interrupted; the cluster goes on starting, and `balsa cluster down` stops it");
+    process.exit(EXIT.interrupted);
+  });
   const giveUp = new AbortController();
   const ended = once(child, "exit").then(([code]) => code as number | null);
   const leader = await Promise.race([awaitLeader(directory, giveUp.signal), ended]);
@@ -193,6 +198,7 @@ export const down = defineCommand({
     const { supervisor } = found.file;
     if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
     else {
+      using _notice = sayWhileWaiting(() => "the nodes are stopping");
       await askSupervisor(found.file, { verb: "down", nodes: [] });
       if (!(await untilGone([supervisor], DOWN_PATIENCE_MS)))
         throw new Failure(

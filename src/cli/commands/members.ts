@@ -10,7 +10,7 @@ import { logsText } from "../health/named-logs.ts";
 import { elapsedText, grouped } from "../numbers.ts";
 import { asTable, printObject, printRows } from "../output.ts";
 import { printable } from "../../common/printable.ts";
-import { say } from "../terminal.ts";
+import { say, sayWhileWaiting } from "../terminal.ts";
 
 const nodePositional = {
   node: { required: true, describe: "Name of the node, such as n4" },
@@ -79,7 +79,9 @@ async function change(
 ): Promise<void> {
   await withClient(args, async (client) => {
     const { admin } = client;
-    const done = await make(admin, { dryRun: args.dryRun });
+    if (!args.dryRun) process.once("SIGINT", () => leaveChange(nodeId));
+    const notice = sayWhileWaiting(() => "`balsa members list` shows how far the change is");
+    const done = await make(admin, { dryRun: args.dryRun }).finally(notice[Symbol.dispose]);
     for (const warning of done.warnings) say(`warning: ${warning}`);
     const isPromised = promotes && !done.before.voters.includes(nodeId);
     if (!done.changes && !isPromised) say(`nothing to change: ${standingOf(done, nodeId)}`);
@@ -87,6 +89,12 @@ async function change(
     if (promotes) await untilVoter(client, nodeId, args.timeout);
     await printMembers(args, await membersAfterElection(admin, args.timeout));
   });
+}
+
+/** The change is in the hands of the leader, so Ctrl-C ends only the waiting. */
+function leaveChange(nodeId: string): never {
+  say(`\ninterrupted; the change of ${nodeId} may go on: \`balsa members list\` shows it`);
+  process.exit(EXIT.interrupted);
 }
 
 /** The change is made: an election that follows it must not fail the command. */

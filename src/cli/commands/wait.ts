@@ -12,6 +12,7 @@ import { EXIT, Failure } from "../failure.ts";
 import { chosenLog } from "../log-flag.ts";
 import { askLogsOnNodes } from "../node-logs.ts";
 import { printObject } from "../output.ts";
+import { sayWhileWaiting } from "../terminal.ts";
 import { noteOn } from "./members.ts";
 
 export const wait = defineCommand({
@@ -46,6 +47,7 @@ export const wait = defineCommand({
     const name = nameOf(condition);
     const deadlineMs = Date.now() + timeout;
     let missing: string | undefined;
+    using _notice = sayWhileWaiting(() => missing ?? "no node has answered");
     do {
       const leftMs = Math.max(1, deadlineMs - Date.now());
       // Each time: a cluster that starts meanwhile writes its addresses to data/cluster.json.

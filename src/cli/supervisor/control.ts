@@ -32,7 +32,20 @@ export interface ControlRequest {
   readonly signal?: NodeJS.Signals;
   /** Of a restart: the next node waits until the one before has caught up. */
   readonly rolling?: boolean;
+  /** The command reads lines of progress before the answer; those of earlier releases do not. */
+  readonly wantsProgress?: boolean;
 }
+
+/**
+ * The command that waits for a request, on either side of the channel. It interrupts the request
+ * with a second line, or by closing its connection.
+ */
+export interface Requester {
+  readonly signal: AbortSignal;
+  readonly progress: (text: string) => void;
+}
+
+type Handler = (request: ControlRequest, requester: Requester) => Promise<ControlAnswer>;
 
 /** The answer: one sentence for each thing that was done, and the nodes after it. */
 export interface ControlAnswer {
@@ -50,6 +63,7 @@ export interface PageAddresses {
 }
 
 type Reply =
+  | { readonly progress: string }
   | { readonly answer: ControlAnswer }
   | { readonly failure: Pick<FailureReport, "exitCode" | "code" | "message" | "hint"> };
 
@@ -65,10 +79,7 @@ export interface ControlServer {
 }
 
 /** Listens on a free loopback port. Closes connections that do not send the token. */
-export async function serveControl(
-  token: string,
-  handle: (request: ControlRequest) => Promise<ControlAnswer>,
-): Promise<ControlServer> {
+export async function serveControl(token: string, handle: Handler): Promise<ControlServer> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
@@ -83,7 +94,16 @@ export async function serveControl(
       socket.setTimeout(0);
       const request = parseRequest(line, token);
       if (request === undefined) return void socket.destroy();
-      void replyTo(request, handle).then((reply) => socket.end(`${JSON.stringify(reply)}\n`));
+      const interruption = new AbortController();
+      lines.on("line", () => interruption.abort());
+      socket.once("close", () => interruption.abort());
+      const progress = (text: string): void => {
+        if (request.wantsProgress === true && socket.writable)
+          socket.write(`${JSON.stringify({ progress: text })}\n`);
+      };
+      void replyTo(request, handle, { signal: interruption.signal, progress }).then((reply) =>
+        socket.end(`${JSON.stringify(reply)}\n`),
+      );
     });
   });
   await new Promise<void>((resolve, reject) => {
@@ -108,26 +128,28 @@ export async function serveControl(
 export async function askSupervisor(
   file: ClusterFile,
   request: ControlRequest,
+  requester?: Requester,
 ): Promise<ControlAnswer | undefined> {
-  const line = await new Promise<string | undefined>((resolve) => {
+  const reply = await new Promise<Reply | undefined>((resolve) => {
     const socket = connect(file.control.port, "127.0.0.1");
-    let text = "";
-    socket.setEncoding("utf8");
-    socket.on("connect", () =>
-      socket.write(`${JSON.stringify({ ...request, token: file.control.token })}\n`),
-    );
-    socket.on("data", (chunk: string) => {
-      text += chunk;
+    const sent = { ...request, wantsProgress: requester !== undefined, token: file.control.token };
+    socket.write(`${JSON.stringify(sent)}\n`);
+    requester?.signal.addEventListener("abort", () => socket.write("interrupt\n"));
+    let last: Reply | undefined;
+    const lines = createInterface({ input: socket }).on("error", () => undefined);
+    lines.on("line", (line) => {
+      last = parseReply(line);
+      if (last !== undefined && "progress" in last) requester?.progress(last.progress);
     });
     // The port of a supervisor that is gone may belong to a program that never answers.
     socket.setTimeout(SILENCE_MS, () => {
       void verdictOn(file.supervisor).then((verdict) => verdict === "gone" && socket.destroy());
     });
-    socket.on("error", () => resolve(undefined));
-    socket.on("close", () => resolve(text === "" ? undefined : text));
+    // An error is followed by `close`.
+    socket.on("error", () => undefined);
+    socket.on("close", () => resolve(last));
   });
-  const reply = line === undefined ? undefined : parseReply(line);
-  if (reply === undefined) return undefined;
+  if (reply === undefined || "progress" in reply) return undefined;
   if ("answer" in reply) return reply.answer;
   const { exitCode, code, message, hint } = reply.failure;
   throw new Failure(exitCode, code, message, hint);
@@ -137,7 +159,7 @@ export async function askSupervisor(
 function parseReply(line: string): Reply | undefined {
   try {
     const reply = JSON.parse(line) as Reply;
-    return "answer" in reply || "failure" in reply ? reply : undefined;
+    return "answer" in reply || "failure" in reply || "progress" in reply ? reply : undefined;
   } catch {
     return undefined;
   }
@@ -145,10 +167,11 @@ function parseReply(line: string): Reply | undefined {
 
 async function replyTo(
   request: ControlRequest,
-  handle: (request: ControlRequest) => Promise<ControlAnswer>,
+  handle: Handler,
+  requester: Requester,
 ): Promise<Reply> {
   try {
-    return { answer: await handle(request) };
+    return { answer: await handle(request, requester) };
   } catch (thrown) {
     const { exitCode, code, message, hint } = reportOf(thrown);
     return { failure: { exitCode, code, message, hint } };
@@ -185,9 +208,10 @@ export async function findSupervisor(procfile: string): Promise<FoundSupervisor>
 export async function requireAnswer(
   procfile: string,
   request: ControlRequest,
+  requester?: Requester,
 ): Promise<ControlAnswer> {
   const file = readClusterFile(clusterFilePath(dirname(resolve(procfile))));
-  const answer = file && (await askSupervisor(file, request));
+  const answer = file && (await askSupervisor(file, request, requester));
   if (answer !== undefined) return answer;
   throw new Failure(
     EXIT.cannotConnect,

@@ -5,6 +5,7 @@ import { EXIT, Failure } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
 import { askLogsOnNodes, type LogOnNodes } from "../node-logs.ts";
 import type { ProcessReport } from "./cluster-file.ts";
+import type { Requester } from "./control.ts";
 import type { ManagedNode } from "./managed-node.ts";
 import { whyMembersChange } from "./member-changes.ts";
 import type { Narrator } from "./messages.ts";
@@ -19,6 +20,8 @@ const CHANGE_POLL_MS = 500;
 export const POLL_TIMEOUT_MS = 2_000;
 /** How long a rolling restart waits for a node that fetches what it missed. */
 const CATCH_UP_PATIENCE_MS = 300_000;
+/** How often it says meanwhile what it waits for. */
+const REMIND_EVERY_MS = 5_000;
 
 interface Leader {
   readonly name: string;
@@ -38,6 +41,27 @@ function isRunning(node: ManagedNode): boolean {
 
 function refusal(message: string, hint?: string): Failure {
   return new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", message, hint);
+}
+
+/** Returns a function that reports what is awaited, but only once in a while. */
+function reminderFor({ progress }: Requester): (text: string) => void {
+  let saidMs = Date.now();
+  return (text) => {
+    if (Date.now() - saidMs < REMIND_EVERY_MS) return;
+    saidMs = Date.now();
+    progress(text);
+  };
+}
+
+function interrupted(all: readonly ManagedNode[], done: number): Failure {
+  const names = all.map(({ name }) => name);
+  const [restarted, rest] = [names.slice(0, done), names.slice(done)];
+  const message = `interrupted; restarted: ${restarted.join(", ") || "no node"}`;
+  const hint =
+    rest.length === 0
+      ? "`balsa wait --for healthy` waits until the last one has caught up"
+      : `\`balsa cluster restart --rolling ${rest.join(" ")}\` restarts the others`;
+  return new Failure(EXIT.interrupted, "ABORTED", message, hint);
 }
 
 /** What the actions need of their supervisor. */
@@ -102,8 +126,13 @@ export class NodeActions {
   /**
    * Restarts nodes under load. Those that are down or paused come first, because no other may be
    * stopped before they are back. The leader comes last, so the leadership moves only once.
+   * An interruption takes effect only between nodes, so it leaves none down.
    */
-  async restartRolling(selectors: readonly string[], renewed: Renewal): Promise<readonly string[]> {
+  async restartRolling(
+    selectors: readonly string[],
+    renewed: Renewal,
+    requester: Requester,
+  ): Promise<readonly string[]> {
     if (this.#isRolling)
       throw refusal(
         "a rolling restart is under way",
@@ -111,31 +140,49 @@ export class NodeActions {
       );
     this.#isRolling = true;
     try {
-      return await this.#roll(selectors, renewed);
+      return await this.#roll(selectors, renewed, requester);
     } finally {
       this.#isRolling = false;
     }
   }
 
-  async #roll(selectors: readonly string[], renewed: Renewal): Promise<readonly string[]> {
+  async #roll(
+    selectors: readonly string[],
+    renewed: Renewal,
+    requester: Requester,
+  ): Promise<readonly string[]> {
     const chosen = new Set(await this.select(selectors.length === 0 ? ["all"] : selectors));
     const { node: leader } = await this.leader();
     const others = [...chosen].filter((node) => node !== leader);
     const inOrder = [...others.filter((node) => !isRunning(node)), ...others.filter(isRunning)];
     if (leader !== undefined && chosen.has(leader)) inOrder.push(leader);
     const lines: string[] = [];
-    for (const old of inOrder) {
-      if (isRunning(old)) await this.#untilItMayStop(old);
-      const node = await renewed(old);
-      lines.push(await this.restart(node));
-      await this.#supervisor.publish();
-      await this.#untilCaughtUp(node);
+    const { progress, signal } = requester;
+    progress(`restarting ${inOrder.map(({ name }) => name).join(", then ")}`);
+    try {
+      for (const old of inOrder) {
+        if (isRunning(old)) await this.#untilItMayStop(old, requester);
+        signal.throwIfAborted();
+        const step = `[${lines.length + 1}/${inOrder.length}] ${old.name}`;
+        progress(`${step} ${old.isUp ? "stops and starts again" : "starts"}`);
+        const node = await renewed(old);
+        lines.push(await this.restart(node));
+        await this.#supervisor.publish();
+        await this.#untilCaughtUp(node, requester);
+        progress(`${step} has caught up`);
+      }
+    } catch (thrown) {
+      if (thrown !== signal.reason) throw thrown;
+      const failure = interrupted(inOrder, lines.length);
+      this.#narrator.say(`the rolling restart was ${failure.message}`);
+      throw failure;
     }
     return lines;
   }
 
   /** @throws Failure when the node does not catch up: another one must not be stopped now */
-  async #untilCaughtUp(awaited: ManagedNode): Promise<void> {
+  async #untilCaughtUp(awaited: ManagedNode, requester: Requester): Promise<void> {
+    const remind = reminderFor(requester);
     const { name, spec } = awaited;
     const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
     /** For each log, what was committed when its leader first answered. */
@@ -152,6 +199,8 @@ export class NodeActions {
     };
     let where = "";
     while (isRunning(awaited) && Date.now() < deadline && !this.#supervisor.isStopping()) {
+      requester.signal.throwIfAborted();
+      remind(`waiting for ${name} to catch up${where}`);
       const nodes = await askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []);
       if (hasCaughtUp({ id: "", nodes })) {
         const { logs, unseen } = await askLogsOnNodes(nodes, POLL_TIMEOUT_MS);
@@ -165,15 +214,19 @@ export class NodeActions {
   }
 
   /** A node that is about to vote has caught up, but does not count yet in every log. */
-  async #untilItMayStop(next: ManagedNode): Promise<void> {
+  async #untilItMayStop(next: ManagedNode, requester: Requester): Promise<void> {
+    const remind = reminderFor(requester);
     const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
     let why: string | undefined;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {
-      for (const other of this.#nodes) if (other !== next) await this.#untilCaughtUp(other);
+      requester.signal.throwIfAborted();
+      for (const other of this.#nodes)
+        if (other !== next) await this.#untilCaughtUp(other, requester);
       const now = await whyMembersChange(this.#supervisor.endpoints(), POLL_TIMEOUT_MS);
       if (now === undefined) return;
       if (why === undefined) this.#narrator.sayOf(next.name, `is restarted later: ${now}`);
       why = now;
+      remind(`${next.name} is restarted later: ${now}`);
       await sleep(CHANGE_POLL_MS);
     }
     throw refusal(

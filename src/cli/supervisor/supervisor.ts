@@ -18,6 +18,7 @@ import {
   type ControlAnswer,
   type ControlRequest,
   type ControlServer,
+  type Requester,
   serveControl,
 } from "./control.ts";
 import { type LocalCluster, type NodeProcess, requireFreePorts } from "./local-cluster.ts";
@@ -96,7 +97,9 @@ export class Supervisor {
 
   /** Resolves to the exit code once everything has stopped. */
   async run(): Promise<number> {
-    this.#control = await serveControl(this.#token, (request) => this.#handle(request));
+    this.#control = await serveControl(this.#token, (request, requester) =>
+      this.#handle(request, requester),
+    );
     for (const node of this.#nodes) node.start();
     await this.#servePage();
     await this.#publish();
@@ -164,7 +167,7 @@ export class Supervisor {
     }
   }
 
-  async #handle(request: ControlRequest): Promise<ControlAnswer> {
+  async #handle(request: ControlRequest, requester: Requester): Promise<ControlAnswer> {
     const { verb, signal = "SIGKILL" } = request;
     if (verb === "ping" || verb === "status") return this.#answer([]);
     if (verb === "page") return { ...this.#answer([]), page: this.#page?.addresses() };
@@ -180,7 +183,7 @@ export class Supervisor {
     const specs = verb === "restart" ? await this.#readProcfile(request) : [];
     const renewed = (node: ManagedNode) => this.#renewed(node, specs);
     if (verb === "restart" && request.rolling === true)
-      return this.#answer(await this.#actions.restartRolling(request.nodes, renewed));
+      return this.#answer(await this.#actions.restartRolling(request.nodes, renewed, requester));
     const lines: string[] = [];
     // `restart` without names restarts all nodes that are down.
     const chosen =
@@ -189,6 +192,8 @@ export class Supervisor {
         : await this.#actions.select(request.nodes);
     if (chosen.length === 0) lines.push("no node is down");
     for (const node of chosen) {
+      // The command was interrupted, and nobody reads this answer.
+      if (verb === "restart" && requester.signal.aborted) break;
       if (verb === "kill") lines.push(await this.#actions.kill(node, signal));
       if (verb === "pause") lines.push(this.#actions.pause(node));
       if (verb === "resume") lines.push(this.#actions.resume(node));
@@ -217,7 +222,8 @@ export class Supervisor {
     if (node === undefined)
       throw new RequestError(404, `${nodeId} was started elsewhere: only there can it be stopped`);
     const known = verb === "start" ? "restart" : (verb as "kill" | "pause" | "resume");
-    await this.#handle({ verb: known, nodes: [node.name] });
+    const page = { signal: new AbortController().signal, progress: () => undefined };
+    await this.#handle({ verb: known, nodes: [node.name] }, page);
   }
 
   #nodeOf(nodeId: string): ManagedNode | undefined {

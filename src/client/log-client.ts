@@ -84,13 +84,15 @@ export async function openClient(
   };
   const binding = new ClusterBinding({ network, scheduler, view, clusterId, end });
   const context = firstContext({ ...ports, view, policy, closing: closing.signal }, binding);
+  const news = new MemberNews();
+  network.onMembersChanged?.((address) => news.announced(address));
   try {
     await firstContact(context, binding, call);
   } catch (thrown) {
     network.close();
     throw thrown;
   }
-  void followMembers(context);
+  void followMembers(context, news);
   return new LogClient(context, new OpenWriters(), end);
 }
 
@@ -220,17 +222,20 @@ const FIRST_MEMBERS_MS = 500;
 /**
  * Keeps the members' addresses up to date until the client closes: one day all those that it was
  * given may have been replaced. The nodes are asked in turn, because one that was removed or cut
- * off repeats its old list for ever.
+ * off repeats its old list for ever. A node that announces a change is asked at once.
  */
-async function followMembers(context: ClientContext): Promise<void> {
+async function followMembers(context: ClientContext, news: MemberNews): Promise<void> {
   const { closing, view } = context;
   let delayMs = FIRST_MEMBERS_MS;
   let asked: string | undefined;
-  while (await isOpenAfter(delayMs, context)) {
+  for (;;) {
+    const announcer = await news.next(delayMs, context);
+    if (closing.aborted) return;
     delayMs = MEMBERS_EVERY_MS;
     const { addresses } = view;
-    const first =
+    const inTurn =
       asked === undefined ? addresses.indexOf(view.anyMember()) : addresses.indexOf(asked) + 1;
+    const first = announcer === undefined ? inTurn : Math.max(0, addresses.indexOf(announcer));
     for (asked of [...addresses.slice(first), ...addresses.slice(0, first)]) {
       // An older node does not know the call; one that is down may be replaced by now.
       const members = await membersBy(context, asked).catch(() => undefined);
@@ -259,13 +264,26 @@ async function membersBy(context: ClientContext, address: string): Promise<reado
   return nodes[0]?.role === "leader" ? named : [...view.addresses, ...named];
 }
 
-/** Does not keep the process alive. */
-async function isOpenAfter(
-  delayMs: number,
-  { background, closing }: ClientContext,
-): Promise<boolean> {
-  await sleep(background, delayMs, closing).catch(() => undefined);
-  return !closing.aborted;
+/** The nodes that have announced a change of the members, and were not asked since. */
+class MemberNews {
+  readonly #announcers = new Set<string>();
+  #waiting: Scope | undefined;
+
+  announced(address: string): void {
+    this.#announcers.add(address);
+    this.#waiting?.end(new LogError("ABORTED", "the members have changed"));
+  }
+
+  /** Takes the next of them, or nothing after `delayMs`. It does not keep the process alive. */
+  async next(delayMs: number, { background, closing }: ClientContext): Promise<string | undefined> {
+    if (this.#announcers.size === 0) {
+      using scope = (this.#waiting = new Scope().follow(closing));
+      await sleep(background, delayMs, scope.signal).catch(() => undefined);
+    }
+    const [address] = this.#announcers;
+    if (address !== undefined) this.#announcers.delete(address);
+    return address;
+  }
 }
 
 function noAnswer(addresses: readonly string[], errors: readonly LogError[]): LogError {

@@ -55,6 +55,8 @@ export interface NodeApi extends NodeLogApi {
   readonly catalogue: CatalogueApi;
   /** Names of the logs in which a member does not vote yet, or which it has not left yet. */
   logsAwaiting(nodeId: NodeId): readonly string[];
+  /** Calls `listener` whenever the members of the cluster or their addresses may have changed. */
+  onMembersChange(listener: () => void): void;
   /** Counters, gauges and histograms of this node and all its logs, each time as they are now. */
   metrics(): readonly MetricFamily[];
 }

@@ -175,6 +175,10 @@ export class LogNode implements NodeApi {
     return this.#members.awaitedBy(nodeId);
   }
 
+  onMembersChange(listener: () => void): void {
+    this.#context.members.onChange(listener);
+  }
+
   get healthy(): boolean {
     return this.#default.healthy;
   }

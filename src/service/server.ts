@@ -8,6 +8,7 @@ import type { NodeApi } from "../runtime/node-api.ts";
 import { NodeConnections } from "../wire/calls.ts";
 import { GrpcPort } from "../wire/grpc-port.ts";
 import { namedPath } from "../wire/log-routing.ts";
+import { MEMBERS_PING } from "../wire/members-ping.ts";
 import { type GrpcPortLimits, portLimits } from "../wire/port-limits.ts";
 import { logService } from "../wire/protos.ts";
 import type { TlsCredentials } from "../wire/tls.ts";
@@ -93,6 +94,7 @@ export async function startService(options: ServiceOptions): Promise<Service> {
   const server = new Server(SERVER_OPTIONS);
   const endHealth = serveHealth(server, node);
   addHandlers(server, service);
+  announceMembers(node, port);
   serveReflection(server);
   const stop = () => {
     endHealth();
@@ -112,4 +114,15 @@ export async function startService(options: ServiceOptions): Promise<Service> {
       await new Promise<void>((resolve) => server.tryShutdown(() => resolve()));
     },
   };
+}
+
+/** Tells the clients of a new address at once: the node that they know may be about to leave. */
+function announceMembers(node: NodeApi, port: GrpcPort): void {
+  let announced: string | undefined;
+  node.onMembersChange(() => {
+    const addresses = [...node.status().clientAddresses.values()].flatMap((one) => one ?? []);
+    const text = addresses.toSorted().join();
+    if (text !== announced) port.pingAll(MEMBERS_PING);
+    announced = text;
+  });
 }

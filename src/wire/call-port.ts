@@ -32,6 +32,11 @@ export interface CallNetwork {
    * link. Time limits begin again then. A network without it has no slow links.
    */
   sinceCongested?(address?: string): number;
+  /**
+   * Calls `listener` when a connected node says that the members have changed. Older nodes do not
+   * say it, and a proxy may not pass it on.
+   */
+  onMembersChanged?(listener: (address: string) => void): void;
   close(): void;
 }
 

@@ -6,9 +6,10 @@ import { afterCongestion } from "../common/ports.ts";
 import { backgroundScheduler } from "../common/system-ports.ts";
 import type { CallNetwork, Channel } from "./call-port.ts";
 import { callUnary, grpcChannel } from "./grpc-channel.ts";
-import { credentialsOf, sessionOf } from "./grpc-internals.ts";
+import { credentialsOf, onPing, sessionOf } from "./grpc-internals.ts";
 import type { Access } from "./identity.ts";
 import { Congestion, keepAlive, type KeepaliveTimes } from "./keepalive.ts";
+import { MEMBERS_PING } from "./members-ping.ts";
 import type { Method } from "./method.ts";
 import { secure } from "./tls-client.ts";
 
@@ -35,6 +36,7 @@ export class NodeConnections implements CallNetwork {
   readonly #groupClients = new Map<string, Client>();
   readonly #congestion = new Map<string, Congestion>();
   readonly #access: Access;
+  #onMembersChanged: ((address: string) => void) | undefined;
 
   constructor(access: Access = {}) {
     this.#access = access;
@@ -52,6 +54,10 @@ export class NodeConnections implements CallNetwork {
   sinceCongested(address?: string): number {
     const links = [...this.#congestion].filter(([to]) => to === (address ?? to));
     return Math.min(...links.map(([, congestion]) => congestion.sinceMs()));
+  }
+
+  onMembersChanged(listener: (address: string) => void): void {
+    this.#onMembersChanged = listener;
   }
 
   /** @throws LogError INVALID_ARGUMENT when a token would be sent in plain text */
@@ -80,7 +86,14 @@ export class NodeConnections implements CallNetwork {
     const channel = credentialsOf(async (socket) => {
       // While files are being replaced, the earlier ones are used.
       await tls?.refresh().catch(() => undefined);
-      keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, { congestion });
+      // The keepalive calls this until it has the session, so the listener is added once.
+      const findSession = () => {
+        const [session, listener] = [sessionOf(client, socket), this.#onMembersChanged];
+        if (session !== undefined && listener !== undefined)
+          onPing(session, (payload) => MEMBERS_PING.equals(payload) && listener(address));
+        return session;
+      };
+      keepAlive(socket, findSession, KEEPALIVE, { congestion });
       return tls === undefined ? socket : secure(socket, tls, expected);
     });
     const interceptors = token === undefined ? [] : [sendingToken(token)];

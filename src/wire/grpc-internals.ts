@@ -2,9 +2,15 @@
  * Everything that Balsa takes from grpc-js and Node beyond their public interfaces, each with its
  * reason. After an update of either, test/wire/grpc-internals.test.ts shows what broke.
  */
-import type { Http2Server, Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
+import {
+  connect,
+  type Http2Server,
+  type Http2Session,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
 import type { Socket } from "node:net";
-import type { Readable } from "node:stream";
+import { Duplex, type Readable } from "node:stream";
 import { type ChannelCredentials, type Client, credentials, type Server } from "@grpc/grpc-js";
 import { assert } from "../common/assert.ts";
 
@@ -50,6 +56,24 @@ export function sessionOf(client: Client, tcp: Socket): Http2Session | undefined
     .flat()
     .map(({ subchannel }) => subchannel.transport?.session)
     .find((session) => session?.destroyed === false && session.socket.localPort === tcp.localPort);
+}
+
+let listenerHooks: readonly ((name: string) => void)[] | undefined;
+
+/**
+ * Gives `listener` the payload of each ping on a session of {@link sessionOf}. Node reports pings
+ * only after its own hook has seen a listener for them, and the library has removed that hook with
+ * all other listeners. So the hook is taken from a session that is connected to nothing.
+ */
+export function onPing(session: Http2Session, listener: (payload: Buffer) => void): void {
+  if (listenerHooks === undefined) {
+    const nothing = new Duplex({ read: () => undefined, write: (_piece, _as, done) => done() });
+    const unused = connect("http://unused.invalid", { createConnection: () => nothing });
+    listenerHooks = unused.listeners("newListener") as ((name: string) => void)[];
+    unused.on("error", () => undefined).destroy();
+  }
+  for (const hook of listenerHooks) hook.call(session, "ping");
+  session.on("ping", listener);
 }
 
 /** Node's own state of a TCP connection. */

@@ -72,6 +72,7 @@ export class GrpcPort {
   readonly calls: PortCalls;
   readonly #options: GrpcPortOptions;
   readonly #connectionOf = new WeakMap<Http2Session, Connection>();
+  readonly #sessions = new Set<Http2Session>();
   readonly #guarded = new Map<ServerHttp2Stream, GuardedCall>();
   #injector: ReturnType<Server["createConnectionInjector"]> | undefined;
   #port: Port | undefined;
@@ -98,6 +99,7 @@ export class GrpcPort {
     let accepted: Connection | undefined;
     http2Server.on("session", (session) => {
       if (accepted !== undefined) this.#connectionOf.set(session, accepted);
+      this.#sessions.add(session.once("close", () => this.#sessions.delete(session)));
       this.#widenWindow(session);
       if (accepted !== undefined) this.#keepAlive(accepted, session);
     });
@@ -122,6 +124,12 @@ export class GrpcPort {
     };
     const window = fitsWindow ? new ReceiveWindow(session, windowBytes) : undefined;
     if (keepalive) keepAlive(connection.socket, () => session, keepalive, { onData, window });
+  }
+
+  /** Sends a ping with these eight bytes on every connection. */
+  pingAll(payload: Uint8Array): void {
+    for (const session of this.#sessions)
+      if (!session.destroyed && !session.closed) session.ping(payload, () => undefined);
   }
 
   /** Ends the calls that the guard would refuse now. */

@@ -3,7 +3,10 @@ import { openClient } from "../../src/client/log-client.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
+import { ClientConnections } from "../../src/wire/client-connections.ts";
 import { type Channel, clusterMismatch } from "../../src/wire/call-port.ts";
+import { startFakeCluster } from "../support/fake-cluster.ts";
+import { eventually } from "../support/until.ts";
 
 interface Node {
   readonly role: "leader" | "follower";
@@ -26,6 +29,7 @@ async function start(nodes: Map<string, Node>) {
   };
   const channel = (address: string, bound: string | undefined) =>
     ({ unary: () => answer(address, bound) }) as unknown as Channel;
+  let announce = (_address: string): void => undefined;
   let timer = (): void => undefined;
   const after = (_ms: number, run: () => void) => {
     timer = run;
@@ -37,7 +41,11 @@ async function start(nodes: Map<string, Node>) {
     background: { after },
     endOfTick: queueMicrotask,
     random: seededRandom(1),
-    network: { channel, close: () => undefined },
+    network: {
+      channel,
+      onMembersChanged: (listener: typeof announce) => (announce = listener),
+      close: () => undefined,
+    },
   };
   const client = await openClient(ports, ["a"], { retry: { maxElapsedMs: 2000, maxMs: 1 } });
   /** Lets the client ask for the members so often. */
@@ -47,7 +55,7 @@ async function start(nodes: Map<string, Node>) {
       await new Promise((resolve) => setImmediate(resolve));
     }
   };
-  return { called, client, rounds };
+  return { announce, called, client, rounds };
 }
 
 describe("A client that follows the members", () => {
@@ -74,6 +82,20 @@ describe("A client that follows the members", () => {
     expect(await client.offsets()).toMatchObject({ highWatermark: 0 });
   });
 
+  it("asks a node at once that announces a change, also while it asks already", async () => {
+    const nodes = new Map<string, Node>([["a", { role: "leader", members: ["a"] }]]);
+    const { announce, client, rounds } = await start(nodes);
+    await rounds(1);
+    announce("a");
+    for (let turn = 0; turn < 8; turn++) await Promise.resolve();
+    nodes.set("a", { role: "leader", members: ["a", "b"] });
+    announce("a");
+    await new Promise((resolve) => setImmediate(resolve));
+    nodes.clear();
+    nodes.set("b", { role: "leader", members: ["b"] });
+    expect(await client.offsets()).toMatchObject({ highWatermark: 0 });
+  });
+
   it("forgets one that the leader has removed, and ends when the others are replaced", async () => {
     const nodes = new Map<string, Node>([
       ["a", { role: "leader", members: ["a", "b"] }],
@@ -86,5 +108,26 @@ describe("A client that follows the members", () => {
     await rounds(2);
     nodes.set("a", { role: "leader", members: ["a"], clusterId: "07be4" });
     await expect(client.offsets()).rejects.toThrow("cluster c0ffee is gone");
+  });
+});
+
+describe("A connection without calls", () => {
+  it("hears from its node that a member has another address", async () => {
+    await using cluster = await startFakeCluster(1);
+    const [node, address] = [cluster.node("n1"), cluster.addressOf("n1")];
+    const connections = new ClientConnections({});
+    const heard: string[] = [];
+    connections.onMembersChanged((from) => heard.push(from));
+    try {
+      await connections.channel(address).unary("Members", {}, new AbortController().signal);
+      let port = 1;
+      await eventually("the node announces it", () => {
+        node.addresses.set("n2", `127.0.0.1:${port++}`);
+        node.membersChanged();
+        return heard.includes(address);
+      });
+    } finally {
+      connections.close();
+    }
   });
 });

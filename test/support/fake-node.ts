@@ -54,6 +54,7 @@ export class FakeNode implements NodeApi {
   families: readonly MetricFamily[] = [];
   /** Client addresses by node: filled when the services have their ports. */
   readonly addresses = new Map<NodeId, string>();
+  membersChanged = (): void => undefined;
   /** Everything stamped, committed or not. */
   frames: Frame[] = [];
   /** The segments in its status, and how often they were asked for. */
@@ -337,6 +338,10 @@ export class FakeNode implements NodeApi {
 
   status(): NodeStatus {
     return fakeStatus(this);
+  }
+
+  onMembersChange(listener: () => void): void {
+    this.membersChanged = listener;
   }
 
   onChange(listener: () => void): () => void {

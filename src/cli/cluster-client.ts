@@ -58,6 +58,8 @@ let advertisers = new Map<string, string>();
 export function useIdentityOf(args: Partial<ClusterArguments>): void {
   given = args;
   warnOfMistypedVariables();
+  if (args.tlsKey !== undefined && !(args.tlsCa ?? args.tlsCert ?? process.env["BALSA_TLS_CA"]))
+    say("warning: --tls-key has no effect without --tls-ca and --tls-cert: TLS is not used");
 }
 
 /** With a mistyped `BALSA_ENDPOINTS`, a command would reach the local cluster without a word. */

@@ -1,5 +1,7 @@
+import type { LogError } from "../common/errors.ts";
 import type { AppendRequest } from "../wire/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
+import { changed } from "./binding.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
 
 /** What must be true of the log for an append to be written. */
@@ -86,6 +88,20 @@ function checkOffset(name: string, offset: unknown): void {
     `${name} is ${kindOf(offset)}`,
     "give an offset: client.offsets() has the next one as highWatermark",
   );
+}
+
+/** The refusal of an append with a next step, which a stream of appends does not carry. */
+export function withConditionHint(
+  error: LogError,
+  expect: AppendExpectation | undefined,
+): LogError {
+  const isAboutKey = error.code === "INVALID_ARGUMENT" && expect?.lastKeyOffset !== undefined;
+  if (!isAboutKey || error.hint !== undefined) return error;
+  return changed(error, error.message, {
+    hint:
+      "ifOffset and expect.lastKeyOffset need a record with a key, in a log that is compacted " +
+      "by key; expect: { nextOffset } works in every log",
+  });
 }
 
 /** The fields of a request that carry the condition. */

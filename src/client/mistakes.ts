@@ -191,7 +191,7 @@ const SYNONYMS: readonly (readonly [words: RegExp, name: string, written?: strin
 
 /** Options that exist, but not for every call. */
 const ELSEWHERE: readonly (readonly [words: RegExp, advice: string])[] = [
-  [/^(tls|token|clusterId|retry)$/, "It belongs into the first argument of connect()."],
+  [/^(tls|token|clusterId|retry)$/, "It belongs in the first argument of connect()."],
   [/^(timeoutMs|signal)$/, "It is an option of single calls, as in connect(to, { timeoutMs })."],
   [/^codec$/, "It is an option of producer(), tail(), view() and group()."],
   [/^log$/, "client.log(name) chooses the log."],

@@ -21,7 +21,12 @@ import {
   openScope,
   sawEnd,
 } from "./calls.ts";
-import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "./conditions.ts";
+import {
+  CONDITION_OPTIONS,
+  conditionIn,
+  type ConditionOptions,
+  withConditionHint,
+} from "./conditions.ts";
 import { refuseOtherLog } from "./log-option.ts";
 import type { Names } from "./mistakes.ts";
 import { ProducerSession } from "./producer-session.ts";
@@ -319,7 +324,7 @@ export class LogProducer<V> implements Producer<V> {
   #failedLate(append: PendingAppend, error: LogError): void {
     const { recordCount, sequence, serial, span } = append;
     span?.end(error);
-    append.reject(errorAbout(this.#context.binding.name, error));
+    append.reject(errorAbout(this.#context.binding.name, withConditionHint(error, append.expect)));
     if (sequence !== undefined && error.outcome === "unknown") {
       this.#sequencesUsed(sequence);
       this.#buffer.mayBeWritten(sequence + recordCount);

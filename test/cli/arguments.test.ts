@@ -62,6 +62,7 @@ describe("A flag that a command does not follow", () => {
     ["append -k a -k b x", 0, "warning: -k is given 2 times: only the last value counts"],
     ["append -D ; a;b", 0, "warning: --delimiter has no effect with <value>"],
     ["append -w simple --json x", 0, "warning: --write-out has no effect with --json"],
+    ["append --tls-key k x", 0, "warning: --tls-key has no effect without --tls-ca"],
     ["append -q true", 0, 'warning: "true" is taken as the setting of -q'],
   ])("is named: %s", async (line, code, said) => {
     expect(await answerTo(line)).toEqual([code, expect.stringContaining(said)]);

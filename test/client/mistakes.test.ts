@@ -60,7 +60,10 @@ describe("A condition", () => {
   it("is refused where the log cannot check it, or where it contradicts another", async () => {
     const { client, cluster } = await start();
     const append = (options: object) => client.producer().append({ key: "k", value: "" }, options);
-    await expect(append({ ifOffset: 0 })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    await expect(append({ ifOffset: 0 })).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      hint: expect.stringContaining("nextOffset"),
+    });
     await expect(append({ ifOffset: "0" })).rejects.toThrow("ifOffset is a string");
     await expect(append({ ifOffset: 0, expect: { lastKeyOffset: 1 } })).rejects.toThrow("differ");
     expect(await cluster.read()).toEqual([]);

@@ -3,8 +3,8 @@ import { isIP } from "node:net";
 import { foreignSite, hostOf } from "../common/address.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
-import { namingLog } from "../common/log-hints.ts";
-import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { errorAbout, namingLog } from "../common/log-hints.ts";
+import { checkLogName, DEFAULT_LOG_NAME, isLogName } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
 import { clusterMismatch, type ServerCall, visibleError } from "../wire/call-port.ts";
@@ -351,9 +351,9 @@ export class HttpRecords {
     if (response.headersSent && error.code === "CORRUPT") return breakOff(response);
     // The answer has begun: the client notices that it is not complete. Or the client is gone.
     if (response.headersSent || response.destroyed) return void response.destroy();
-    const { code, message, outcome, retryable, hint = HINTS[code] } = error;
+    const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? log : undefined;
+    const { code, message, outcome, retryable, hint = HINTS[code] } = errorAbout(named, error);
     const written = upload?.written ?? (request.method === "POST" ? { records: 0 } : {});
-    const named = log === DEFAULT_LOG_NAME ? undefined : log;
     const answer = { code, message, hint: hint && namingLog(hint, named), outcome, ...written };
     if (upload !== undefined && !upload.mayRepeat(outcome)) {
       const next = outcome === "unknown" ? "the next may be: read the log first" : "send the rest";

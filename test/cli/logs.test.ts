@@ -137,6 +137,7 @@ describe("HTTP", () => {
     const read = async (path: string) => (await fetch(await urlOf("n1", path))).text();
     expect((await read("/logs/web/records")).match(/"value":"n\d"/g)).toHaveLength(3);
     expect(await read("/logs/default/records")).toBe("");
+    expect(await read("/logs/web/records?from=99")).toContain('"message":"log web: ');
   });
 
   it("lets no reader continue in a later log of the same name", async () => {

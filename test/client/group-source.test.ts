@@ -90,7 +90,7 @@ describe("A group with a source", () => {
     const gone = {
       code: "LOG_NOT_FOUND",
       message: "the source of the group billing was deleted",
-      hint: expect.stringContaining("balsa group delete NAME --log bills"),
+      hint: expect.stringContaining("balsa group delete billing --log bills"),
     };
     await expect(take(join())).rejects.toMatchObject(gone);
     await expect(bills.admin.seekGroup("billing", "start")).rejects.toMatchObject(gone);

@@ -254,7 +254,7 @@ async function membersBy(context: ClientContext, address: string): Promise<reado
     .follow(closing)
     .limit(scheduler, MEMBERS_TIMEOUT_MS, binding.congestion(address));
   const channel = await binding.channel(address, scope.signal);
-  const { members } = await channel.unary("Members", {}, scope.signal);
+  const { members } = await channel.unary("Members", { local: true }, scope.signal);
   const named = members
     .map(({ clientAddress }) => clientAddress)
     .filter((one) => one !== "" && !ANY_ADDRESS.test(one));

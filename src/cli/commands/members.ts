@@ -53,6 +53,7 @@ export function noteOn(member: ClusterMember): string {
   const next = becomesVoter ? [`will vote${instead}`] : [];
   if (awaitedBy.length > 0) next.push(`waits for ${logsText(awaitedBy)}`);
   if (preference > 0) next.push(`preferred leader ${preference}`);
+  if (member.unconfirmed === true) next.push("unconfirmed");
   return [...(catchUp === null ? [] : [catchUpText(catchUp)]), ...next].join("; ");
 }
 

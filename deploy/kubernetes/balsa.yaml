@@ -25,7 +25,8 @@ spec:
     - { name: peer, port: 7201 }
     - { name: http, port: 7301 }
 ---
-# Two of three nodes are a majority: the cluster may take away one at a time.
+# Two of three nodes are a majority: the cluster may take away one at a time. A pod with an empty
+# volume is not ready, and so blocks every eviction, until `balsa members replace` lets it vote.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -45,7 +46,7 @@ spec:
   selector: { matchLabels: { app: balsa } }
   # No node is ready before a majority runs.
   podManagementPolicy: Parallel
-  # An update waits until the restarted node has caught up.
+  # An update waits until the restarted node has been ready for this long.
   minReadySeconds: 15
   template:
     metadata:
@@ -102,11 +103,13 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # The node takes appends, or knows the leader.
+          # The node votes in every log, follows its leader and has caught up.
           readinessProbe:
             httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 5
+            # An election in one log may fail one probe.
+            failureThreshold: 2
           resources:
             requests: { cpu: 500m, memory: 512Mi }
             limits: { memory: 512Mi }

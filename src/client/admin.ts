@@ -101,8 +101,10 @@ export interface ConsumerGroup {
   readonly name: string | undefined;
   /** All records below this offset are processed. */
   readonly nextOffset: number;
-  /** From there to the high watermark of the log that it reads. */
+  /** The records from there to the high watermark of the log that it reads, without lost ones. */
   readonly lag: number;
+  /** Records that retention or a trim deleted before the group committed them; absent: none. */
+  readonly lost?: number;
   /**
    * The name of the log that it reads, where that is another one. `null`: it was deleted. `""`: the
    * caller has no right to it. In both cases `lag` is 0.
@@ -343,7 +345,7 @@ function confirmedNames(context: ClientContext, options: CallOptions): Promise<N
   });
 }
 
-function namesOf({ highWatermark, names }: NamesResponse): Names {
+function namesOf({ names, ...range }: NamesResponse): Names {
   const groups = names.filter(({ kind }) => kind === "group");
   const producers = names.filter(({ kind }) => kind === "producer");
   return {
@@ -352,7 +354,7 @@ function namesOf({ highWatermark, names }: NamesResponse): Names {
     }),
     groups: groups.map((group) => {
       const { name, producerId: id, usedTimestamp } = group;
-      const { nextOffset, lag, ...ofSource } = positionOf(group, highWatermark);
+      const { nextOffset, lag, ...ofSource } = positionOf(group, range);
       return { id, name, nextOffset, lag, usedTimestamp, ...ofSource };
     }),
   };

@@ -157,6 +157,8 @@ export interface NodePicture {
   readonly durableIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
+  /** What needs a person, with the next step. */
+  readonly problems: string;
   /** Lowest corrupt entry. */
   readonly firstFaulty: number;
   /** First index and term of each run of entries with one term. */
@@ -291,8 +293,10 @@ export interface RecordPicture {
 
 export interface GroupPosition {
   readonly nextOffset: number;
-  /** Committed records that the group has not finished. */
+  /** Committed records that the group has not finished, and can still read. */
   readonly lag: number;
+  /** Records that retention or a trim deleted before the group finished them; absent: none. */
+  readonly lost?: number;
   /** The log that it reads, if that is another one. `null`: deleted. `""`: hidden. */
   readonly source?: string | null;
   readonly stopped?: boolean;

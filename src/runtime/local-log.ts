@@ -5,12 +5,14 @@ import type { LogId, NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
+import type { ReadRange } from "../wire/group-position.ts";
 import type { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import { asFatal, logContext } from "./log-context.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type { NodeLogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
+import { addProblemGauge, type Problem } from "./problems.ts";
 import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
 import type { LogApi, LogStatus } from "./replica/log-api.ts";
 import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
@@ -27,8 +29,8 @@ export interface LogHost {
   apartBecause(): string | undefined;
   /** Gives the disk another id, and resolves when that is durable. */
   diskForgot(reason: string): Promise<void>;
-  /** The high watermark of a log, with "" for the default one; absent: it is not open here. */
-  readonly endOf: (logId: LogId) => number | undefined;
+  /** The offsets of a log, with "" for the default one; absent: it is not open here. */
+  readonly rangeOf: (logId: LogId) => ReadRange | undefined;
   readonly isDeleted: (logId: LogId) => boolean;
   fail(thrown: unknown): void;
 }
@@ -41,6 +43,8 @@ export interface LocalLogParts
   readonly registry: NodeMetrics;
   readonly named?: NamedLog;
   readonly defaultLog?: NodeContext["defaultLog"];
+  /** The problems of the node, which the default log shows with its own. */
+  readonly problems?: () => readonly Problem[];
   /** Connects the log with its replicas on the other nodes. */
   readonly connect: (handler: LogPeerHandler) => NodeContext["transport"];
 }
@@ -56,6 +60,7 @@ export class LocalLog implements NodeLogApi {
   readonly context: NodeContext;
   readonly validation: PeerValidation;
   readonly peerHandler: LogPeerHandler;
+  readonly problems: () => readonly Problem[];
   readonly #host: LogHost;
   readonly #directory: LogDirectory;
   readonly #listeners = new Set<() => void>();
@@ -87,6 +92,8 @@ export class LocalLog implements NodeLogApi {
       fail: (thrown) =>
         this.deleted.aborted ? undefined : host.fail(asFatal(thrown, named?.name)),
     });
+    this.problems = () => [...(parts.problems?.() ?? []), ...(this.#replica?.problems() ?? [])];
+    addProblemGauge(registry, this.problems);
     addStatusGauges(registry, () => this.status());
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
     addReplicaGauges(registry, () => this.#replica?.statistics(host));
@@ -107,6 +114,10 @@ export class LocalLog implements NodeLogApi {
 
   get healthy(): boolean {
     return this.#replica?.healthy ?? false;
+  }
+
+  get behind(): string | undefined {
+    return this.#replica?.behind;
   }
 
   /** Absent before the log is recovered. */

@@ -4,6 +4,7 @@ import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
+import type { Problem } from "./problems.ts";
 import type { LogApi, LogStatus } from "./replica/log-api.ts";
 
 /** The status of a node and of one of its logs. */
@@ -35,6 +36,8 @@ export interface NodeLogApi {
   /** The same for callers that can do without it: absent before the log is recovered. */
   readonly recoveredLog: LogApi | undefined;
   status(): NodeStatus;
+  /** What needs a person. Those of the default log include the problems of the node. */
+  problems(): readonly Problem[];
   /** The latest events of this run after `afterSeq`, oldest first: the flight recorder. */
   trace(afterSeq?: number): readonly TraceEvent[];
   /** `true` while this node can serve appends or knows who can. */
@@ -53,6 +56,8 @@ export interface NodeApi extends NodeLogApi {
   /** The logs that are open here, the default log first. */
   logs(): readonly NodeLogApi[];
   readonly catalogue: CatalogueApi;
+  /** Why the cluster cannot rely on this node in every log; absent: it can. */
+  whyNotReady(): string | undefined;
   /** Names of the logs in which a member does not vote yet, or which it has not left yet. */
   logsAwaiting(nodeId: NodeId): readonly string[];
   /** Calls `listener` whenever the members of the cluster or their addresses may have changed. */

@@ -19,9 +19,11 @@ import { LogMembers } from "./logs/log-members.ts";
 import { NamedLogs } from "./logs/named-logs.ts";
 import { RemoteEraser } from "./logs/remote-eraser.ts";
 import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics.ts";
-import { addNodeGauges } from "./metrics/node-gauges.ts";
+import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, NodeLogApi, NodeStatus } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
+import { type Problem, problemsOf } from "./problems.ts";
+import { whyNotReady } from "./readiness.ts";
 import type { LogApi } from "./replica/log-api.ts";
 import type { Replica } from "./replica/replica.ts";
 
@@ -77,8 +79,7 @@ export class LogNode implements NodeApi {
       isSilent: () => this.#disowning !== undefined,
       apartBecause: () => this.#apartBecause(),
       diskForgot: (reason) => this.#diskForgot(reason),
-      endOf: (id) =>
-        (id === "" ? this.#default : this.#named.find(id))?.replica?.state.highWatermark,
+      rangeOf: (id) => (id === "" ? this.#default : this.#named.find(id))?.replica?.state,
       isDeleted: (id) => {
         const { catalogue } = this.#default.replica?.state ?? {};
         return id !== "" && catalogue !== undefined && hasDeleted(catalogue, id);
@@ -93,6 +94,7 @@ export class LogNode implements NodeApi {
       options,
       directory,
       registry: this.registry,
+      problems: () => this.#ownProblems(),
       connect: () => transport,
       removed: (leader, term) => this.#removed(leader, term),
       unreached: (peer) => this.#unreached(peer),
@@ -124,6 +126,7 @@ export class LogNode implements NodeApi {
       () => this.status(),
       () => this.#space.freeBytes,
     );
+    addReadinessGauges(this.registry, this, validation.handshakes);
     context.members.onChange(() => {
       this.#notAdded = undefined;
       for (const log of this.#named.all()) log.context.members.clusterChanged();
@@ -183,6 +186,15 @@ export class LogNode implements NodeApi {
     return this.#default.healthy;
   }
 
+  whyNotReady(): string | undefined {
+    const { logs = [] } = this.#default.replica?.state.catalogue ?? {};
+    return whyNotReady(this.#default, logs, ({ id }) => this.#named.find(id));
+  }
+
+  problems(): readonly Problem[] {
+    return this.#default.problems();
+  }
+
   log(): LogApi {
     return this.#default.log();
   }
@@ -235,6 +247,15 @@ export class LogNode implements NodeApi {
 
   #all(): readonly LocalLog[] {
     return [this.#default, ...this.#named.all()];
+  }
+
+  #ownProblems(): readonly Problem[] {
+    const unknown = this.#named.unknownPaths.join(", ");
+    const own = problemsOf({
+      remoteDelayed: this.#eraser.delay,
+      unknownDirectory: unknown === "" ? undefined : `no list of its logs has ${unknown}`,
+    });
+    return [...(this.#ports.problems?.() ?? []), ...own];
   }
 
   async #join(): Promise<void> {

@@ -32,7 +32,7 @@ export async function openName(
   return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier };
 }
 
-/** `Names`: the producers and groups, and the end of the log, from which a group's lag follows. */
+/** `Names`: the producers and groups, and the log's offsets, from which a group's lag follows. */
 export async function names(
   { host, node, scheduler }: ServiceContext,
   { local = false }: NamesRequest,
@@ -40,7 +40,7 @@ export async function names(
   call: ServerCall,
 ): Promise<NamesResponse> {
   const isConfirmed = !local && (await confirmedLogs([node], scheduler)).has(node);
-  const { highWatermark } = node.status();
+  const { highWatermark, logStartOffset } = node.status();
   const cursors = node.log().cursors.all();
   const sources = await describeSources(host, cursors, call);
   const found = cursors.map(({ epoch, id, kind, name, next, usedMs }) => ({
@@ -52,7 +52,12 @@ export async function names(
     usedTimestamp: usedMs,
     source: sources.get(id) ?? null,
   }));
-  return { names: found, highWatermark, ...(!isConfirmed && { unconfirmed: true }) };
+  return {
+    names: found,
+    highWatermark,
+    logStartOffset,
+    ...(!isConfirmed && { unconfirmed: true }),
+  };
 }
 
 /** `SeekGroup`. */

@@ -6,6 +6,7 @@ import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import type { CursorStatus } from "../runtime/replica/appends/append-api.ts";
 import type { SourceId } from "../statemachine/cursors.ts";
 import type { ServerCall } from "../wire/call-port.ts";
+import type { ReadRange } from "../wire/group-position.ts";
 import type { WireGroupSource } from "../wire/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
@@ -55,9 +56,10 @@ export async function describeSources(
 async function factsOf(
   log: NodeLogApi,
   rights: readonly string[],
-): Promise<Pick<WireGroupSource, "highWatermark" | "name">> {
+): Promise<Pick<WireGroupSource, "highWatermark" | "logStartOffset" | "name">> {
   if (!isShown(log, rights)) return { name: "", highWatermark: 0 };
-  return { name: nameOf(log), highWatermark: await endOf(log) };
+  const { highWatermark, logStartOffset } = await rangeOf(log);
+  return { name: nameOf(log), highWatermark, logStartOffset };
 }
 
 /** As in a list of the logs. */
@@ -80,7 +82,7 @@ function nameOf({ named }: NodeLogApi): string {
 }
 
 /** As a majority confirms it; without one, as this node knows it. */
-async function endOf(log: NodeLogApi): Promise<number> {
+async function rangeOf(log: NodeLogApi): Promise<ReadRange> {
   const ends = log.log().reader.offsets("linearizable");
-  return (await ends.catch(() => log.status())).highWatermark;
+  return ends.catch(() => log.status());
 }

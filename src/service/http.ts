@@ -164,12 +164,10 @@ function live(): Page {
   return text(200, "ok");
 }
 
-/** Whether the node serves appends, or knows the leader. */
+/** Whether the cluster can rely on this node in every log. */
 function ready(node: NodeApi): Page {
-  if (node.healthy) return text(200, "ok");
-  const { waiting, raft } = node.status();
-  const reason = waiting ?? (raft?.leaderId === undefined ? "no leader is known" : "not yet ready");
-  return text(503, reason);
+  const reason = node.whyNotReady();
+  return reason === undefined ? text(200, "ok") : text(503, reason);
 }
 
 function text(status: number, line: string): Page {

@@ -73,6 +73,7 @@ export function ownStatus(
     uptimeMs: Math.floor(status.uptimeMs),
     waiting: status.waiting ?? "",
     corruption: status.corruption,
+    problems: node.problems(),
     clientAddress,
     httpAddress: httpAddress === undefined ? "" : reachable(httpAddress, clientAddress),
     version,

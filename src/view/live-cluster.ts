@@ -338,6 +338,7 @@ function pictureOf(
   return {
     role: role as NodePicture["role"],
     reason: waiting === "" ? undefined : waiting,
+    problems: status.problems?.map(({ fix, what }) => `${what}; ${fix}`).join(". ") || undefined,
     term: status.term,
     leaderId: status.leaderId === "" ? undefined : status.leaderId,
     lastIndex,

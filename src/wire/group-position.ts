@@ -2,19 +2,35 @@
 import type { GroupPosition } from "../common/scene.ts";
 import type { WireName } from "./log-messages.ts";
 
-/** @param highWatermark of the log that has the group */
-export function positionOf({ next, source }: WireName, highWatermark: number): GroupPosition {
-  const lag = Math.max(0, (source?.highWatermark ?? highWatermark) - next);
-  const position = { nextOffset: next, lag };
+/** The offsets of the log that a group reads. Nodes of earlier versions do not say the first. */
+export interface ReadRange {
+  readonly logStartOffset?: number | undefined;
+  readonly highWatermark: number;
+}
+
+/** Splits what a group has not committed into the records that it can still read, and the rest. */
+export function backlogOf(
+  next: number,
+  { highWatermark, logStartOffset = 0 }: ReadRange,
+): { readonly lag: number; readonly lost: number } {
+  const lost = Math.max(0, logStartOffset - next);
+  return { lag: Math.max(0, highWatermark - next - lost), lost };
+}
+
+/** @param range of the log that has the group */
+export function positionOf({ next, source }: WireName, range: ReadRange): GroupPosition {
+  const { lag, lost } = backlogOf(next, source ?? range);
+  const position = { nextOffset: next, lag, ...(lost > 0 && { lost }) };
   return source ? { ...position, source: source.name ?? null, stopped: source.stopped } : position;
 }
 
 export function lagText(
-  { lag, source, stopped }: GroupPosition,
+  { lag, lost, source, stopped }: GroupPosition,
   numberText: (lag: number) => string = String,
 ): string {
   if (source === null || source === "") return "-";
-  return stopped === true ? "stopped" : numberText(lag);
+  if (stopped === true) return "stopped";
+  return lost === undefined ? numberText(lag) : `${numberText(lag)} (${numberText(lost)} lost)`;
 }
 
 export function sourceText({ source }: GroupPosition): string {

@@ -30,12 +30,12 @@ export async function askTable(
       return segments.map((segment) => segmentPictureOf(segment, segment.reason));
     }
     case "groups": {
-      const { names, highWatermark } = await channel.unary("Names", { local: true }, signal);
+      const { names, ...range } = await channel.unary("Names", { local: true }, signal);
       return names
         .filter(({ kind }) => kind === "group")
         .map((group) => ({
           name: group.name ?? "(encrypted)",
-          ...positionOf(group, highWatermark),
+          ...positionOf(group, range),
         }))
         .sort((a, b) => a.name.localeCompare(b.name));
     }

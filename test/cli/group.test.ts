@@ -67,3 +67,23 @@ describe("a group", () => {
     for (const to of ["4", "end"]) expect((await seek(to)).stderr).not.toContain("warning");
   });
 });
+
+describe("records that a trim deleted before a group read them", () => {
+  it.each([
+    ["its own log", "events", []],
+    ["its source", "clicks", ["--source", "clicks"]],
+  ])("are lost and no lag in %s, until a seek accepts that", async (_, read, source) => {
+    const log = ["--log", "events"];
+    await stdoutOf("log", "create", read);
+    await stdoutOf("append", "--log", read, "a", "b", "c", "d", "e");
+    await stdoutOf("group", "seek", read, "--to", "1", ...source, ...log);
+    await stdoutOf("segments", "trim", "--before-offset", "4", "--yes", "--log", read);
+    const groups = JSON.parse(await stdoutOf("group", "list", "--json", ...log)) as unknown;
+    expect(groups).toContainEqual(expect.objectContaining({ name: read, lag: 1, lost: 3 }));
+    const { code, stdout } = await node.balsa(["check"]);
+    expect(code).toBe(5);
+    expect(stdout.toString()).toContain(`deleted 3 records before the group ${read} read them`);
+    await stdoutOf("group", "seek", read, "--to", "start", ...log);
+    await stdoutOf("check");
+  });
+});

@@ -48,6 +48,8 @@ export class FakeNode implements NodeApi {
   readonly catalogue = { list: async () => [] } as unknown as NodeApi["catalogue"];
   readonly logs = () => [this];
   readonly logsAwaiting = () => [];
+  readonly problems = () => [];
+  readonly whyNotReady = () => (this.healthy ? undefined : "no leader is known");
   readonly maintenance = new FakeMaintenance();
   readonly cursors = new FakeCursors();
   /** What {@link metrics} answers. */

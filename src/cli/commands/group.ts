@@ -20,19 +20,25 @@ const COLUMNS: readonly Column<ConsumerGroup>[] = [
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];
 
+const LOST =
+  "were deleted before the group read them; `balsa group seek GROUP --to start` accepts the loss";
+
 /** Only in a log that has such groups. */
 const SOURCE: Column<ConsumerGroup> = { header: "SOURCE", value: sourceText };
 
 export const list = defineCommand({
   details:
     "The log keeps the position of a consumer group, and one member at a time is active.\n" +
-    "The lag is what the group has not committed yet, in records of the log that it reads.",
+    "The lag is what the group has not committed yet, in records of the log that it reads.\n" +
+    "Records that retention or a trim deleted before the group read them are shown as lost.",
   flags: logFlags,
   examples: [["group list", "position and lag of every group"]],
   async run(args) {
     const { groups } = await withLog(args, ({ admin }) => admin.names());
     const hasSources = groups.some(({ source }) => source !== undefined);
     await printRows(args.writeOut, groups, hasSources ? [...COLUMNS, SOURCE] : COLUMNS);
+    if (groups.some(({ lost }) => lost !== undefined))
+      say(namingLog(`balsa: lost records ${LOST}`, chosenLog(args)));
   },
 });
 
@@ -46,13 +52,14 @@ export const describe = defineCommand({
     const found = groups.find(({ name }) => name === args.group);
     if (found === undefined)
       throw invalidValue("group", `the log has no group "${args.group}"`, "`balsa group list`");
-    const { id, lag, nextOffset, source, stopped, usedTimestamp } = found;
+    const { id, lag, lost, nextOffset, source, stopped, usedTimestamp } = found;
     const why = "its source has lost records that it had passed: it needs `balsa group seek`";
     const lines = [
       `group        ${printable(args.group)}`,
       ...(source === undefined ? [] : [`source       ${sourceText(found)}`]),
       `next offset  ${nextOffset}`,
       `lag          ${source === null || source === "" || stopped === true ? "-" : lag}`,
+      ...(lost === undefined ? [] : [`lost         ${lost} ${namingLog(LOST, chosenLog(args))}`]),
       ...(stopped === true ? [`stopped      ${namingLog(why, chosenLog(args))}`] : []),
       `last used    ${new Date(usedTimestamp).toISOString()}`,
       `id           ${id}`,

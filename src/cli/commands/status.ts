@@ -188,12 +188,15 @@ function segmentsText(segments: WireNodeStatus["segments"]): string {
   return `${segments.length} (${sealed} sealed)`;
 }
 
-/** Why the node does not serve, what is corrupt, and its transfers. */
-function noteOn({ corruption, waiting, error, transfers }: WireNodeStatus): string {
+/** Why the node does not serve, what is corrupt, its problems, and its transfers. */
+function noteOn(node: WireNodeStatus): string {
+  const { corruption, waiting, error, problems = [], transfers } = node;
   // gRPC's message about a refused connection is long; `--json` has all of it.
   if (error !== "") return /ECONNREFUSED/.test(error) ? "connection refused" : error;
   const running = transfers.map((transfer) => transferText(transfer.nodeId, transfer));
   // Where the corruption stops the log, it is the reason for `waiting`.
   const corrupt = corruption?.stopsLog === false ? `CORRUPT: ${corruption.what}` : "";
-  return [waiting, corrupt, ...running].filter((note) => note !== "").join("; ");
+  return [waiting, corrupt, ...problems.map(({ what }) => what), ...running]
+    .filter((note) => note !== "")
+    .join("; ");
 }

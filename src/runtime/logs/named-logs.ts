@@ -43,6 +43,8 @@ interface OpenLog {
  * the catalogue. It compares states and follows no events, so it may begin at any point.
  */
 export class NamedLogs {
+  /** What the start found in `logs/` and in no list. */
+  unknownPaths: readonly string[] = [];
   readonly #host: LogHost;
   readonly #defaultLog: LocalLog;
   readonly #directories: NamedDirectories;
@@ -166,7 +168,8 @@ export class NamedLogs {
   async #openListed(): Promise<void> {
     const { tracer } = this.#defaultLog.context;
     const directories = this.#directories;
-    for (const path of await directories.recover()) tracer.trace("log.unknown", { path });
+    this.unknownPaths = await directories.recover();
+    for (const path of this.unknownPaths) tracer.trace("log.unknown", { path });
     for (const note of directories.notes) tracer.trace("log.listRepaired", { note });
     await this.#inTurns(directories.idsOf("ready"), (id) =>
       this.#openLog(id).catch((thrown: unknown) => this.#haltUnlessDeleted(id, asFatal(thrown))),

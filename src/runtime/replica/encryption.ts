@@ -50,6 +50,13 @@ export function nextKey({
   return { keyId, lackedBy: own.length === 0 ? [nodeId, ...lackedBy] : lackedBy };
 }
 
+/** Says who keeps a leader from using the next key. */
+export function awaitedKey(context: Parameters<typeof nextKey>[0]): string | undefined {
+  const { keyId, lackedBy = [] } = nextKey(context) ?? {};
+  if (lackedBy.length === 0) return undefined;
+  return `the key ${keyId} is not in use yet, because it is missing at ${lackedBy.join(", ")}`;
+}
+
 /**
  * A named log takes the key of the default log. That one has asked all members of the cluster, also
  * those that are not in this log yet, and so this log need not wait for one that is down.

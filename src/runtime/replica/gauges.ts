@@ -63,7 +63,7 @@ export interface ReplicaStatistics {
   /** The followers, where this node leads. */
   readonly peers: readonly { readonly peer: NodeId; readonly matchIndex: LogIndex }[];
   /** Everything that reads the log together, by its producer id. */
-  readonly groups: readonly (Group & { readonly lag: number })[];
+  readonly groups: readonly (Group & { readonly lag: number; readonly lost: number })[];
   /** Those among them that read another log. */
   readonly sourcedGroups: readonly (Group & { readonly isStopped: boolean })[];
 }
@@ -83,6 +83,11 @@ export function addReplicaGauges(
   counted("proposals_applied_total", "Entries applied since the start.", ({ applied }) => applied);
   gauge("group_lag", "Records that a group has not committed yet.", ({ groups }) =>
     groups.map((group) => ({ labels: groupLabels(group), value: group.lag })),
+  );
+  gauge(
+    "group_lost_records",
+    "Records that retention or a trim deleted before a group committed them; not part of its lag.",
+    ({ groups }) => groups.map((group) => ({ labels: groupLabels(group), value: group.lost })),
   );
   gauge(
     "group_stopped",

@@ -9,15 +9,18 @@ import type { LogSettings } from "../../statemachine/settings.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
+import { backlogOf, type ReadRange } from "../../wire/group-position.ts";
 import type { NodeContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
+import { type Problem, problemsOf } from "../problems.ts";
+import { MAX_LAG_ENTRIES } from "../readiness.ts";
 import { memberFacts, termRunsText, type Tracer } from "../tracer.ts";
 import { Cursors } from "./appends/cursors.ts";
 import { ProposalQueue } from "./appends/proposals.ts";
 import { Applier } from "./applier.ts";
 import { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
-import { keysWith, needKeys } from "./encryption.ts";
+import { awaitedKey, keysWith, needKeys } from "./encryption.ts";
 import { EntryRepair } from "./entry-repair.ts";
 import type { ReplicaStatistics } from "./gauges.ts";
 import { Leadership } from "./leadership.ts";
@@ -66,6 +69,7 @@ export class Replica implements LogApi {
   readonly #context: ReplicaContext;
   readonly #restored: RestoredState;
   readonly #cleaner: Cleaner;
+  readonly #tier: RemoteTier;
   readonly #applier: Applier;
   readonly #effects: Effects;
   readonly #entryRepair: EntryRepair;
@@ -79,6 +83,7 @@ export class Replica implements LogApi {
   /** The corruption that was last traced as not repaired. */
   #unrepaired: string | undefined;
   #onApplied: (() => void) | undefined;
+  #isDiskLow = false;
   #started = false;
   #ended: Promise<void> = Promise.resolve();
 
@@ -99,6 +104,7 @@ export class Replica implements LogApi {
       () => MAX_HELD_BACK_SEGMENTS * this.proposals.settings.segmentBytes,
     );
     const tier = new RemoteTier(context, this.proposals, () => this.#cleaner.wake());
+    this.#tier = tier;
     this.#cleaner = new Cleaner(context, pins, tier, this.keyIndex);
     this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
       this.#applied(index, term),
@@ -231,6 +237,31 @@ export class Replica implements LogApi {
     return this.proposals.open || (role === "follower" && leaderId !== undefined);
   }
 
+  /** Why this node could not take the place of another one in a majority now. */
+  get behind(): string | undefined {
+    const { diskStall } = this.core;
+    if (diskStall !== undefined || this.leader.role === "leader") return diskStall;
+    const lacks = this.messages.leaderCommit - this.state.appliedIndex;
+    // If all disks are full, nothing is committed, and the nodes stay in service for a trim.
+    if (lacks > 0 && this.#isDiskLow) return "its disk is too full to take entries";
+    const isBehind = lacks > MAX_LAG_ENTRIES || !this.messages.hasCaughtUp;
+    return isBehind ? `it lacks ${lacks} committed entries` : undefined;
+  }
+
+  problems(): readonly Problem[] {
+    // Clocks and keys are the same for all logs, so one leader speaks of them.
+    const leadsCluster = this.#context.named === undefined && this.leader.role === "leader";
+    const own = problemsOf({
+      diskStalled: this.core.diskStall,
+      diskSlow: this.transfer.slowDisk,
+      fileCorrupt: this.fileRepair.awaited,
+      upkeepDelayed: this.#cleaner.delay,
+      clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
+      keyAwaited: leadsCluster ? awaitedKey(this.#context) : undefined,
+    });
+    return [...own, ...this.#tier.problems];
+  }
+
   /** Whether this node leads, and `nodeId` is none of the members, which are committed. */
   hasRemoved(nodeId: NodeId): boolean {
     const { commitIndex, configuration, ready } = this.core.status();
@@ -256,6 +287,7 @@ export class Replica implements LogApi {
 
   diskSpaceChanged(low: boolean): void {
     const { core, fail, remote } = this.#context;
+    this.#isDiskLow = low;
     core.post({ type: "diskSpaceChanged", low });
     if (low) remote.freeSpace().catch(fail);
   }
@@ -289,7 +321,7 @@ export class Replica implements LogApi {
 
   /** What the metrics of the replica are computed from. */
   statistics(sources: {
-    readonly endOf: (source: SourceId) => number | undefined;
+    readonly rangeOf: (source: SourceId) => ReadRange | undefined;
     readonly isDeleted: (source: SourceId) => boolean;
   }): ReplicaStatistics {
     const { core, log, state } = this.#context;
@@ -300,8 +332,8 @@ export class Replica implements LogApi {
       log,
       peers,
       groups: groups.flatMap(({ encrypted, id, name, next, source }) => {
-        const end = source === undefined ? state.highWatermark : sources.endOf(source);
-        return end === undefined ? [] : [{ encrypted, id, name, lag: Math.max(0, end - next) }];
+        const range = source === undefined ? state : sources.rangeOf(source);
+        return range === undefined ? [] : [{ encrypted, id, name, ...backlogOf(next, range) }];
       }),
       sourcedGroups: groups.flatMap(({ encrypted, id, name, source, stopped = false }) =>
         source === undefined

@@ -95,6 +95,7 @@ function NodeDetails({ viewer, node, view }: NodeProps) {
     ["snapshot up to", view.snapshotIndex || undefined],
     ["first corrupt entry", view.firstFaulty],
     ["waits because", view.reason],
+    ["needs attention", view.problems],
     ...readers.map(({ name, nextOffset }): Row => [name, `reads offset ${nextOffset} next`]),
   ];
   return (

@@ -254,6 +254,7 @@ describe("a directory that no list names", () => {
     await cluster.restarted(host);
     await cluster.simulation.runFor(1000);
     expect(told(cluster, "log.unknown")).toMatchObject([{ facts: { path } }]);
+    expect(host.node?.problems()).toMatchObject([{ kind: "unknownDirectory" }]);
     expect(host.disk.files()).toContain(`${path}/notes`);
   });
 });

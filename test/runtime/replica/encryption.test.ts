@@ -124,8 +124,11 @@ describe("a log whose nodes have a key", () => {
     expect(awaited()[0]).toMatchObject({ node: leader, facts });
     await cluster.simulation.runFor(5000);
     expect(cluster.nodes.some((node) => (node.status().nextOffset ?? 0) > 0)).toBe(false);
+    const problems = () => cluster.nodes.flatMap((node) => node.problems());
+    expect(problems()).toMatchObject([{ kind: "keyAwaited", what: expect.stringMatching(/n3$/) }]);
     await cluster.restartWith("n3", [OLD]);
     await cluster.append("key", "secret");
+    expect(problems()).toEqual([]);
     expect(await cluster.areEncrypted(0)).toEqual([true]);
   });
 

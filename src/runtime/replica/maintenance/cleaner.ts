@@ -86,9 +86,14 @@ export class Cleaner {
       });
   }
 
-  /** Why the last pass failed. */
+  /** Why the last pass failed, or why a compaction is not tried again yet. */
   get delay(): string | undefined {
-    return this.#delayedBy && `cannot delete or compact segments: ${this.#delayedBy}`;
+    if (this.#delayedBy !== undefined)
+      return `cannot delete or compact segments: ${this.#delayedBy}`;
+    const { log, state } = this.#context;
+    const isDue = (this.#tooLarge?.upTo ?? 0) > log.start.last.index;
+    const waits = isDue && state.settings !== undefined && compacts(state.settings);
+    return waits ? "its disk has no room for a compaction" : undefined;
   }
 
   /** Stops before a snapshot replaces the log. Resolves when nothing is being written any more. */
@@ -272,6 +277,7 @@ export class Cleaner {
       tracer.trace("compaction.started", { upTo: snapshot.index });
       const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
       this.#patience = MAX_HELD_BACK_SEGMENTS;
+      this.#tooLarge = undefined;
       if (outcome.kind === "skipped") this.#skipped = { upTo: snapshot.index, ratio };
       else this.#again = true;
       const { bytesWritten, recordsDropped } = compacted.counters;

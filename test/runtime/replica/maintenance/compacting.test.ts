@@ -74,12 +74,14 @@ describe("compaction", () => {
     await cluster.simulation.runFor(10_000);
     expect(host.halted).toBeUndefined();
     expect(traced("upkeep.delayed").at(-1)?.facts["reason"]).toContain("no room");
+    expect(host.node?.problems()).toMatchObject([{ kind: "upkeepDelayed" }]);
     expect(traced("compaction.started")).toHaveLength(before + 1);
     expect(disk.files().filter((path) => path.endsWith(".tmp"))).toEqual([]);
 
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     const firstIndex = () => host.node?.status().segments[0]?.firstIndex ?? 0;
     await cluster.until("it has compacted", () => firstIndex() > upTo);
+    await cluster.until("the problem ends", () => host.node?.problems().length === 0);
   });
 
   /** An operator who wants it compacted now lowers the ratio; that alone must do. */

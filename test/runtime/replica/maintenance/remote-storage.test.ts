@@ -71,6 +71,7 @@ describe("a log with remote storage", () => {
     await cluster.moved();
     const reported = cluster.simulation.trace.filter(({ event }) => event === "remote.unknown");
     expect(reported[0]?.facts).toMatchObject({ objects: 1, first: strange });
+    expect((await cluster.leader()).problems()).toMatchObject([{ kind: "unknownObjects" }]);
     expect(cluster.store.objects.has(strange)).toBe(true);
   });
 
@@ -217,6 +218,7 @@ describe("a log with remote storage", () => {
     const delays = cluster.simulation.trace.filter(({ event }) => event === "remote.delayed");
     const reasons = delays.map(({ facts }) => facts["reason"]);
     expect(reasons).toEqual([expect.stringContaining("has no remote storage")]);
+    expect((await cluster.leader()).problems()).toMatchObject([{ kind: "remoteDelayed" }]);
   });
 
   it("is refused where the log is compacted by key, and the other way round", async () => {

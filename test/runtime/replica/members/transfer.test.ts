@@ -59,6 +59,7 @@ describe("a leadership transfer", () => {
     }
     expect((await cluster.leader()).nodeId).not.toBe(slow.nodeId);
     expect(slow.trace().map(({ event }) => event)).toContain("disk.slow");
+    expect(slow.problems()).toMatchObject([{ kind: "diskSlow" }]);
   });
 });
 

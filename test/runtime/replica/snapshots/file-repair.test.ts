@@ -114,6 +114,7 @@ describe("the repair of files at the beginning of the log", () => {
     repair.repairIfCorrupt();
     for (let i = 0; i < 3; i++) await pass();
     expect(traced).toEqual(["snapshot.damaged", "upkeep.delayed"]);
+    expect(repair.awaited).toContain(CORRUPTION.file);
   });
 
   it("fetches the checkpoint at the start of the log", async () => {

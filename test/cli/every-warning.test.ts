@@ -1,0 +1,126 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { describe, expect, it } from "vitest";
+import { CHECKS } from "../../src/cli/health/checks.ts";
+import { TRACE_EVENT_NAMES } from "../../src/common/trace.ts";
+import { PROBLEM_KINDS, type ProblemKind } from "../../src/runtime/problems.ts";
+import { FAULT_KINDS } from "../../src/sim/faults/mixes.ts";
+
+/**
+ * What needs a person shows in `balsa check` and has a metric. A new trace event, warning or fault
+ * of the simulator fails this test until it is listed here: under the sign by which an operator
+ * learns of it if it lasts, or as something that needs nobody.
+ */
+type Sign = ProblemKind | `${string}: balsa_${string}` | "needs nobody";
+
+/** Names, separated by white space, for each sign: a problem, or a check with its metric. */
+type Decisions = Partial<Record<Sign, string>>;
+
+const EVENTS: Decisions = {
+  "needs nobody": `
+    node.started node.ready cluster.formed cluster.joined cluster.upgraded members.changed
+    voters.ignored preVote.started election.started election.won vote.granted vote.refused
+    leader.noopApplied leader.ready leader.followed transfer.started transfer.failed
+    settings.applied key.changed stream.opened entry.appended entry.committed entry.applied
+    append.acknowledged append.rejected disk.synced disk.recovered log.opened log.truncated
+    log.created log.deleted log.listRepaired segment.rolled segment.sealed segment.deleted
+    segment.compressed segment.uploaded segment.rebuilt snapshot.taken period.started
+    compaction.started compaction.finished entry.repaired entry.discarded scrub.passed
+    snapshot.sent snapshot.received snapshot.installed snapshot.mended`,
+  "leader: balsa_raft_has_leader": "election.lost leader.steppedDown",
+  "members: balsa_node_waiting": "cluster.waiting",
+  "members: balsa_peer_reachable": "node.stopped node.halted node.unreached peer.refused",
+  "members: balsa_peer_stream_up": "stream.closed",
+  "members: balsa_raft_voter": "disk.forgot peer.forgot",
+  "lag: balsa_peer_lag_entries": "snapshot.sending snapshot.refused",
+  "disk: balsa_disk_low": "disk.low",
+  "corruption: balsa_raft_damaged": "entry.damaged entry.unrepaired leader.repairing",
+  "groups: balsa_group_lost_records": "log.trimmed",
+  diskSlow: "disk.slow",
+  diskStalled: "disk.stalled",
+  fileCorrupt: "snapshot.damaged",
+  keyAwaited: "key.awaited",
+  remoteDelayed: "remote.delayed",
+  unknownDirectory: "log.unknown",
+  unknownObjects: "remote.unknown",
+  upkeepDelayed: "upkeep.delayed",
+};
+
+const FAULTS: Decisions = {
+  // The protocol hides the first ones, and the last ones are faults of clients.
+  "needs nobody": `
+    duplication reorder short-write late-sync old-denial transfer resign demote-member
+    remove-member recreate-unseen
+    client-crash client-pause client-slow client-cut narrow-link address-taken cluster-replaced`,
+  // Only while the clocks differ: no node can know that all of them are equally wrong.
+  clock: "clock-jump clock-years-ahead all-clocks-wrong",
+  "leader: balsa_raft_has_leader": "power-loss-of-all kill-of-all split",
+  "members: balsa_peer_reachable": `
+    power-loss kill restart pause stall crash-at-disk-operation crash-at-place crash-in-recovery
+    crash-at-upkeep crash-in-first-start crash-at-store crash-at-catalogue end-in-transfer absence
+    power-loss-after-installation write-error sync-error read-error
+    isolate one-way-in one-way-out pair-cut ring flapping lasting-cut`,
+  "members: balsa_raft_voter":
+    "old-backup older-start lost-hard-state wipe lost-unseen-log older-log lost-log lost-log-list",
+  "ready: balsa_node_ready":
+    "add-member promote-member replace-member replace-disk change-all-voters replace-in-place",
+  "lag: balsa_peer_lag_entries": "stream-break loss delay slow-reader snapshot-again incoming-rot",
+  "disk: balsa_disk_low": "full-disk",
+  "corruption: balsa_raft_damaged":
+    "bit-rot missing-file truncated-file damage-beside-laggard journal-rot",
+  "groups: balsa_group_stopped": "cluster-restored",
+  diskSlow: "slow-disk",
+  diskStalled: "stuck-disk lasting-stuck-disk",
+  fileCorrupt: "checkpoint-rot compacted-rot manifest-rot missing-snapshot",
+  remoteDelayed: "store-trouble",
+};
+
+/** The calls of `logger.warn`, by the start of their argument. */
+const WARNINGS: Decisions = {
+  // Settings without an effect are reported at the start, to the person who starts the node.
+  "needs nobody": "notice",
+  // The problems `accessFile` and `certificateFiles`.
+  accessFile: "what",
+  // A stranger at the port for nodes needs nobody, but a member that is refused there does.
+  "members: balsa_peer_reachable": "message",
+  "certificates: balsa_certificate_expiry_seconds": "file",
+};
+
+function namesIn(decisions: Decisions): readonly string[] {
+  return Object.values(decisions).flatMap((names = "") => names.trim().split(/\s+/));
+}
+
+const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
+
+describe("it is decided how an operator learns of", () => {
+  it("every trace event", () => {
+    expect(namesIn(EVENTS).toSorted()).toEqual(TRACE_EVENT_NAMES.toSorted());
+  });
+
+  it("every fault of the simulator", () => {
+    expect(namesIn(FAULTS).toSorted()).toEqual(FAULT_KINDS.map(({ name }) => name).sort());
+  });
+
+  it("every warning of a node's process", () => {
+    const files = readdirSync(new URL("../../src/server", import.meta.url));
+    const users = files.filter((file) => file !== "node-logger.ts");
+    const calls = users.flatMap((file) => [
+      ...read(`src/server/${file}`).matchAll(/logger\.warn\(\W*(\w+)/g),
+    ]);
+    expect(calls.map(([, word = ""]) => word).sort()).toEqual(namesIn(WARNINGS).toSorted());
+  });
+});
+
+it("names only checks and metrics that exist", () => {
+  const signs = [EVENTS, FAULTS, WARNINGS].flatMap((decisions) => Object.keys(decisions));
+  const manual = read("docs/reference/metrics.md");
+  for (const [check, metric] of signs.map((sign) => sign.split(": ")))
+    if (metric !== undefined) {
+      expect([...Object.keys(CHECKS), "ready"]).toContain(check);
+      expect(manual).toContain(`| \`${metric}\` |`);
+    }
+});
+
+it("explains every kind of problem in the guide", () => {
+  const guide = read("docs/guide/troubleshooting.md");
+  for (const kind of Object.keys(PROBLEM_KINDS)) expect(guide).toContain(`\`${kind}\``);
+});

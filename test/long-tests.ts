@@ -76,6 +76,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/client/paused-leader.test.ts",
   "test/client/silent-node.test.ts",
   "test/cluster/backpressure.test.ts",
+  "test/cluster/connection-faults.test.ts",
   "test/cluster/curl.test.ts",
   "test/cluster/exactly-once.test.ts",
   "test/cluster/hostile-sockets.test.ts",

@@ -45,7 +45,7 @@ export function meetsConditions({ headers, method }: IncomingMessage): boolean {
     new LogError("EXPECTATION_FAILED", message, {
       hint:
         "?producer=NAME writes each line once; " +
-        "to append only at a certain offset, use `balsa append`, the client library or gRPC",
+        "to append only at a certain offset, use `balsa append --expect-next-offset`",
     });
   if ((headers["if-match"] ?? "*") !== "*")
     throw failed("If-Match cannot hold, because records have no entity tags");
@@ -68,6 +68,12 @@ export function ignoredHeaders(headers: IncomingHttpHeaders): readonly string[] 
   return Object.entries(IGNORED_HEADERS)
     .filter(([name]) => headers[name.toLowerCase()] !== undefined)
     .map(([name, advice]) => `ignored the header ${name}: ${advice}`);
+}
+
+/** The warning for a read with a body, as `curl -X GET -d from=3` sends it. */
+export function ignoredBody(headers: IncomingHttpHeaders): string | undefined {
+  const hasBody = Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
+  return hasBody ? "ignored the body; a read takes its parameters in the URL: ?from=3" : undefined;
 }
 
 interface MediaType {

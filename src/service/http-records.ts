@@ -23,6 +23,7 @@ import {
   awaitsContinue,
   checkMethod,
   HttpError,
+  ignoredBody,
   kindOf,
   meetsConditions,
   type RequestKind,
@@ -263,6 +264,7 @@ export class HttpRecords {
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
     const name = parametersOf(request, ["producer"]).get("producer");
     const decode = bodyDecoder(request.headers["content-encoding"]);
+    // For an append it throws if they are not met.
     meetsConditions(request);
     if (name !== null) await upload.open(name);
     if (awaitsContinue(request)) response.writeContinue();
@@ -296,6 +298,8 @@ export class HttpRecords {
     const { scheduler } = this.#options;
     const { from: wanted, limit, consistency } = queryOf(request);
     const follows = acceptsEvents(request.headers);
+    const warning = ignoredBody(request.headers);
+    if (warning !== undefined) response.setHeader("balsa-warning", warning);
     const signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     if (follows && consistency === "linearizable") context.calls.needLeader(signal);
     const ends = await context.node.log().reader.offsets(consistency, { signal });

@@ -66,10 +66,11 @@ export class Upload {
   constructor(log: AppendHandlers, headers: IncomingHttpHeaders) {
     const { "content-type": contentType = "" } = headers;
     const { type, parameters } = mediaTypeIn(contentType);
-    if (type.startsWith("multipart/"))
+    // `curl -F` adds its boundary to any type that the user gives.
+    if (type.startsWith("multipart/") || parameters.has("boundary"))
       throw new HttpError(415, {
         code: "INVALID_ARGUMENT",
-        message: `the body is ${type}, whose boundaries and part headers would become records`,
+        message: "the body is multipart, whose boundaries and headers would become records",
         hint: "send the file itself as the body: curl --data-binary @FILE, not -F",
       });
     const charset = parameters.get("charset") ?? "utf-8";

@@ -303,6 +303,7 @@ describe("POST /records of a file as people write it", () => {
       Buffer.from("--a\r\n"),
       { "content-type": "Multipart/Form-Data; boundary=a" },
     ],
+    ["is multipart", 415, Buffer.from("--a\r\n"), { "content-type": "text/plain; boundary=a" }],
     ["If-Match cannot hold", 412, Buffer.from("a"), { "if-match": '"7"' }],
     ["the log exists", 412, Buffer.from("a"), { "if-none-match": "*" }],
     ["not to cluster other", 421, Buffer.from("a"), { "balsa-cluster-id": "other" }],
@@ -442,6 +443,13 @@ describe("GET /records", () => {
       expect(answer).toMatch(new RegExp(`^HTTP/1.1 200 .*content-type: ${type};`, "s"));
       expect(answer.includes('"value":"a"')).toBe(method === "GET");
     }
+  });
+
+  it("warns in a header that it ignores a body", async () => {
+    await using served = await serve();
+    const head = "GET /records HTTP/1.1\r\nhost: localhost\r\ncontent-length: 6\r\n\r\nfrom=3";
+    const answer = (await raw(served.urls[0], head).toArray()).join("");
+    expect(answer).toMatch(/^HTTP\/1.1 200 .*balsa-warning: ignored the body/s);
   });
 
   it("answers HEAD with the status that GET would get", async () => {

@@ -50,6 +50,15 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     expect(stdout.toString()).toContain("n3 started, incarnation 1");
   });
 
+  it("finds the leader although the Procfile sends the output of the nodes to files", async () => {
+    await using cluster = await TemporaryCluster.create();
+    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
+    writeFileSync(cluster.path("Procfile"), procfile.replaceAll(/^(n\d).*/gm, "$& > $1.log 2>&1"));
+    expect(await cluster.balsa(["cluster", "up", "--detach"])).toMatchObject({ code: 0 });
+    const killed = await cluster.balsa(["cluster", "kill", "leader"]);
+    expect(killed.stdout.toString()).toMatch(/^n\d got SIGKILL/);
+  });
+
   it("starts a node that is new in the Procfile, and manages it like the others", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();

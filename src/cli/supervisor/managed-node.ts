@@ -66,6 +66,9 @@ export class ManagedNode {
     return !this.isUp && !this.#expected;
   }
 
+  /** Whether it has printed an event. It never does if its line redirects the output. */
+  hasLogged = false;
+
   /** Exit code of the last process, when it ended by itself. */
   exitCode: number | undefined;
 
@@ -172,6 +175,7 @@ export class ManagedNode {
       this.#log.write(raw);
       const line = parseLogLine(raw);
       if (line.event === undefined) onText?.(raw);
+      else this.hasLogged = true;
       this.#updateRole(line);
       this.#observer.logged(this, line);
     });

@@ -270,6 +270,13 @@ export class NodeActions {
     return [...chosen];
   }
 
+  /** Whether a node serves clients whose output does not come here, so that it must be asked. */
+  async #servesUnseen(): Promise<boolean> {
+    for (const node of this.#nodes.filter((each) => isRunning(each) && !each.hasLogged))
+      if ((await connectError(node.spec.listenClient)) === undefined) return true;
+    return false;
+  }
+
   /** Who leads. Waits a while for a running election. */
   async leader(): Promise<Leader> {
     const deadline = Date.now() + LEADER_PATIENCE_MS;
@@ -279,12 +286,13 @@ export class NodeActions {
       leading.sort((a, b) => b.report().term - a.report().term);
       const [node] = leading;
       if (node !== undefined) return { name: node.name, term: node.report().term, node };
-      if (this.#nodes.some((each) => roleOf(each) === "follower")) {
+      if (this.#nodes.some((each) => roleOf(each) === "follower") || (await this.#servesUnseen())) {
         const found = leaderOf(
           await askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []),
         );
-        if (found !== undefined && this.#supervisor.nodeOf(found.nodeId) === undefined)
-          return { name: found.nodeId, term: found.term, node: undefined };
+        const own = found && this.#supervisor.nodeOf(found.nodeId);
+        if (found !== undefined && own?.hasLogged !== true)
+          return { name: own?.name ?? found.nodeId, term: found.term, node: own };
       }
       await sleep(POLL_MS);
     }

@@ -1,4 +1,5 @@
 import { timeText } from "../../common/event-text.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
 import type { LogChoice } from "../../runtime/rescue/log-rescue.ts";
 import { type NamedLogPlan, Rescue, type RescuePlan } from "../../runtime/rescue/rescue.ts";
@@ -114,7 +115,9 @@ function tableOf(survivors: readonly Survivor[]): string {
 function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
   const { best, log, logs, majority, why } = plan;
   const all = [plan, ...logs];
-  const isCut = all.some((one) => one.log.cutAt !== undefined);
+  const cut = all.filter((one) => one.log.cutAt !== undefined);
+  const isCut = cut.length > 0;
+  const cutNames = cut.map((one) => ("name" in one ? one.name : DEFAULT_LOG_NAME)).join(", ");
   const hasLogs = logs.length + plan.lost.length > 0;
   const { log: found, nodeId, path } = best;
   const others = survivors.filter((one) => one !== best).map((one) => one.path);
@@ -127,8 +130,8 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
       : !isCut
         ? `STOP: no rescue seems to be needed. The voters are ${voters}, and a majority is here: ` +
           `start ${majority.join(", ")}.`
-        : `The voters are ${voters}. A majority is here, but a corrupt entry stops its log. ` +
-          "Name the directory of every node: one of them may have the entry.",
+        : `The voters are ${voters}. A majority is here, but a corrupt entry stops the log ` +
+          `${cutNames}. Name the directory of every node: one of them may have the entry.`,
     "",
     `Best ${hasLogs ? "default " : ""}log: ${path} (${why}).`,
     ...logs.map((one) => `Best log ${one.name}: ${one.best.path} (${one.why}).`),
@@ -141,7 +144,7 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
     majority === undefined || all.some((one) => one.log.unreadable.length > 0)
       ? "- Records that were acknowledged, and are in none of these directories, are lost."
       : "- No acknowledged record is lost: a majority has each of them.",
-    ...corruptionLines(plan),
+    ...corruptionLines(plan, hasLogs ? "the default log" : "the log"),
     ...logs.flatMap((one) => namedLines(one, path)),
     ...plan.lost.map(
       ({ name, why: reason }) =>
@@ -173,18 +176,20 @@ function namedLines(one: NamedLogPlan, directory: string): readonly string[] {
       ? []
       : [`RENAMED: it was ${formerName}, which a newer log is now.`]),
   ];
-  return [facts.join(" "), ...corruptionLines(one).map((line) => `  ${line}`)];
+  return [facts.join(" "), ...corruptionLines(one, `the log ${name}`).map((line) => `  ${line}`)];
 }
 
-function corruptionLines({ best, log }: LogChoice): readonly string[] {
+function corruptionLines({ best, log }: LogChoice, logText: string): readonly string[] {
   const { cutAt, nextOffset, repaired, unreadable } = log;
   const lostRecords = best.log.nextOffset - nextOffset;
   const [first] = unreadable;
   const place = ({ file, index, position }: FaultyEntry) =>
-    `entry ${index} (${file}, byte ${position}) is corrupt in every directory`;
+    `entry ${index} of ${logText} (${file}, byte ${position}) is corrupt in every directory`;
   const lines: string[] = [];
   if (repaired.length > 0)
-    lines.push(`- Corrupt entries are repaired from other directories: ${repaired.length}.`);
+    lines.push(
+      `- Corrupt entries of ${logText} are repaired from other directories: ${repaired.length}.`,
+    );
   if (first !== undefined && first !== cutAt)
     lines.push(`- CORRUPT: ${place(first)}. Readers and new nodes stop there.`);
   if (cutAt !== undefined)
@@ -193,7 +198,7 @@ function corruptionLines({ best, log }: LogChoice): readonly string[] {
         `${place(cutAt)}.`,
     );
   for (const file of best.log.corruptFiles)
-    lines.push(`- CORRUPT: ${file}. Its records cannot be read.`);
+    lines.push(`- CORRUPT: ${file}, of ${logText}. Its records cannot be read.`);
   return lines;
 }
 

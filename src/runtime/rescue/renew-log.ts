@@ -1,15 +1,19 @@
-import type { NodeId, Offset, Term } from "../../common/brand.ts";
+import { LogIndex, type NodeId, type Offset, type Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { Control } from "../../statemachine/control.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { withFile } from "../../storage/disk/file-system.ts";
 import { join, LOG_DIRECTORY } from "../../storage/disk/layout.ts";
 import { stampBlock } from "../../storage/log/log-tail.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
+import { decodeCheckpoint } from "../../storage/snapshots/checkpoint-file.ts";
+import { isIntact } from "../../storage/snapshots/checkpoints.ts";
 import type { FaultyEntry, StampInput } from "../../storage/types.ts";
 import { controlEntry, membersEntry } from "../offline-entries.ts";
-import { type OpenedLog, openLog, stateAtEnd } from "./opened-log.ts";
+import { checkpointBefore } from "../replica/maintenance/checkpoints.ts";
+import { type LogPlace, type OpenedLog, openLog, stateAtEnd } from "./opened-log.ts";
 
 /** What becomes of the log with which the cluster goes on. */
 export interface RescuedLog {
@@ -50,9 +54,11 @@ export async function repairEntries(
   const wasSealed = cutAt !== undefined && (await unsealBefore(opened, cutAt, unreadable));
   const { log } = opened;
   if (cutAt !== undefined) log.truncateSuffix(cutAt.index);
+  if (unreadable.some((entry) => entry !== cutAt)) await checkpointSealed(opened);
   const { committed, state } = await stateAtEnd(opened);
-  // It has read what a start reads. A node applies nothing behind corruption that it finds then.
-  const unapplied = log.faulty.find(({ index }) => index > committed);
+  const unapplied = [...log.faulty, ...unreadable].find(
+    ({ index }) => index > committed && index <= log.tail.last.index,
+  );
   if (unapplied !== undefined) throw cannotApply(opened, unapplied);
   // A segment that was sealed keeps its end.
   const rolling = { segmentBytes: wasSealed ? 1 : Number.MAX_SAFE_INTEGER, segmentMs: undefined };
@@ -66,15 +72,36 @@ export async function repairEntries(
   };
 }
 
-function cannotApply({ place }: OpenedLog, { file, index }: FaultyEntry): FatalError {
+/**
+ * Saves the state at the end of the sealed segments, if their corrupt entries do not change it. A
+ * node applies nothing after a corrupt entry that no checkpoint covers, and it may find that entry
+ * before it has written a checkpoint itself.
+ */
+async function checkpointSealed({ data, log }: OpenedLog): Promise<void> {
+  const next = log.segments().find(({ state }) => state !== "sealed");
+  if (next === undefined || isIntact(data.checkpoints, LogIndex(next.firstIndex - 1))) return;
+  const bytes = await checkpointBefore({ directory: data, log }, next).catch(unlessCorrupt);
+  const decoded = bytes && decodeCheckpoint(bytes);
+  if (decoded?.kind === "valid") await data.checkpoints.save(decoded.checkpoint);
+}
+
+function cannotApply({ place }: OpenedLog, entry: FaultyEntry): FatalError {
   const { name } = place.identity.log ?? {};
   const without =
     name === undefined ? "" : `; or move ${place.path} away, which gives up this copy of ${name}`;
   return new FatalError(
     "corruption",
-    `${join(join(place.path, LOG_DIRECTORY), file)}: entry ${index} is corrupt, no other ` +
-      "directory has it, and no checkpoint covers it, so the log could take no appends; next: " +
-      `name more directories, copy this file from a backup, or restore a backup${without}`,
+    `${corruptText(place, entry)}, and no checkpoint covers it, so the log could take no ` +
+      "appends; next: name more directories, copy this file from a backup, or restore a " +
+      `backup${without}`,
+  );
+}
+
+function corruptText({ identity, path }: LogPlace, { file, index }: FaultyEntry): string {
+  const name = identity.log?.name ?? DEFAULT_LOG_NAME;
+  return (
+    `${join(join(path, LOG_DIRECTORY), file)}: entry ${index} of the log ${name} is corrupt, ` +
+    "no other directory has it"
   );
 }
 
@@ -103,12 +130,12 @@ async function unsealBefore(
   if (sealed === undefined || entry.index > sealed.lastIndex + 1) return false;
   const { file, lastIndex, storedBytes } = sealed;
   const last = await log.locateEntry(lastIndex);
-  const isIntact = unreadable.every((one) => one.file !== file);
-  if (entry.index <= lastIndex || last === undefined || storedBytes !== undefined || !isIntact)
+  const isWhole = unreadable.every((one) => one.file !== file);
+  if (entry.index <= lastIndex || last === undefined || storedBytes !== undefined || !isWhole)
     throw new FatalError(
       "corruption",
-      `${entry.file}: entry ${entry.index} is corrupt, no other directory has it, and the log ` +
-        "cannot end there; next: name more directories, leave this one out, or restore a backup",
+      `${corruptText(place, entry)}, and the log cannot end there; next: name more directories, ` +
+        "leave this one out, or restore a backup",
     );
   await data.checkpoints.prune((index) => index !== lastIndex);
   await data.close();
@@ -138,8 +165,9 @@ async function repairFrom(
   return false;
 }
 
-function unlessCorrupt(thrown: unknown): void {
+function unlessCorrupt(thrown: unknown): undefined {
   if (!(thrown instanceof LogError)) throw thrown;
+  return undefined;
 }
 
 /** The last one names no address: the node may start on another machine. */

@@ -153,7 +153,8 @@ export class Rescue {
       const main = await LogRescue.plan(this.#ports, this.#trials);
       if (main === undefined) {
         const notes = this.survivors.map(({ path, note }) => `${path}: ${note}`);
-        throw new FatalError("corruption", `no log can be used: ${notes.join("; ")}`);
+        const message = `no copy of the default log can be used: ${notes.join("; ")}`;
+        throw new FatalError("corruption", message);
       }
       return { main, ...(await planNamedLogs(this.#ports, main, this.#copies)) };
     })();

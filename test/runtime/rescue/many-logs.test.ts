@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { Offset } from "../../../src/common/brand.ts";
 import type { NamedLog } from "../../../src/common/log-id.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
@@ -190,5 +191,38 @@ describe("a rescue of many logs", () => {
       expect(lines((await verify(left, "n1")).filter(isCorruption)), label).toEqual([]);
     }
     expect(repeated).toBeGreaterThan(20);
+  });
+});
+
+describe.each(["default", "orders"])("a rescue of the log %s without checkpoints", (name) => {
+  /** Rescues n1, in whose sealed segments one record is corrupt, and appends to its log. */
+  async function appendAfterRescue(hasGroup: boolean, beforeStart?: (disk: SimDisk) => void) {
+    const options = { nodes: 1, scrubBytesPerSecond: 1 << 20 };
+    const cluster = await new ManyLogsCluster(21, {}, options).start();
+    const log = name === "default" ? undefined : await cluster.create(name);
+    const { cursors } = (await cluster.leaderOf(log)).log();
+    if (hasGroup) await cluster.result(cursors.seek("billing", Offset(0)));
+    await cluster.on(log).fill(30);
+    await cluster.simulation.runFor(1000);
+    const disk = stopped(cluster);
+    disk.flip(...segmentWith(disk, `n1/${log ? `logs/${log.id}/` : ""}log/`, "11|xx"));
+    for (const path of disk.files()) if (path.endsWith(".checkpoint")) disk.remove(path);
+    await rescue(disk.mount(), ["n1"]);
+    const host = cluster.host("n1");
+    putBack(disk, host);
+    beforeStart?.(host.disk);
+    await cluster.restarted(host);
+    return cluster.on(log).append("k", "after");
+  }
+
+  it("goes on if the scrubber finds a corrupt record before the first commit", async () => {
+    const path = name === "default" ? /hard-state/ : /logs.*hard-state/;
+    const slow = { operation: "sync", path, effect: "slow", delayMs: 3000 } as const;
+    const appended = appendAfterRescue(false, (disk) => disk.fault({ ...slow, times: 6 }));
+    expect(await appended).toMatchObject({ offset: 30 });
+  });
+
+  it("goes on if a start finds the corrupt record, because the log has a group", async () => {
+    expect(await appendAfterRescue(true)).toMatchObject({ offset: 30 });
   });
 });

@@ -1,18 +1,19 @@
 import type { Client } from "../../client/index.ts";
 import { megabytes } from "../../common/event-text.ts";
-import { FatalError, LogError } from "../../common/errors.ts";
+import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import {
   type Backup,
   type BackupLog,
-  filesOf,
+  backupPath,
   listBackups,
   logsOf,
+  missingTexts,
   planPruning,
   pruneBackups,
 } from "../../storage/backup/backup-folder.ts";
-import { readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
+import { corruptionOf, readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
 import { createBackup } from "../../storage/backup/create-backup.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import {
@@ -35,10 +36,15 @@ const folderFlag = {
   describe: "The folder with the backups of this cluster: /mnt/backup/orders",
 } as const;
 
+const MISSING_HINT =
+  "`balsa check` says what is wrong with a log; until a backup has it again, a restore takes it " +
+  "from an older backup";
+
 export const create = defineCommand({
   details:
     "Copies every log: it ends the active segment, and copies the sealed ones. Appends go on.\n" +
-    "Files have mode 0600. After an interrupted run the next one copies only what is missing.",
+    "Files have mode 0600. After an interrupted run the next one copies only what is missing.\n" +
+    "If a log cannot be copied, the others still are, and the exit code is 8.",
   positionals: { folder: folderFlag },
   flags: {
     "from-node": {
@@ -61,10 +67,14 @@ export const create = defineCommand({
       backup.logs === undefined
         ? [`${head}, the log ${rangeText(backup)}: ${size}`]
         : [
-            `${head}, ${logs.length} logs: ${size}`,
+            `${head}, ${counted(logs.length, "log")}: ${size}`,
             ...logs.map((log) => `${log.name ?? DEFAULT_LOG_NAME}: ${rangeText(log)}`),
+            ...(backup.missing ?? []).map(({ name }) => `${name}: NOT COPIED`),
           ];
     await printObject(args.writeOut, summary, lines.join("\n  "));
+    const missing = missingTexts(backup);
+    for (const text of missing.slice(1)) say(text);
+    if (missing.length > 0) throw corruptionFound("incomplete", missing, MISSING_HINT);
   },
 });
 
@@ -138,6 +148,7 @@ export const list = defineCommand({
       { header: "NODE", value: ({ nodeId }) => nodeId },
     ]);
     for (const { path, what } of corrupt) say(`${path}: ${what}`);
+    for (const text of backups.flatMap(missingTexts)) say(text);
   },
 });
 
@@ -163,7 +174,11 @@ export const verify = defineCommand({
     );
     const found = verdicts.flatMap(({ damage }) => damage ?? []);
     const all = [...corrupt.map(({ path, what }) => `${path}: ${what}`), ...found];
-    if (all.length > 0) throw corruptionFound("corrupt", all);
+    const lacking = backups.findLast(({ missing }) => missing !== undefined);
+    const hint =
+      lacking &&
+      `once a newer backup has every log, delete ${backupPath(folder, lacking.id)}, or prune it`;
+    if (all.length > 0) throw corruptionFound(lacking ? "incomplete" : "corrupt", all, hint);
     if (ids.length === 0) throw noBackup(folder);
   },
 });
@@ -173,14 +188,15 @@ async function whyCorrupt(
   backup: Backup,
   known: Map<string, string | undefined>,
 ): Promise<string | undefined> {
-  try {
-    await verifyFiles(nodeFileSystem, folder, filesOf(backup), known);
-    for (const log of logsOf(backup)) await readStoredLog(nodeFileSystem, folder, log);
-    return undefined;
-  } catch (thrown) {
-    if (thrown instanceof FatalError && thrown.kind === "corruption") return thrown.message;
-    throw thrown;
-  }
+  const faults = [...missingTexts(backup)];
+  for (const log of logsOf(backup))
+    try {
+      await verifyFiles(nodeFileSystem, folder, log.files, known);
+      await readStoredLog(nodeFileSystem, folder, log);
+    } catch (thrown) {
+      faults.push(`log ${log.name ?? DEFAULT_LOG_NAME}: ${corruptionOf(thrown).message}`);
+    }
+  return faults.length === 0 ? undefined : faults.join("; ");
 }
 
 /** The folder exists and has no backup: probably a mistyped path, or a disk that is not mounted. */
@@ -194,7 +210,9 @@ export function noBackup(folder: string): Failure {
 }
 
 export const prune = defineCommand({
-  details: "A backup stays if --keep or --keep-for covers it. The newest one always stays.",
+  details:
+    "A backup stays if --keep or --keep-for covers it. The newest one always stays.\n" +
+    "If a backup that stays lacks a log, the last one before it that has the log stays, too.",
   positionals: { folder: folderFlag },
   flags: {
     keep: { read: integer(1), describe: "Keep this many of the newest backups" },

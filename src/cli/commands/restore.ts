@@ -1,18 +1,15 @@
-import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
 import { InvalidValue, parseName } from "../../runtime/config/quantity.ts";
+import { firstOffsetOf, isCompacted } from "../../runtime/restore/best-copy.ts";
 import { restoreBackup, type Restored } from "../../runtime/restore/restore-backup.ts";
-import {
-  type Backup,
-  type BackupLog,
-  listBackups,
-  logsOf,
-} from "../../storage/backup/backup-folder.ts";
+import { namedLogsOf, type PlannedLog } from "../../runtime/restore/restore-plan.ts";
+import { type Backup, listBackups } from "../../storage/backup/backup-folder.ts";
 import type { RestorePoint } from "../../storage/backup/restore-log.ts";
 import { join } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
-import { invalidValue } from "../failure.ts";
+import { corruptionFound, invalidValue } from "../failure.ts";
 import { grouped } from "../numbers.ts";
 import { printObject } from "../output.ts";
 import { say } from "../terminal.ts";
@@ -21,7 +18,7 @@ import { parseUntil } from "../read-position.ts";
 
 export const restore = defineCommand({
   details:
-    "Restores every log of the backup.\n" +
+    "Restores each log from the best backup for it, and says where it ends and what is missing.\n" +
     "Records keep their offsets and times. The cluster gets a new id, so that no node of the\n" +
     "old one can join it. The data directories of all nodes are made below --data-dir; none of\n" +
     "them may exist yet. Where the nodes run on other machines, move each directory to its own.",
@@ -35,7 +32,7 @@ export const restore = defineCommand({
       read: parseNodes,
       describe: "The nodes of the new cluster",
     },
-    backup: { describe: "Id of the backup (default: the newest one that reaches back to --to)" },
+    backup: { describe: "Use only the backup with this id (default: the best for each log)" },
     to: {
       read: (text: string) => parseUntil("--to", text) as RestorePoint,
       describe: "Leave out records from this offset on, or those after @time",
@@ -45,6 +42,7 @@ export const restore = defineCommand({
       type: "boolean",
       describe: "Turn retention.ms and retention.bytes off, so that the nodes delete nothing",
     },
+    "dry-run": { type: "boolean", describe: "Show the plan, and write nothing" },
   },
   examples: [
     ["restore /mnt/backup/orders --data-dir data", "then `balsa cluster up`"],
@@ -52,38 +50,44 @@ export const restore = defineCommand({
     ["restore /mnt/backup/shop --data-dir data --to 48211 --log bills", "the same in one of many"],
     ["restore /mnt/backup/orders --data-dir data --to @2026-01-31T12:00:00Z", "as it was then"],
   ],
-  async run({ folder, dataDir, nodes, backup: id, to, log, keepAll, writeOut }) {
-    const { backups, corrupt } = await listBackups(nodeFileSystem, folder);
+  async run({ folder, dataDir, nodes, backup: id, to, log, keepAll, dryRun, writeOut }) {
+    const { backups: all, corrupt } = await listBackups(nodeFileSystem, folder);
     for (const { path, what } of corrupt) say(`${path}: ${what}; this backup is not used`);
-    if (backups.length === 0) throw noBackup(folder);
-    const backup = choose(backups, id, to, log);
-    checkLog(backup, to, log);
+    if (all.length === 0) throw noBackup(folder);
+    const backups = usable(all, id);
+    checkLog(backups, to, log);
     const directories = nodes.map((nodeId) => ({ nodeId, path: join(dataDir, nodeId) }));
     const restored = await restoreBackup({
       fileSystem: nodeFileSystem,
       folder,
-      backup,
+      backups,
       to,
       log,
       nodes: directories,
       random: systemRandom,
       keepAll,
+      dryRun,
       wallMs: Date.now(),
     });
-    const { clusterId, end, notes } = restored;
-    for (const note of notes) say(note);
-    if (to !== undefined && "offset" in to) warnOfBatch(backup, restored, to.offset, log);
+    const { clusterId, leftOut, logs, notes } = restored;
     const paths = directories.map(({ path }) => path);
-    const logs = restored.logs.map(({ end: own, ...one }) => ({ ...one, nextOffset: own.offset }));
-    const made = { backup: backup.id, clusterId, nextOffset: end.offset, directories: paths, logs };
-    const which = logs.length === 0 ? "log" : "default log";
-    const lines = [
-      `restored the ${which} up to offset ${grouped(end.offset)} from backup ${backup.id}`,
-      ...logs.map(({ name, nextOffset }) => `  ${name}: up to offset ${grouped(nextOffset)}`),
-      `new cluster ${clusterId}: ${paths.join(", ")}`,
-      "next: start the nodes",
-    ];
-    await printObject(writeOut, made, lines.join("\n"));
+    const [defaultLog, ...named] = logs.map(summaryOf);
+    const made = {
+      backup: backups.findLast((one) => logs.some((own) => own.backups.includes(one)))?.id,
+      clusterId,
+      nextOffset: logs[0].contents.end.offset,
+      directories: dryRun ? [] : paths,
+      defaultLog,
+      logs: named,
+      leftOut: leftOut.map(({ isCorrupt: _, ...one }) => one),
+    };
+    const outcome = dryRun
+      ? ["nothing was written; to do it, leave out --dry-run"]
+      : [`new cluster ${clusterId}: ${paths.join(", ")}`, "next: start the nodes"];
+    await printObject(writeOut, made, [...planLines(restored), ...outcome].join("\n"));
+    for (const note of notes) say(note);
+    if (to !== undefined && "offset" in to) warnOfBatch(restored, to.offset, log);
+    reportShortfall(restored);
   },
 });
 
@@ -95,54 +99,96 @@ function parseNodes(text: string): readonly string[] {
 }
 
 /** @throws Failure when there is no such backup */
-function choose(
-  backups: readonly Backup[],
-  id: string | undefined,
-  to: RestorePoint | undefined,
-  log: string | undefined,
-): Backup {
+function usable(backups: readonly Backup[], id: string | undefined): readonly Backup[] {
   const newest = backups.at(-1) as Backup;
-  if (id !== undefined) {
-    const found = backups.find((backup) => backup.id === id);
-    if (found !== undefined) return found;
-    throw invalidValue("--backup", `there is no backup ${id}`, `the newest one is ${newest.id}`);
-  }
-  if (to === undefined) return newest;
-  const reaches = ({ start }: BackupLog) =>
-    "offset" in to ? start.offset <= to.offset : start.timestamp <= to.timestamp;
-  const fits = (backup: Backup) => {
-    const cut = logsNamed(backup, log);
-    return cut.length > 0 && cut.every(reaches);
-  };
-  return backups.findLast(fits) ?? newest;
-}
-
-/** The log of this name, or all without a name. */
-function logsNamed(backup: Backup, log: string | undefined): readonly BackupLog[] {
-  return logsOf(backup).filter(({ name = DEFAULT_LOG_NAME }) => name === (log ?? name));
+  if (id === undefined) return backups.filter(({ clusterId }) => clusterId === newest.clusterId);
+  const found = backups.find((backup) => backup.id === id);
+  if (found !== undefined) return [found];
+  throw invalidValue("--backup", `there is no backup ${id}`, `the newest one is ${newest.id}`);
 }
 
 /** @throws Failure unless it is clear which log ends at `to` */
-function checkLog(backup: Backup, to: RestorePoint | undefined, log: string | undefined): void {
-  const names = logsOf(backup).map(({ name = DEFAULT_LOG_NAME }) => name);
-  const has = `the backup ${backup.id} has ${names.join(", ")}`;
+function checkLog(
+  backups: readonly Backup[],
+  to: RestorePoint | undefined,
+  log: string | undefined,
+): void {
+  const namesIn = (some: readonly Backup[]) => [
+    ...new Set([DEFAULT_LOG_NAME, ...namedLogsOf(some).map(({ name }) => name)]),
+  ];
+  const has = `the logs are ${namesIn(backups).join(", ")}`;
   if (log === undefined) {
-    if (to === undefined || "timestamp" in to || names.length === 1) return;
+    if (to === undefined || "timestamp" in to || namesIn(backups.slice(-1)).length === 1) return;
     throw invalidValue("--to", "an offset belongs to one log: name it with --log", has);
   }
   if (to === undefined)
     throw invalidValue("--log", "names the log that ends at --to", "all logs are restored");
-  if (!names.includes(log)) throw invalidValue("--log", `there is no log ${log}`, has);
+  if (!namesIn(backups).includes(log))
+    throw invalidValue("--log", `no backup has a log ${log}`, has);
 }
 
-function warnOfBatch(
-  backup: Backup,
-  restored: Restored,
-  offset: number,
-  log = DEFAULT_LOG_NAME,
-): void {
-  const [held] = logsNamed(backup, log);
-  const cut = log === DEFAULT_LOG_NAME ? restored : restored.logs.find(({ name }) => name === log);
-  if (held !== undefined && cut !== undefined && cut.end.offset < Math.min(offset, held.end.offset))
-    say(`offset ${offset} lies within a batch, which is left out as a whole`);
+function summaryOf(log: PlannedLog) {
+  const { id, name, backups, contents, missing } = log;
+  return {
+    id,
+    name,
+    firstOffset: firstOffsetOf(log),
+    nextOffset: contents.end.offset,
+    backups: backups.map((backup) => backup.id),
+    missing,
+  };
+}
+
+/** For each log: where it ends, where it comes from, and what is missing. */
+function planLines({ clusterId, leftOut, logs }: Restored): readonly string[] {
+  const verb = clusterId === undefined ? "would restore" : "restored";
+  const which = logs.length + leftOut.length === 1 ? "log" : "default log";
+  return [
+    ...logs.flatMap((log) => [
+      log.id === "" ? `${verb} the ${which} ${extentOf(log)}` : `  ${log.name}: ${extentOf(log)}`,
+      ...log.missing.map((text) => `    MISSING: ${text}`),
+    ]),
+    ...leftOut.map(({ name, why }) => `  ${name}: NOT RESTORED: ${why}`),
+  ];
+}
+
+/** `up to offset 20 from backup 20260131T120000Z` */
+function extentOf(log: PlannedLog): string {
+  const { backups, firstOffset, nextOffset } = summaryOf(log);
+  if (log.isYounger) return "empty: it was created after that time";
+  if (backups.length === 0) return "without records";
+  const from = `from ${backups.length === 1 ? "backup" : "the backups"} ${backups.join(", ")}`;
+  const start = firstOffset === 0 ? "" : `, beginning at offset ${grouped(firstOffset)}`;
+  return `up to offset ${grouped(nextOffset)} ${from}${start}`;
+}
+
+function warnOfBatch({ logs }: Restored, offset: number, name = DEFAULT_LOG_NAME): void {
+  const log = logs.find((one) => one.name === name);
+  if (log?.endsAtPoint === true && log.contents.end.offset < offset)
+    say(`offset ${offset} of the log ${name} lies within a batch, which is left out as a whole`);
+}
+
+/**
+ * Records that no backup could have get a warning. Corruption is an error, and so are records from
+ * after the point: a script must not start such a cluster unasked.
+ * @throws Failure
+ */
+function reportShortfall({ clusterId, leftOut, logs }: Restored): void {
+  const namesOf = (some: readonly NamedLog[]) =>
+    `the ${some.length === 1 ? "log" : "logs"} ${some.map(({ name }) => name).join(", ")}`;
+  const short = [...logs.filter(({ missing }) => missing.length > 0), ...leftOut];
+  if (short.length > 0) say(`records of ${namesOf(short)} may be missing: the plan says which`);
+  const next =
+    clusterId === undefined
+      ? undefined
+      : "the directories are complete: start the nodes if the plan is good enough for you";
+  const corrupt = [
+    ...logs.filter(({ corruption }) => corruption !== undefined),
+    ...leftOut.filter(({ isCorrupt }) => isCorrupt),
+  ];
+  if (corrupt.length > 0)
+    throw corruptionFound("a backup is corrupt or incomplete", [namesOf(corrupt)], next);
+  const later = logs.filter(({ contents, isLater }) => isLater && isCompacted(contents));
+  if (later.length > 0)
+    throw invalidValue("--to", `compaction left only a later state of ${namesOf(later)}`, next);
 }

@@ -1,51 +1,142 @@
-import type { NodeId } from "../../common/brand.ts";
+import { crc32 } from "node:zlib";
+import { type NodeId, Offset } from "../../common/brand.ts";
 import { megabytes } from "../../common/event-text.ts";
-import type { StateImage } from "../../statemachine/log-state.ts";
-import type { WriteAheadLog } from "../../storage/index.ts";
-import type { StampInput } from "../../storage/types.ts";
+import { type LogId, sequenceOf } from "../../common/log-id.ts";
+import type { CatalogueControl, LogDescriptor } from "../../statemachine/catalogue.ts";
+import type { Control } from "../../statemachine/control.ts";
+import { stopsOfGroups } from "../../statemachine/cursors.ts";
+import type { LogSettings } from "../../statemachine/settings.ts";
+import type { StampInput, Voter } from "../../storage/types.ts";
 import { ageText } from "../config/quantity.ts";
-import { controlEntry, membersEntry } from "../offline-entries.ts";
+import { leaderInTurn } from "../logs/log-founding.ts";
+import { controlEntry, membersEntry, stoppedText } from "../offline-entries.ts";
+import { firstOffsetOf } from "./best-copy.ts";
+import { byCreation, type PlannedLog, type RestorePlan } from "./restore-plan.ts";
 
-/** The log may name members of the old cluster; then its last entry names those of the new one. */
-export function newMembers(
-  { configuration }: StateImage,
-  voters: readonly NodeId[],
+/*
+ * The entries that a restore appends to the logs of the backups, and its warnings about what the
+ * nodes will do after the start.
+ */
+
+/** The cluster that a restore makes. */
+export interface NewCluster {
+  readonly voters: readonly Voter[];
+  readonly clusterVersion: number;
+  /** Turns retention off. */
+  readonly keepAll: boolean;
+}
+
+/** The named logs of the plan, with the new nodes as founders. */
+export function descriptorsOf(
+  { logs: [main, ...named] }: RestorePlan,
+  { voters, clusterVersion, keepAll }: NewCluster,
+): readonly LogDescriptor[] {
+  return named.map(({ id, name, settings, contents }, at) => {
+    const firstChain = contents.firstChain ?? crc32(id);
+    const listed = main.state.catalogue.logs.find((log) => log.id === id);
+    const log = listed ?? { id, name, settings, clusterVersion, firstChain };
+    const first = keepAll && contents.end.index === 0 ? unlimited(log.settings) : log.settings;
+    return { ...log, settings: first, voters, preferred: leaderInTurn(at, voters) };
+  });
+}
+
+/** The entries that give the restored catalogue these logs and no other. */
+export function catalogueChanges(
+  { logs }: RestorePlan,
+  descriptors: readonly LogDescriptor[],
+  { voters, clusterVersion }: NewCluster,
+): readonly CatalogueControl[] {
+  const [{ state, settings }] = logs;
+  const { created, logs: listed } = state.catalogue;
+  const isGone = (id: LogId) => !logs.some((log) => log.id === id);
+  // A log counts as deleted once the catalogue has passed its number. Until then a group would
+  // wait for such a source, and not fail.
+  const sources = logs.flatMap((log) => log.state.cursors.all().map(({ source }) => source ?? ""));
+  const unknown = [...new Set(sources)].filter((id) => isGone(id) && sequenceOf(id) > created);
+  const placeholder = { name: "deleted", voters, preferred: [], settings, clusterVersion };
+  const passed = unknown.map((id) => ({ ...placeholder, id, firstChain: 0 }));
+  return [
+    ...listed.filter(({ id }) => isGone(id)).map(deletionOf),
+    ...[...descriptors, ...passed].sort(byCreation).flatMap((log) => {
+      const creation = { control: "createLog", log } as const;
+      return isGone(log.id) ? [creation, deletionOf(log)] : [creation];
+    }),
+  ];
+}
+
+function deletionOf({ id }: LogDescriptor): CatalogueControl {
+  return { control: "deleteLog", id };
+}
+
+/** What follows the last restored entry of `log`. */
+export function addedEntries(
+  plan: RestorePlan,
+  log: PlannedLog,
+  { voters, keepAll }: NewCluster,
   preferred: readonly NodeId[],
 ): readonly StampInput[] {
-  if (configuration === undefined) return [];
-  return [membersEntry({ voters, ...(preferred.length > 0 && { preferred }) })];
+  const { configuration, logStartOffset, remote, settings } = log.state;
+  const members = {
+    voters: voters.map(({ nodeId }) => nodeId),
+    ...(preferred.length > 0 && { preferred }),
+  };
+  const controls: Control[] = [];
+  // The trim that let the first segments go may come after the end. With remote storage the log
+  // names objects of the old cluster, which may be deleted by now.
+  if (firstOffsetOf(log) > logStartOffset || remote !== undefined)
+    controls.push({ control: "trim", logStartOffset: Offset(firstOffsetOf(log)) });
+  if (keepAll && settings !== undefined)
+    controls.push({ control: "settings", settings: unlimited(settings) });
+  return [
+    // The log may name members of the old cluster.
+    ...(configuration === undefined ? [] : [membersEntry(members)]),
+    ...[...controls, ...stopsOf(plan, log)].map(controlEntry),
+  ];
 }
 
-/**
- * A log with remote storage names objects of the old cluster. Those before its start may be deleted
- * by now, by an entry that the backup does not have.
- */
-export function trimToStart(log: WriteAheadLog, { remote }: StateImage): readonly StampInput[] {
-  if (remote === undefined) return [];
-  return [controlEntry({ control: "trim", logStartOffset: log.logStartOffset })];
+function unlimited(settings: LogSettings): LogSettings {
+  return { ...settings, retentionMs: undefined, retentionBytes: undefined };
 }
 
-export function withoutRetention({ settings }: StateImage): readonly StampInput[] {
-  if (settings === undefined) return [];
-  const unlimited = { ...settings, retentionMs: undefined, retentionBytes: undefined };
-  return [controlEntry({ control: "settings", settings: unlimited })];
+function stopsOf({ logs }: RestorePlan, { state }: PlannedLog): readonly Control[] {
+  const endOf = (source: string) => logs.find(({ id }) => id === source)?.contents.end.offset;
+  return stopsOfGroups(state.cursors, endOf);
 }
 
-/** Records that are older than the log's settings allow are deleted soon after the start. */
-export function retentionWarning(
-  log: WriteAheadLog,
-  { settings }: StateImage,
-  logText: string,
-  wallMs: number,
-): string | undefined {
-  const { retentionMs = Number.POSITIVE_INFINITY } = settings ?? {};
-  const expired = log
-    .segments()
-    .filter(({ lastTimestamp }) => lastTimestamp + retentionMs < wallMs);
-  const bytes = expired.reduce((sum, segment) => sum + segment.bytes, 0);
-  if (bytes === 0) return undefined;
-  return (
-    `${megabytes(bytes)} of ${logText} are older than retention.ms (${ageText(retentionMs)}): ` +
-    "the nodes delete them soon after the start; restore with --keep-all to keep them"
-  );
+/** What the operator must know of the groups in the new cluster, one sentence each. */
+export function groupWarnings(plan: RestorePlan): readonly string[] {
+  return plan.logs.flatMap((log) => {
+    const { id, name, state } = log;
+    const stopped = stopsOf(plan, log).length;
+    const cutOff = state.cursors.all().filter(({ kind, next, source = id }) => {
+      const read = plan.logs.find((one) => one.id === source);
+      return kind === "group" && (read === undefined || next < firstOffsetOf(read));
+    }).length;
+    return [
+      ...(stopped === 0 ? [] : [stoppedText(name, stopped)]),
+      ...(cutOff === 0
+        ? []
+        : [
+            `the log ${name} has groups whose next records are not restored (${cutOff}): ` +
+              `see \`balsa group list --log ${name}\``,
+          ]),
+    ];
+  });
+}
+
+/** Records that are older than a log's settings allow are deleted soon after the start. */
+export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readonly string[] {
+  return logs.flatMap(({ contents: { segments, end, activeBytes }, name, state }) => {
+    const { retentionMs = Number.POSITIVE_INFINITY } = state.settings ?? {};
+    let bytes = 0;
+    for (const [at, { file, footer }] of segments.entries())
+      if (Math.min(footer.lastTimestamp, end.timestamp) + retentionMs < wallMs)
+        bytes += at === segments.length - 1 ? activeBytes : file.bytes;
+    if (bytes === 0 || end.offset === state.logStartOffset) return [];
+    return (
+      `${megabytes(bytes)} of the log ${name} are older than retention.ms ` +
+      `(${ageText(retentionMs)}): the nodes delete them soon after the start; ` +
+      "restore with --keep-all to keep them"
+    );
+  });
 }

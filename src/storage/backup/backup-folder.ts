@@ -2,12 +2,13 @@ import { createHash } from "node:crypto";
 import { LogIndex, Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
-import { isLogId, isLogName, type NamedLog } from "../../common/log-id.ts";
+import { DEFAULT_LOG_NAME, isLogId, isLogName, type NamedLog } from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { readWhole, removeIfPresent, replaceFile } from "../disk/files.ts";
 import { join, LOCK_FILE } from "../disk/layout.ts";
+import type { Footer } from "../log/sealed-segment.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 
@@ -27,6 +28,8 @@ const UNFINISHED = ".part";
 const FIRST_VERSION = 1;
 /** A program that knows only the default log must not take it for the whole backup. */
 const VERSION_WITH_LOGS = 2;
+/** A program that does not know `missing` must not take the backup for a whole one. */
+const VERSION_INCOMPLETE = 3;
 
 /** One file of a backup. */
 export interface BackupFile {
@@ -43,6 +46,12 @@ export interface BackupPosition {
   /** Offset of the next record. */
   readonly offset: Offset;
   readonly timestamp: number;
+}
+
+export const LOG_BEGIN: BackupPosition = { index: LogIndex(0), offset: Offset(0), timestamp: 0 };
+
+export function endOf({ lastIndex, nextOffset, lastTimestamp }: Footer): BackupPosition {
+  return { index: lastIndex, offset: nextOffset, timestamp: lastTimestamp };
 }
 
 /** One log in a backup: from `start` on, and the snapshot before it if it begins later. */
@@ -62,18 +71,42 @@ export interface BackupLog {
 export interface Backup extends BackupLog {
   /** The time at which it was made, as in the name of its file. */
   readonly id: string;
-  /** The same time in milliseconds since 1970. */
+  /** When its first copy began, in milliseconds since 1970. */
   readonly madeAt: number;
   readonly clusterId: string;
   readonly clusterVersion: number;
   /** In the order of their creation; absent: there are none. */
   readonly logs?: readonly (BackupLog & NamedLog)[];
+  /**
+   * The logs that could not be copied; absent: the backup is whole. If the default log is among
+   * them, its fields name no files, and `end.index` only keeps the backups in order.
+   */
+  readonly missing?: readonly MissingLog[];
 }
 
-/** All logs of a backup, the default log first. */
+/** A log that a backup lacks. The id of the default log is "". */
+export interface MissingLog extends NamedLog {
+  readonly why: string;
+}
+
+/** The logs that a backup has, the default log first. */
 export function logsOf(backup: Backup): readonly (BackupLog & Partial<NamedLog>)[] {
   const { nodeId, start, end, newBytes, files, logs = [] } = backup;
-  return [{ nodeId, start, end, newBytes, files }, ...logs];
+  return lacks(backup, "") ? logs : [{ nodeId, start, end, newBytes, files }, ...logs];
+}
+
+/** The backup's copy of the log with this id; "" is the default log. */
+export function logOf(backup: Backup, id: string): BackupLog | undefined {
+  return logsOf(backup).find((log) => (log.id ?? "") === id);
+}
+
+function lacks({ missing = [] }: Backup, id: string): boolean {
+  return missing.some((log) => log.id === id);
+}
+
+/** One sentence for each log that a backup lacks. */
+export function missingTexts({ id, missing = [] }: Backup): readonly string[] {
+  return missing.map(({ name, why }) => `the backup ${id} lacks the log ${name}: ${why}`);
 }
 
 export function filesOf(backup: Backup): readonly BackupFile[] {
@@ -158,14 +191,19 @@ export async function writeBackup(
   backup: Backup,
 ): Promise<void> {
   await fileSystem.syncDirectory(join(folder, FILES));
-  const version = backup.logs === undefined ? FIRST_VERSION : VERSION_WITH_LOGS;
-  const body = { version, ...backup };
+  const body = { version: versionOf(backup), ...backup };
   const text = `${JSON.stringify({ sha256: shaOf(body), backup: body }, undefined, 1)}\n`;
   const path = backupPath(folder, backup.id);
   await removeIfPresent(fileSystem, `${path}${UNFINISHED}`);
   await replaceFile(fileSystem, path, `${path}${UNFINISHED}`, (file) =>
     file.write([Buffer.from(text)], 0),
   );
+}
+
+/** The oldest format that can hold the backup. */
+function versionOf({ logs, missing }: Backup): number {
+  if (missing !== undefined) return VERSION_INCOMPLETE;
+  return logs === undefined ? FIRST_VERSION : VERSION_WITH_LOGS;
 }
 
 /** @throws FatalError("io") when there is no such folder */
@@ -201,8 +239,8 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
   }
   const { sha256, backup } = isPlainObject(content) ? content : {};
   if (!isPlainObject(backup) || sha256 !== shaOf(backup)) return "its SHA-256 does not match";
-  const { version, id, madeAt, clusterId, clusterVersion, logs } = backup;
-  if (version !== FIRST_VERSION && version !== VERSION_WITH_LOGS)
+  const { version, id, madeAt, clusterId, clusterVersion, logs, missing } = backup;
+  if (version !== FIRST_VERSION && version !== VERSION_WITH_LOGS && version !== VERSION_INCOMPLETE)
     return "a version that is not known here";
   if (!isText(id) || !isText(clusterId)) return "a name is missing";
   if (!isCount(madeAt) || !isCount(clusterVersion)) return "a number is missing";
@@ -211,7 +249,16 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
   const found = { id, madeAt, clusterId, clusterVersion, ...log };
   if (version === FIRST_VERSION) return found;
   const named = namedLogsIn(logs);
-  return typeof named === "string" ? named : { ...found, logs: named };
+  if (typeof named === "string") return named;
+  if (version === VERSION_WITH_LOGS) return { ...found, logs: named };
+  if (!Array.isArray(missing) || !missing.every(isMissingLog)) return "a log has no id or no name";
+  return { ...found, logs: named, missing };
+}
+
+function isMissingLog(value: unknown): value is MissingLog {
+  if (!isPlainObject(value)) return false;
+  const { id, name, why } = value;
+  return isText(why) && (id === "" ? name === DEFAULT_LOG_NAME : isLogId(id) && isLogName(name));
 }
 
 function namedLogsIn(value: unknown): readonly (BackupLog & NamedLog)[] | string {
@@ -276,7 +323,8 @@ interface Pruned {
 }
 
 /**
- * Deletes all backups but those that `keptOf` chooses, then the files that none of these has.
+ * Deletes all backups but those that `keptOf` chooses, then the files that none of these has. If a
+ * chosen backup lacks a log, the last one before it that has the log stays, too.
  * @throws FatalError("corruption") when a `.backup` file cannot be read: it may need any file
  */
 export async function pruneBackups(
@@ -310,7 +358,11 @@ export async function planPruning(
       "corruption",
       `${unread.path}: ${unread.what}; next: delete this file if its backup is not needed`,
     );
-  const kept = keptOf(backups);
+  const kept = keptOf(backups).flatMap((backup) => {
+    const older = backups.slice(0, backups.indexOf(backup));
+    const lastWith = ({ id }: MissingLog) => older.findLast((one) => logOf(one, id)) ?? [];
+    return [backup, ...(backup.missing ?? []).flatMap(lastWith)];
+  });
   const needed = new Set(kept.flatMap(filesOf).map((one) => storedPath(folder, one)));
   const directory = join(folder, FILES);
   const names = ((await fileSystem.list(directory)) ?? []).filter(isStoredName);

@@ -11,6 +11,8 @@ import { decodeCheckpoint } from "../snapshots/checkpoint-file.ts";
 import type { Checkpoint } from "../types.ts";
 import { type BackupFile, type BackupLog, type FileFault, storedPath } from "./backup-folder.ts";
 
+const ABSENT = "the file is absent";
+
 /** Reads the whole `file`; absent: every byte is as `expected`. */
 export async function faultInFile(
   file: File,
@@ -81,6 +83,7 @@ export async function readStoredLog(
   let expected: Parameters<typeof continues>[1] | undefined;
   for (const file of files) {
     const path = storedPath(folder, file);
+    if (!(await exists(fileSystem, path))) throw corrupt(path, ABSENT);
     if (file.kind === "checkpoint") {
       const decoded = decodeCheckpoint(await readWhole(fileSystem, path));
       if (decoded.kind !== "valid") throw corrupt(path, "the checkpoint is corrupt");
@@ -124,10 +127,16 @@ async function whyUnusable(
   path: string,
   file: BackupFile,
 ): Promise<string | undefined> {
-  if (!(await exists(fileSystem, path))) return "the file is absent";
+  if (!(await exists(fileSystem, path))) return ABSENT;
   const fault = await withFile(fileSystem, path, "read", (stored) => faultInFile(stored, file));
   if (fault?.byte === undefined) return fault?.what;
   return `byte ${fault.byte}: ${fault.what}`;
+}
+
+/** For `catch`: returns the error about a corrupt file, and throws any other. */
+export function corruptionOf(thrown: unknown): FatalError {
+  if (thrown instanceof FatalError && thrown.kind === "corruption") return thrown;
+  throw thrown;
 }
 
 function corrupt(path: string, what: string): FatalError {

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import type { LogIndex } from "../../common/brand.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { decodeManifest, manifestName } from "../compaction/manifest.ts";
 import type { File, FileSystem } from "../disk/file-system.ts";
 import { exists } from "../disk/files.ts";
@@ -15,7 +16,9 @@ import {
   type BackupFile,
   type BackupLog,
   type BackupPosition,
+  endOf,
   type FileFault,
+  LOG_BEGIN,
   storedPath,
   storeFile,
 } from "./backup-folder.ts";
@@ -82,7 +85,7 @@ class FileGone extends LogError {
 
 /** The error for a file that no node gave in any attempt. */
 async function missing({ name, sources }: CopyOptions, file: SourceFile): Promise<LogError> {
-  const log = name === undefined ? "" : `log ${name}: `;
+  const log = logPrefix(name);
   if (file.kind !== "segment")
     return new LogError("UNAVAILABLE", `${log}no node gives a ${file.kind} file that it needs`);
   const listed = (await sources[0].segments()).find(({ firstIndex }) => firstIndex === file.index);
@@ -93,13 +96,15 @@ async function missing({ name, sources }: CopyOptions, file: SourceFile): Promis
   });
 }
 
+function logPrefix(name = DEFAULT_LOG_NAME): string {
+  return `log ${name}: `;
+}
+
 /** What the segments continue. */
 interface Base {
   readonly start: SegmentStart;
   readonly position: BackupPosition;
 }
-
-const LOG_BEGIN: BackupPosition = { index: 0 as LogIndex, offset: 0 as never, timestamp: 0 };
 
 class Copy {
   readonly #options: CopyOptions;
@@ -122,11 +127,7 @@ class Copy {
       if (!isComplete || segment.firstIndex < from) continue;
       const footer = await this.#copySegment(segment, expected);
       expected = startAfter(footer);
-      end = {
-        index: footer.lastIndex,
-        offset: footer.nextOffset,
-        timestamp: footer.lastTimestamp,
-      };
+      end = endOf(footer);
     }
     if (end === undefined) return undefined;
     return {
@@ -185,8 +186,8 @@ class Copy {
     if (expected !== undefined && !continues(footer, expected))
       throw new FatalError(
         "corruption",
-        `the segment that begins with entry ${firstIndex} does not continue the one before it; ` +
-          "next: check the nodes with `balsa verify`",
+        `${logPrefix(this.#options.name)}the segment that begins with entry ${firstIndex} does ` +
+          "not continue the one before it; next: check the nodes with `balsa verify`",
       );
     const name = `${String(footer.baseOffset).padStart(20, "0")}-${firstIndex}.log`;
     const sha256 = Buffer.from(footer.sha256).toString("hex");
@@ -210,7 +211,7 @@ class Copy {
 
   /** Copies a file from the first node whose copy is intact, unless the folder has it. */
   async #store(file: BackupFile, wanted: SourceFile): Promise<void> {
-    const { sources, notes } = this.#options;
+    const { name, sources, notes } = this.#options;
     const faults: string[] = [];
     for (const source of sources) {
       try {
@@ -218,13 +219,16 @@ class Copy {
         if (fault === undefined) return;
         const place = fault.byte === undefined ? "" : ` at byte ${fault.byte}`;
         faults.push(`${file.name} of ${source.nodeId} is corrupt${place}: ${fault.what}`);
-        notes.push(faults.at(-1) as string);
+        notes.push(`${logPrefix(name)}${faults.at(-1)}`);
       } catch (thrown) {
         unlessUnavailable(thrown);
       }
     }
     if (faults.length === 0) throw new FileGone(sources[0].nodeId, wanted);
-    throw new FatalError("corruption", `no node has an intact copy: ${faults.join("; ")}`);
+    throw new FatalError(
+      "corruption",
+      `${logPrefix(name)}no node has an intact copy: ${faults.join("; ")}`,
+    );
   }
 
   async #storeWith(

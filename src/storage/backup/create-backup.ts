@@ -1,11 +1,13 @@
-import { FatalError, LogError } from "../../common/errors.ts";
-import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import { type ErrorCode, FatalError, LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME, type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import {
   type Backup,
   backupId,
   type BackupLog,
   listBackups,
+  LOG_BEGIN,
+  type MissingLog,
   prepareFolder,
   writeBackup,
 } from "./backup-folder.ts";
@@ -37,10 +39,10 @@ interface CreateOptions {
 
 /**
  * Copies the logs into `folder`, one after the other. The backup exists once its list is written,
- * after all its files are synced.
+ * after all its files are synced. A log that cannot be copied is named in `missing`.
  * @returns absent: the default log has no sealed segment and no snapshot yet
- * @throws FatalError("config") when the folder belongs to another cluster, FatalError("corruption")
- *   when no node has an intact copy of a file
+ * @throws FatalError("config") when the folder belongs to another cluster; the error of the first
+ *   log when none can be copied
  */
 export async function createBackup(options: CreateOptions): Promise<Backup | undefined> {
   const { fileSystem, folder, clusterId, clusterVersion, wallMs } = options;
@@ -56,12 +58,12 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
         `${folder} has backups of cluster ${other.clusterId}, and this one is ${clusterId}: ` +
           "use a folder of its own for each cluster",
       );
-    const copied = await copyAll(options);
+    const copied = await copyAll(options, backups.at(-1));
     if (copied === undefined) return undefined;
     const taken = new Set(backups.map(({ id }) => id));
-    let madeAt = wallMs;
-    while (taken.has(backupId(madeAt))) madeAt += 1000;
-    const backup = { id: backupId(madeAt), madeAt, clusterId, clusterVersion, ...copied };
+    let namedAt = wallMs;
+    while (taken.has(backupId(namedAt))) namedAt += 1000;
+    const backup = { id: backupId(namedAt), madeAt: wallMs, clusterId, clusterVersion, ...copied };
     await writeBackup(fileSystem, folder, backup);
     return backup;
   } finally {
@@ -71,17 +73,49 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
 
 async function copyAll(
   options: CreateOptions,
-): Promise<(BackupLog & Pick<Backup, "logs">) | undefined> {
+  previous: Backup | undefined,
+): Promise<(BackupLog & Pick<Backup, "logs" | "missing">) | undefined> {
   let defaultLog: BackupLog | undefined;
   const logs: (BackupLog & NamedLog)[] = [];
+  const missing: MissingLog[] = [];
+  let firstError: unknown;
   for (const log of outputsFirst(options.logs)) {
     const { named } = log;
-    if (named === undefined)
-      defaultLog = await copyLog({ ...options, sources: await log.sources() });
-    else logs.push(...(await copyNamed(options, log, named)));
+    try {
+      if (named === undefined)
+        defaultLog = await copyLog({ ...options, sources: await log.sources() });
+      else logs.push(...(await copyNamed(options, log, named)));
+    } catch (thrown) {
+      if (!isFaultOfLog(thrown)) throw thrown;
+      firstError ??= thrown;
+      missing.push({ ...(named ?? { id: "", name: DEFAULT_LOG_NAME }), why: thrown.message });
+    }
   }
   logs.sort((one, other) => sequenceOf(one.id) - sequenceOf(other.id));
-  return defaultLog && { ...defaultLog, ...(logs.length > 0 && { logs }) };
+  if (missing.length === 0)
+    return defaultLog && { ...defaultLog, ...(logs.length > 0 && { logs }) };
+  if (defaultLog === undefined && logs.length === 0) throw firstError;
+  return { ...(defaultLog ?? withoutFiles(previous)), logs, missing };
+}
+
+const FAULTS_OF_LOG: readonly ErrorCode[] = [
+  "CORRUPT",
+  "NO_QUORUM",
+  "NOT_LEADER",
+  "TIMEOUT",
+  "UNAVAILABLE",
+];
+
+/** Whether the error may concern one log only, so that the others can still be copied. */
+export function isFaultOfLog(thrown: unknown): thrown is FatalError | LogError {
+  if (thrown instanceof FatalError) return thrown.kind === "corruption";
+  return thrown instanceof LogError && FAULTS_OF_LOG.includes(thrown.code);
+}
+
+/** What a backup says of a default log that it lacks. */
+function withoutFiles(previous: Backup | undefined): BackupLog {
+  const end = { ...LOG_BEGIN, index: (previous?.end ?? LOG_BEGIN).index };
+  return { nodeId: "-", start: end, end, newBytes: 0, files: [] };
 }
 
 /** @returns nothing if the log is deleted meanwhile */

@@ -12,7 +12,6 @@ import { FrameWalk } from "../log/frame-scan.ts";
 import { stampBlock } from "../log/log-tail.ts";
 import type { Footer } from "../log/sealed-segment.ts";
 import { segmentStem } from "../log/segment-files.ts";
-import type { WriteAheadLog } from "../log/write-ahead-log.ts";
 import { openSegmentedLog } from "../recovery/recover-log.ts";
 import { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type { Checkpoint, ClusterIdentity, LogListener, StampInput } from "../types.ts";
@@ -20,6 +19,8 @@ import {
   type BackupFile,
   type BackupLog,
   type BackupPosition,
+  endOf,
+  LOG_BEGIN,
   storedPath,
 } from "./backup-folder.ts";
 import { readStoredLog, type StoredSegment, verifyFiles } from "./check-backup.ts";
@@ -31,6 +32,8 @@ export type RestorePoint = { readonly offset: Offset } | { readonly timestamp: n
 export interface BackupPlace {
   readonly fileSystem: FileSystem;
   readonly folder: string;
+  /** The faults of the files that were read, by path: backups share files. */
+  readonly verified?: Map<string, string | undefined>;
 }
 
 /** What is restored of one log. */
@@ -38,57 +41,59 @@ export interface LogContents extends Pick<Cut, "activeBytes" | "segments"> {
   /** The files that stand for the entries before the segments. */
   readonly snapshot: readonly BackupFile[];
   readonly checkpoint: Checkpoint | undefined;
-  /** The segments that have entries after the end. */
-  readonly cutOff: readonly StoredSegment[];
-  readonly end: Pick<BackupPosition, "index" | "offset">;
+  /** The place before the first segment. */
+  readonly start: BackupPosition;
+  readonly end: BackupPosition;
   /** The chain value before entry 1, if the backup has that entry. */
   readonly firstChain: number | undefined;
 }
 
+/** A log without entries. */
+export const NO_CONTENTS: LogContents = {
+  snapshot: [],
+  checkpoint: undefined,
+  segments: [],
+  activeBytes: 0,
+  start: LOG_BEGIN,
+  end: LOG_BEGIN,
+  firstChain: undefined,
+};
+
 /**
- * Verifies every file that will be needed, and finds the place where the log will end.
- * @returns absent: the backup does not reach back to `to`
+ * Verifies every file that will be needed, and finds the place where the log will end. A log that
+ * begins after `to` ends where it begins.
  * @throws FatalError("corruption") naming a corrupt file
  */
 export async function readContents(
-  { fileSystem, folder }: BackupPlace,
+  place: BackupPlace,
   log: BackupLog,
   to: RestorePoint | undefined,
-): Promise<LogContents | undefined> {
+): Promise<LogContents> {
+  const { fileSystem, folder, verified } = place;
   const { checkpoint, segments: all } = await readStoredLog(fileSystem, folder, log);
-  const { segments, activeBytes, end } = await cutAt(fileSystem, folder, all, to);
-  if (end === undefined && isAfter(log.start, to)) return undefined;
+  const begun = to === undefined ? all : all.slice(0, countBegunBefore(all, to));
   const snapshot = log.files.filter(({ kind }) => kind !== "segment");
-  await verifyFiles(fileSystem, folder, [...snapshot, ...segments.map(({ file }) => file)]);
+  await verifyFiles(fileSystem, folder, [...snapshot, ...begun.map(({ file }) => file)], verified);
+  const { segments, activeBytes, end = log.start } = await cutAt(place, begun, to);
   const first = all[0]?.footer;
-  const { index, offset } = end ?? log.start;
-  return {
-    snapshot,
-    checkpoint,
-    segments,
-    activeBytes,
-    cutOff: all.filter(({ footer }) => footer.lastIndex > index),
-    end: { index, offset },
-    firstChain: first?.firstIndex === 1 ? first.prevChain : undefined,
-  };
+  const firstChain = first?.firstIndex === 1 ? first.prevChain : undefined;
+  return { snapshot, checkpoint, segments, activeBytes, start: log.start, end, firstChain };
 }
 
-/**
- * The control entries that the backup has after the end of the restored log.
- * @throws FatalError("corruption") naming a corrupt file
- */
-export async function* controlsCutOff(
+/** The restored entries that change the state of the log, in order. */
+export async function* changesIn(
   { fileSystem, folder }: BackupPlace,
-  { cutOff, end }: LogContents,
+  { segments, end }: LogContents,
 ): AsyncIterable<Frame> {
-  for (const { file, footer } of cutOff) {
-    await verifyFiles(fileSystem, folder, [file]);
+  for (const { file, footer } of segments) {
     const stored = await fileSystem.open(storedPath(folder, file), "read");
     try {
       const walk = new FrameWalk(stored, footer.frameBytes, footer);
-      for (let found = await walk.read(); found?.kind === "frames"; found = await walk.read())
-        for (const frame of found.frames.frames())
-          if (frame.header.type === "control" && frame.header.index > end.index) yield frame;
+      for (let found = await walk.read(); found?.kind === "frames"; found = await walk.read()) {
+        const { frames } = found;
+        for (let at = 0; at < frames.count && frames.index(at) <= end.index; at++)
+          if (frames.changesState(at)) yield frames.frame(at);
+      }
     } finally {
       await stored.close();
     }
@@ -105,21 +110,19 @@ interface Cut {
   readonly end: LogContents["end"] | undefined;
 }
 
-/** Ends with the last frame before `to`. */
+/** Ends with the last frame before `to`, which lies in the last segment if there is one. */
 async function cutAt(
-  fileSystem: FileSystem,
-  folder: string,
+  place: BackupPlace,
   segments: readonly StoredSegment[],
   to: RestorePoint | undefined,
 ): Promise<Cut> {
-  const kept = to === undefined ? segments : segments.slice(0, countBegunBefore(segments, to));
-  const last = kept.at(-1);
-  if (last === undefined) return { segments: [], activeBytes: 0, end: undefined };
-  const { lastIndex: index, nextOffset: offset, frameBytes } = last.footer;
-  if (to === undefined) return { segments: kept, activeBytes: frameBytes, end: { index, offset } };
-  const found = await lastFrameBefore(fileSystem, storedPath(folder, last.file), last.footer, to);
-  if (found !== undefined) return { segments: kept, ...found };
-  return cutAt(fileSystem, folder, kept.slice(0, -1), undefined);
+  const last = segments.at(-1);
+  if (last === undefined) return { segments, activeBytes: 0, end: undefined };
+  const { file, footer } = last;
+  if (to === undefined) return { segments, activeBytes: footer.frameBytes, end: endOf(footer) };
+  const found = await lastFrameBefore(place.fileSystem, storedPath(place.folder, file), footer, to);
+  if (found !== undefined) return { segments, ...found };
+  return cutAt(place, segments.slice(0, -1), undefined);
 }
 
 function countBegunBefore(segments: readonly StoredSegment[], to: RestorePoint): number {
@@ -144,7 +147,7 @@ async function lastFrameBefore(
         if (!isBefore(header, to)) return cut;
         activeBytes += bytes.length;
         const offset = (header.baseOffset + header.recordCount) as Offset;
-        cut = { activeBytes, end: { index: header.index, offset } };
+        cut = { activeBytes, end: { index: header.index, offset, timestamp: header.timestamp } };
       }
     }
     return cut;
@@ -157,28 +160,20 @@ function isBefore(header: FrameHeader, to: RestorePoint): boolean {
   return header.baseOffset < to.offset && header.baseOffset + header.recordCount <= to.offset;
 }
 
-function isAfter({ offset, timestamp }: BackupPosition, to: RestorePoint | undefined): boolean {
-  if (to === undefined) return false;
-  return "offset" in to ? offset > to.offset : timestamp > to.timestamp;
-}
-
 /** One directory that gets a restored log. */
 export interface RestoredPlace {
   readonly path: string;
   readonly cluster: ClusterIdentity;
   readonly clusterVersion: number;
   /** Entries that follow those of the backup, such as other settings. */
-  readonly addEntries: (
-    log: WriteAheadLog,
-    checkpoints: CheckpointStore,
-  ) => Promise<readonly StampInput[]>;
+  readonly entries: readonly StampInput[];
 }
 
 /** Writes all but the identity, and lets the ordinary recovery complete and check the log. */
 export async function restoreLog(
   { fileSystem, folder }: BackupPlace,
   contents: LogContents,
-  { path, cluster, clusterVersion, addEntries }: RestoredPlace,
+  { path, cluster, clusterVersion, entries }: RestoredPlace,
 ): Promise<void> {
   const { checkpoint, segments, snapshot, activeBytes, end } = contents;
   const [log, snapshots] = [join(path, LOG_DIRECTORY), join(path, SNAPSHOT_DIRECTORY)];
@@ -210,10 +205,11 @@ export async function restoreLog(
   const { last, nextOffset } = restored.tail;
   if (restored.faulty.length > 0 || last.index !== end.index || nextOffset !== end.offset)
     throw new FatalError("corruption", `${log}: the log differs from the backup; check the disk`);
-  const inputs = await addEntries(restored, checkpoints);
+  // A default log that no backup has gets the catalogue as its first entries.
+  const term = Term(Math.max(1, last.term));
   const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
   // The time of the last entry: all nodes must write the same bytes.
-  if (inputs.length > 0) restored.append(stampBlock(restored.tail, rolling, last.term, 0, inputs));
+  if (entries.length > 0) restored.append(stampBlock(restored.tail, rolling, term, 0, entries));
   await restored.close();
   if (failure !== undefined) throw failure;
   await checkpoints.close();

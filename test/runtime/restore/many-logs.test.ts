@@ -7,9 +7,11 @@ import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
 import { ALL_LOST, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import {
   type Backup,
+  type BackupFile,
   filesOf,
   listBackups,
   pruneBackups,
+  storedPath,
 } from "../../../src/storage/backup/backup-folder.ts";
 import type { BackupSources } from "../../../src/storage/backup/copy-log.ts";
 import { createBackup, type LogToCopy } from "../../../src/storage/backup/create-backup.ts";
@@ -63,30 +65,43 @@ function toCopy(cluster: ManyLogsCluster, named?: NamedLog, before?: () => Promi
   return { named, sources };
 }
 
-async function backUp(disk: SimDisk, logs: readonly LogToCopy[], notes: string[] = []) {
+function lastTimestamp({ nodes }: ManyLogsCluster): number {
+  const segments = nodes.flatMap((node) => node.logs().flatMap((log) => log.status().segments));
+  return Math.max(...segments.map((segment) => segment.lastTimestamp));
+}
+
+async function backUp(
+  disk: SimDisk,
+  logs: readonly LogToCopy[],
+  notes: string[] = [],
+  wallMs = 1000,
+) {
   const cluster = { clusterId: "c1", clusterVersion: 7 };
   const place = { fileSystem: disk.mount(), folder: FOLDER };
-  return (await createBackup({ ...place, ...cluster, logs, wallMs: 1000, notes })) as Backup;
+  return (await createBackup({ ...place, ...cluster, logs, wallMs, notes })) as Backup;
 }
 
 const backUpAll = async (cluster: ManyLogsCluster, disk: SimDisk) =>
   backUp(
     disk,
     [undefined, ...(await cluster.logs())].map((log) => toCopy(cluster, log)),
+    [],
+    lastTimestamp(cluster),
   );
 
 type Options = Partial<Parameters<typeof restoreBackup>[0]>;
 
 function restore(fileSystem: FileSystem, backup: Backup, options: Options = {}) {
   const random = seededRandom(4);
-  return restoreBackup({ fileSystem, folder: FOLDER, backup, nodes: NODES, random, ...options });
+  const backups = [backup];
+  return restoreBackup({ fileSystem, folder: FOLDER, backups, nodes: NODES, random, ...options });
 }
 
 async function restored(disk: SimDisk, backup: Backup, options: Options = {}) {
-  const { notes } = await restore(disk.mount(), backup, options);
+  const plan = await restore(disk.mount(), backup, options);
   const cluster = newCluster(99);
   for (const { nodeId } of NODES) putBack(disk, cluster.host(nodeId));
-  return { cluster: await cluster.start(), notes };
+  return { cluster: await cluster.start(), ...plan };
 }
 
 describe("a backup of many logs", () => {
@@ -137,11 +152,9 @@ describe("a backup of many logs", () => {
       toCopy(old, undefined, async () => [await old.delete(orders), await old.create("late")]),
       toCopy(old, bills, () => Promise.reject(new LogError("LOG_NOT_FOUND", "deleted"))),
     ];
-    const { cluster, notes } = await restored(disk, await backUp(disk, logs, said));
+    const { cluster, leftOut } = await restored(disk, await backUp(disk, logs, said));
     expect(said).toEqual([expect.stringContaining("bills was deleted meanwhile")]);
-    expect(notes.map((note) => note.split(":")[0])).toEqual(
-      ["bills", "late", "orders"].map((name) => `the log ${name} is not restored`),
-    );
+    expect(leftOut.map(({ name }) => name)).toEqual(["orders", "bills", "late"]);
     expect(await cluster.logs()).toEqual([]);
   });
 
@@ -185,8 +198,8 @@ describe("a restore of many logs", () => {
     for (const log of [orders, bills]) {
       await old.delete(log);
       const backup = await backUpAll(old, disk);
-      const { notes } = await restore(disk.fork().mount(), backup, { to: { timestamp } });
-      expect(notes).toContainEqual(expect.stringMatching(/orders is not restored.* older backup/));
+      const { leftOut } = await restore(disk.fork().mount(), backup, { to: { timestamp } });
+      expect(leftOut[0]).toMatchObject({ ...orders, why: expect.stringContaining("deleted") });
     }
   });
 
@@ -220,5 +233,169 @@ describe("a restore of many logs", () => {
         expect(left.readFile(path), `${label} ${path}`).toEqual(whole.readFile(path));
     }
     expect(withIdentity).toBeGreaterThan(0);
+  });
+});
+
+describe("a restore from several backups", () => {
+  /** A time after all entries so far, and before all later ones, although the clocks differ. */
+  async function now(cluster: ManyLogsCluster) {
+    const timestamp = lastTimestamp(cluster) + 1;
+    await cluster.simulation.runFor(3000);
+    return { timestamp };
+  }
+
+  async function restoredFromAll(disk: SimDisk, options: Options = {}) {
+    const { backups } = await listBackups(disk.mount(), FOLDER);
+    const result = await restored(disk, backups[0] as Backup, { backups, ...options });
+    expect(lines(await verify(disk, "n1"))).toEqual([]);
+    const missing = Object.fromEntries(result.logs.map((log) => [log.name, log.missing]));
+    return { ...result, missing };
+  }
+
+  /** Lets every node delete or compact the sealed segments; with `before` after a trim. */
+  async function clean(cluster: ManyLogsCluster, log: NamedLog | undefined, before?: number) {
+    const leader = await cluster.leaderOf(log);
+    const { maintenance } = leader.log();
+    if (before !== undefined) await cluster.result(maintenance.trim(Offset(before)));
+    const start = () => leader.status().raft?.prev.index ?? 0;
+    const [was, index] = [start(), await cluster.result(maintenance.triggerSnapshot())];
+    await cluster.until("it is cleaned", () => (before ? start() > was : start() >= index));
+    await cluster.simulation.runFor(2000);
+  }
+
+  const corruptLog = (named?: NamedLog): LogToCopy => ({
+    named,
+    sources: () => Promise.reject(new LogError("CORRUPT", "entry 7 is corrupt")),
+  });
+
+  it.each([
+    ["retention", { retentionMs: 2000, segmentMs: 1000 }],
+    ["compaction", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 }],
+  ] as const)("gives all orders although %s has moved another log on", async (how, settings) => {
+    const { cluster: old, orders, disk } = await shop(11);
+    const clicks = await old.create("clicks", settings);
+    await backUpAll(old, disk);
+    await old.on(orders).fill(10);
+    const to = await now(old);
+    await old.on(clicks).fill(2);
+    await old.simulation.runFor(10_000);
+    if (how === "compaction") await clean(old, clicks);
+    await backUpAll(old, disk);
+    const { cluster, missing } = await restoredFromAll(disk, { to });
+    expect(await cluster.counts(orders)).toEqual([35, 35, 35]);
+    expect(await cluster.counts(clicks)).toEqual([0, 0, 0]);
+    const lost = expect.stringMatching(/^any records from offset 0 on: .* removed them/);
+    expect(missing).toEqual({ default: [], orders: [], bills: [], clicks: [lost] });
+  });
+
+  it("undoes a trim with the segments of an older backup, or names what it removed", async () => {
+    for (const [trimmed, count, lost] of [
+      [20, 55, []],
+      [45, 14, [expect.stringMatching(/^the records from offset 0 to 40: .* has some/)]],
+    ] as const) {
+      const { cluster: old, orders, disk } = await shop(12);
+      await backUpAll(old, disk);
+      await old.on(orders).fill(30);
+      const to = await now(old);
+      await clean(old, orders, trimmed);
+      await backUpAll(old, disk);
+      const { cluster, missing } = await restoredFromAll(disk, { to });
+      expect(missing["orders"]).toEqual(lost);
+      expect(await cluster.counts(orders)).toEqual([count, count, count]);
+    }
+  });
+
+  it("stops a group whose source comes from an older backup", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(13);
+    await backUpAll(old, disk);
+    await old.on(orders).fill(5);
+    await old.seek(bills, orders, 30);
+    const to = await now(old);
+    await old.on(orders).fill(1);
+    await clean(old, orders, 31);
+    await backUpAll(old, disk);
+    const { cluster } = await restoredFromAll(disk, { to });
+    expect(await cluster.counts(orders)).toEqual([25, 25, 25]);
+    expect(await cluster.groupsOf(bills)).toMatchObject([{ stopped: true }]);
+  });
+
+  it("has the logs of that time, whichever were deleted or created since", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(14);
+    await backUpAll(old, disk);
+    const to = await now(old);
+    await old.delete(orders);
+    const again = await old.create("orders");
+    const young = await old.create("young", { cleanupPolicy: "compact" });
+    await old.on(young).fill(3);
+    await clean(old, young);
+    await backUpAll(old, disk);
+    const { cluster, leftOut, missing } = await restoredFromAll(disk.fork(), { to });
+    expect([await cluster.logs(), leftOut]).toMatchObject([[orders, bills, young], [again]]);
+    expect(missing["orders"]).toEqual([expect.stringContaining("the log was deleted")]);
+    expect(await cluster.counts(orders)).toEqual([25, 25, 25]);
+    expect(await cluster.counts(young)).toEqual([0, 0, 0]);
+    expect((await cluster.leaderOf(young)).log().state.settings?.cleanupPolicy).toBe("compact");
+    const named = await restoredFromAll(disk, { to, log: "orders" });
+    expect(await named.cluster.logs()).toEqual([orders, bills, young]);
+    expect(await named.cluster.counts(young)).toEqual([3, 3, 3]);
+  });
+
+  it("restores the other logs where no backup reaches back for one", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(15);
+    const to = await now(old);
+    await old.on(bills).fill(1);
+    await clean(old, bills, 6);
+    await backUpAll(old, disk);
+    const alone = restoredFromAll(disk.fork(), { to, log: "bills" });
+    await expect(alone).rejects.toThrow(/the log bills in the backup .* choose a later point/);
+    const { cluster, missing } = await restoredFromAll(disk, { to });
+    expect(missing["bills"]).toEqual([expect.stringContaining("all records that it had")]);
+    expect(await cluster.counts(orders)).toEqual([25, 25, 25]);
+    expect(await cluster.on(bills).append("k", "next")).toMatchObject({ offset: 6 });
+  });
+
+  it("takes a log that a backup lacks from an older one, which prune keeps", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(16);
+    await backUpAll(old, disk);
+    for (const log of [orders, bills]) await old.on(log).fill(1);
+    const all = [toCopy(old), corruptLog(orders), toCopy(old, bills)];
+    const made = await backUp(disk, all, [], lastTimestamp(old));
+    expect(made.missing).toEqual([{ ...orders, why: "entry 7 is corrupt" }]);
+    const text = Buffer.from(disk.readFile(`${FOLDER}/${made.id}.backup`)).toString();
+    expect(text).toContain('"version": 3');
+    await pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
+    const { cluster, logs } = await restoredFromAll(disk);
+    const corruption = [undefined, expect.stringContaining("entry 7 is corrupt"), undefined];
+    expect(logs.map((log) => log.corruption)).toEqual(corruption);
+    expect([await cluster.counts(orders), await cluster.counts(bills)]).toEqual([
+      [25, 25, 25],
+      [6, 6, 6],
+    ]);
+  });
+
+  it("restores the named logs although no backup could copy the default log", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(17);
+    await old.seek(orders, bills, 2);
+    await backUp(disk, [corruptLog(), toCopy(old, orders), corruptLog(bills)]);
+    const { cluster, leftOut, missing, notes } = await restoredFromAll(disk);
+    expect(missing["default"]).toEqual([expect.stringContaining("all its records")]);
+    expect(leftOut).toMatchObject([{ ...bills, isCorrupt: true }]);
+    expect(notes).toEqual([expect.stringContaining("orders has groups whose next records")]);
+    await cluster.join("n4");
+    await cluster.fill(1);
+    expect(await cluster.counts(orders)).toEqual([25, 25, 25, 25]);
+    expect((await cluster.create("next")).id[0]).toBe("3");
+  });
+
+  it("passes over a backup with a corrupt file, and says so", async () => {
+    const { cluster: old, orders, disk } = await shop(18);
+    await backUpAll(old, disk);
+    await old.on(orders).fill(1);
+    const { logs: [copy] = [] } = await backUpAll(old, disk);
+    const path = storedPath(FOLDER, copy?.files.at(-1) as BackupFile);
+    disk.flip(path, 10);
+    const { cluster, logs } = await restoredFromAll(disk);
+    expect(logs[1]?.corruption).toContain(path);
+    expect(await cluster.counts(orders)).toEqual([25, 25, 25]);
   });
 });

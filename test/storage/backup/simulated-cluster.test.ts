@@ -85,7 +85,7 @@ describe("a simulated cluster", () => {
     const nodes = hosts.map(({ nodeId }) => ({ nodeId, path: `new/${nodeId}` }));
     const random = seededRandom(4);
     const fileSystem = disk.mount();
-    await restoreBackup({ fileSystem, folder: FOLDER, backup, nodes, random });
+    await restoreBackup({ fileSystem, folder: FOLDER, backups: [backup], nodes, random });
     for (const { nodeId, disk: own } of hosts) {
       expect(lines(await verify(disk, `new/${nodeId}`))).toEqual([]);
       for (const path of disk.files())

@@ -58,9 +58,11 @@ export async function backedUp(): Promise<{ disk: SimDisk; backup: Backup }> {
   return { disk, backup };
 }
 
-export function restore(fileSystem: FileSystem, backup: Backup, to?: RestorePoint) {
+export async function restore(fileSystem: FileSystem, backup: Backup, to?: RestorePoint) {
   const random = seededRandom(7);
-  return restoreBackup({ fileSystem, folder: FOLDER, backup, to, nodes: NODES, random });
+  const place = { fileSystem, folder: FOLDER };
+  const restored = await restoreBackup({ ...place, backups: [backup], to, nodes: NODES, random });
+  return { clusterId: restored.clusterId, end: restored.logs[0].contents.end };
 }
 
 /** Starts a restored node as far as its log, and reads all frames. */

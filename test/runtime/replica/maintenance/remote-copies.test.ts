@@ -70,7 +70,13 @@ describe("a log whose old part is in the remote storage", () => {
     const { hosts } = restored.simulation;
     const nodes = hosts.map(({ nodeId }) => ({ nodeId, path: `new/${nodeId}` }));
     const fileSystem = disk.mount();
-    await restoreBackup({ fileSystem, folder: "backup", backup, nodes, random: seededRandom(4) });
+    await restoreBackup({
+      fileSystem,
+      folder: "backup",
+      backups: [backup],
+      nodes,
+      random: seededRandom(4),
+    });
     for (const { nodeId, disk: own } of hosts)
       for (const path of disk.files())
         if (path.startsWith(`new/${nodeId}/`))

@@ -1,0 +1,218 @@
+import { FatalError } from "../../common/errors.ts";
+import { timeText } from "../../common/event-text.ts";
+import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
+import { type Backup, type BackupLog, logOf } from "../../storage/backup/backup-folder.ts";
+import { corruptionOf } from "../../storage/backup/check-backup.ts";
+import {
+  type BackupPlace,
+  changesIn,
+  type LogContents,
+  readContents,
+  type RestorePoint,
+} from "../../storage/backup/restore-log.ts";
+
+/** One log in one backup. */
+interface Copy {
+  readonly backup: Backup;
+  readonly log: BackupLog;
+}
+
+/** The part of a log that is restored. */
+export interface RestoredPart {
+  readonly contents: LogContents;
+  /** The state after its last entry. */
+  readonly state: LogState;
+}
+
+/** The most that the backups have of a log, as it was at a point. */
+export interface BestCopy extends RestoredPart {
+  /** The backups that it comes from, oldest first. */
+  readonly backups: readonly Backup[];
+  /** It ends at the point, and not before or after it. */
+  readonly endsAtPoint: boolean;
+  /** No backup reaches back to the point, so this is the earliest state that one has. */
+  readonly isLater: boolean;
+  /** The records that the log had at the point, or may have had, and that are not restored. */
+  readonly missing: readonly string[];
+  /** Corruption is the reason why it ends before the point. */
+  readonly corruption: string | undefined;
+}
+
+/**
+ * Finds the copy of a log that ends closest to `to`. If its first records were deleted after that
+ * point, they come from older backups.
+ * @param backups oldest first
+ * @param to absent: the end of the newest backup
+ * @returns the corruption if no copy is intact; absent: no backup has the log
+ */
+export async function findBestCopy(
+  place: BackupPlace,
+  backups: readonly Backup[],
+  id: string,
+  to: RestorePoint | undefined,
+): Promise<BestCopy | FatalError | undefined> {
+  const copies = backups.flatMap((backup) => {
+    const log = logOf(backup, id);
+    return log === undefined ? [] : [{ backup, log }];
+  });
+  const reaching = copies.filter(({ log }) => reaches(log, to));
+  let corruption: FatalError | undefined;
+  for (const copy of [
+    ...reaching.toReversed(),
+    ...copies.filter((one) => !reaching.includes(one)),
+  ]) {
+    const read = await readCopy(place, copy.log, to).catch(corruptionOf);
+    if (read instanceof FatalError) {
+      corruption ??= read;
+      continue;
+    }
+    const isLater = !reaching.includes(copy);
+    const older = isLater ? [] : copies.slice(0, copies.indexOf(copy));
+    const { contents, used } = await withBeginning(place, read, copy, older, to);
+    const part = { contents, state: read.state };
+    const earlier = older.findLast(({ log }) => hasRecordsBefore(log, part));
+    // A copy that ends early is better than one without any record.
+    if (earlier !== undefined && contents.end.offset === firstOffsetOf(part)) {
+      const other = await readContents(place, earlier.log, to).catch(corruptionOf);
+      if (!(other instanceof FatalError)) continue;
+    }
+    const newer = backups.slice(backups.indexOf(copy.backup) + 1);
+    const endsAtPoint = !isLater && coversPoint(copy, contents, newer, id, to);
+    const ended = isLater || endsAtPoint ? undefined : endedEarly(copy, newer, id, corruption);
+    const missing = [
+      isLater ? laterText(copy, part) : beginningText(part, earlier),
+      ended && `any records from offset ${contents.end.offset} on: ${ended.why}`,
+    ].filter((text) => text !== undefined);
+    const cause = isLater ? corruption?.message : ended?.corruption;
+    return { ...part, backups: used, endsAtPoint, isLater, missing, corruption: cause };
+  }
+  return corruption;
+}
+
+/** The offset before which a restored log has no records. */
+export function firstOffsetOf({ contents, state }: RestoredPart): number {
+  return Math.max(state.logStartOffset, isCompacted(contents) ? 0 : contents.start.offset);
+}
+
+export function isCompacted({ snapshot }: LogContents): boolean {
+  return snapshot.some(({ kind }) => kind === "compacted");
+}
+
+function reaches({ start }: BackupLog, to: RestorePoint | undefined): boolean {
+  if (to === undefined) return true;
+  return "offset" in to ? start.offset <= to.offset : start.timestamp <= to.timestamp;
+}
+
+/** @throws FatalError("corruption") naming a corrupt file */
+export async function readCopy(
+  place: BackupPlace,
+  log: BackupLog,
+  to: RestorePoint | undefined,
+): Promise<RestoredPart> {
+  const contents = await readContents(place, log, to);
+  const { checkpoint, start } = contents;
+  const position = { index: start.index, nextOffset: start.offset };
+  const state =
+    checkpoint === undefined
+      ? new LogState()
+      : LogState.restore(decodeStateImage(checkpoint.state), position);
+  for await (const frame of changesIn(place, contents)) state.apply(frame);
+  return { contents, state };
+}
+
+/** Whether a trim, retention or compaction removed records from the copy after the point. */
+function lacksBeginning({ contents, state }: RestoredPart): boolean {
+  const { start } = contents;
+  if (start.offset <= state.logStartOffset) return false;
+  return !isCompacted(contents) || start.index > state.snapshot.index;
+}
+
+/** Whether an older copy has records that `part` lacks. */
+function hasRecordsBefore({ start, end }: BackupLog, part: RestoredPart): boolean {
+  const isEarlier = start.index < part.contents.start.index;
+  return lacksBeginning(part) && isEarlier && end.offset > part.state.logStartOffset;
+}
+
+/** Puts older copies before `copy`, as long as they leave no gap and the log lacks records. */
+async function withBeginning(
+  place: BackupPlace,
+  { contents: own, state }: RestoredPart,
+  copy: Copy,
+  older: readonly Copy[],
+  to: RestorePoint | undefined,
+): Promise<{ readonly contents: LogContents; readonly used: readonly Backup[] }> {
+  let [log, contents] = [copy.log, own];
+  const used = [copy.backup];
+  for (const { backup, log: before } of older.toReversed()) {
+    if (before.end.index < log.start.index) break;
+    if (!hasRecordsBefore(before, { contents, state })) continue;
+    // A sealed segment has the same name and bytes in every backup.
+    const names = new Set(before.files.map(({ name }) => name));
+    const later = log.files.filter(({ kind, name }) => kind === "segment" && !names.has(name));
+    const joined = { ...log, start: before.start, files: [...before.files, ...later] };
+    const read = await readContents(place, joined, to).catch(corruptionOf);
+    if (read instanceof FatalError) continue;
+    [log, contents] = [joined, read];
+    used.unshift(backup);
+  }
+  return { contents, used };
+}
+
+/** Whether the log had no record at the point that comes after those of the copy. */
+function coversPoint(
+  { backup, log }: Copy,
+  { end }: LogContents,
+  newer: readonly Backup[],
+  id: string,
+  to: RestorePoint | undefined,
+): boolean {
+  if (to === undefined) return newer.length === 0;
+  if ("offset" in to) return log.end.offset >= to.offset;
+  if (end.index < log.end.index || backup.madeAt > to.timestamp) return true;
+  // A later copy may show that the log got no record in between.
+  return newer.some((one) => {
+    const later = logOf(one, id);
+    return later !== undefined && !reaches(later, to) && later.start.offset === end.offset;
+  });
+}
+
+/** Why the copy ends before the point. */
+function endedEarly(
+  { backup }: Copy,
+  newer: readonly Backup[],
+  id: string,
+  corruption: FatalError | undefined,
+): { readonly why: string; readonly corruption?: string } {
+  if (corruption !== undefined) return { why: corruption.message, corruption: corruption.message };
+  const [next] = newer;
+  if (next === undefined) return { why: `they are newer than the backup ${backup.id}` };
+  const failed = next.missing?.find((log) => log.id === id);
+  if (failed !== undefined) {
+    const why = `the backup ${next.id} could not copy them: ${failed.why}`;
+    return { why, corruption: why };
+  }
+  const fate = logOf(next, id) === undefined ? "the log was deleted" : `${REMOVED} them`;
+  return { why: `they are newer than the backup ${backup.id}, and ${fate} before the next one` };
+}
+
+const REMOVED = "retention, compaction or a trim removed";
+
+function beginningText(part: RestoredPart, earlier: Copy | undefined): string | undefined {
+  if (!lacksBeginning(part)) return undefined;
+  const { contents, state } = part;
+  const range = `offset ${state.logStartOffset} to ${contents.start.offset - 1}`;
+  const records = isCompacted(contents) ? "the overwritten records" : "the records";
+  const others =
+    earlier === undefined
+      ? ""
+      : `; the backup ${earlier.backup.id} has some, but ends at offset ${earlier.log.end.offset}`;
+  return `${records} from ${range}: ${REMOVED} them after that point${others}`;
+}
+
+function laterText({ backup, log }: Copy, { contents }: RestoredPart): string {
+  const { offset, timestamp } = log.start;
+  const why = `its oldest backup, ${backup.id}, begins at offset ${offset}, ${timeText(timestamp)}`;
+  return isCompacted(contents)
+    ? `its state at that point: ${why}; that LATER state is restored`
+    : `all records that it had at that point: ${why}`;
+}

@@ -1,4 +1,5 @@
 import { existsSync } from "node:fs";
+import { parsePath } from "../runtime/config/quantity.ts";
 import { keysOf } from "../runtime/replica/encryption.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { listCompacted, listSegments } from "../storage/recovery/list.ts";
@@ -9,7 +10,10 @@ import { stateIn } from "./directory-state.ts";
 import { untilText } from "./numbers.ts";
 
 /** The positional of commands that read a node or a data directory. */
-export const whereFlag = { describe: "Node (n1) or data directory; default: the leader" } as const;
+export const whereFlag = {
+  read: parsePath,
+  describe: "Node (n1) or data directory; default: the leader",
+} as const;
 
 /** A segment of a node, or of a data directory, which does not know the last five fields. */
 export interface SegmentView

@@ -2,6 +2,7 @@ import { closeSync, openSync, readSync } from "node:fs";
 import { open, stat } from "node:fs/promises";
 import { homedir } from "node:os";
 import { LogError } from "./errors.ts";
+import { urlProblem } from "./url-as-path.ts";
 
 /** The limit of a file with settings, rights, keys, certificates or a token. */
 export const MAX_TEXT_FILE_BYTES = 1 << 20;
@@ -113,6 +114,8 @@ class Content {
   unreadable(thrown: unknown): LogError {
     const { code } = thrown as NodeJS.ErrnoException;
     const isAbsent = code === "ENOENT" || code === "ENAMETOOLONG";
+    const asUrl = isAbsent ? urlProblem(this.#path) : undefined;
+    if (asUrl !== undefined) return this.#refusal(asUrl, "copy the file to this machine first");
     if (isAbsent && looksLikeSecret(this.#path))
       return this.#refusal(
         "there is no such file; its name is not shown, because it looks like a secret",

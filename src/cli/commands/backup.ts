@@ -2,6 +2,7 @@ import type { Client } from "../../client/index.ts";
 import { megabytes } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
+import { urlProblem } from "../../common/url-as-path.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import {
   type Backup,
@@ -26,15 +27,28 @@ import {
 } from "../cluster-client.ts";
 import { localNodeNames, resolveEndpoints } from "../endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
-import { corruptionFound, EXIT, Failure } from "../failure.ts";
+import { corruptionFound, EXIT, Failure, invalidValue } from "../failure.ts";
 import { counted, grouped } from "../numbers.ts";
 import { printObject, printRows, printVerdicts } from "../output.ts";
 import { say } from "../terminal.ts";
 
-const folderFlag = {
+export const folderFlag = {
   required: true,
+  read: parseFolder,
   describe: "The folder with the backups of this cluster: /mnt/backup/orders",
 } as const;
+
+/** @throws Failure for a URL */
+function parseFolder(text: string): string {
+  const problem = urlProblem(text);
+  if (problem === undefined) return text;
+  throw invalidValue(
+    "<folder>",
+    problem,
+    "back up into a local folder and copy that, as in `balsa backup create backups && " +
+      "aws s3 sync backups s3://bucket/x`; copy it back to verify or restore it",
+  );
+}
 
 const MISSING_HINT =
   "`balsa check` says what is wrong with a log; until a backup has it again, a restore takes it " +

@@ -3,7 +3,7 @@ import { open } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
-import { bytesText } from "../../runtime/config/quantity.ts";
+import { bytesText, parsePath } from "../../runtime/config/quantity.ts";
 import type { Method } from "../../wire/method.ts";
 import { allSegments } from "../../wire/segment-pages.ts";
 import {
@@ -33,11 +33,12 @@ export const bundle = defineCommand({
   positionals: {
     directory: {
       many: true,
+      read: parsePath,
       describe: "Data directories on this machine; default: those of the local cluster",
     },
   },
   flags: {
-    out: { describe: "The file to write; default: balsa-debug-TIME.tar.gz" },
+    out: { read: parsePath, describe: "The file to write; default: balsa-debug-TIME.tar.gz" },
     ...clusterFlags,
   },
   examples: [

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { deferred } from "../../common/promises.ts";
 import { systemClock, systemRandom, systemScheduler } from "../../common/system-ports.ts";
+import { parsePath } from "../../runtime/config/quantity.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT } from "../failure.ts";
 import { exitBecause, exitOnUnexpected } from "../node-exit.ts";
@@ -24,6 +25,7 @@ export const maelstrom = defineCommand({
     "Logs go to stderr. The node stops at the end of stdin.",
   flags: {
     "data-dir": {
+      read: parsePath,
       describe:
         "Keep the data in DIR/<node id>, and continue from it; default: delete it at the end",
     },

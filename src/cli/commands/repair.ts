@@ -7,6 +7,7 @@ import {
 import { storedIdentity } from "../../storage/recovery/stored-logs.ts";
 import { defineCommand } from "../command.ts";
 import { messageAbout } from "../../common/log-hints.ts";
+import { parsePath } from "../../runtime/config/quantity.ts";
 import { logsIn, onlyLogFlag } from "../directory-logs.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";
 import { printObject, printRows, writeText } from "../output.ts";
@@ -21,7 +22,7 @@ export const repair = defineCommand({
     "Nothing that was acknowledged is ever cut off. Exit code 8 when corruption remains, 6 when\n" +
     "the directory is in use.",
   positionals: {
-    dir: { required: true, describe: "A data directory: data/n1" },
+    dir: { required: true, read: parsePath, describe: "A data directory: data/n1" },
   },
   flags: {
     apply: { type: "boolean", describe: "Repair what this disk can repair" },

@@ -1,6 +1,7 @@
 import { timeText } from "../../common/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
+import { parsePath } from "../../runtime/config/quantity.ts";
 import type { LogChoice } from "../../runtime/rescue/log-rescue.ts";
 import { type NamedLogPlan, Rescue, type RescuePlan } from "../../runtime/rescue/rescue.ts";
 import type { Survivor } from "../../runtime/rescue/survivors.ts";
@@ -28,7 +29,12 @@ export const rescue = defineCommand({
     "If it is interrupted, run it again. Exit code 6 while a node runs in a directory, 8 if no\n" +
     "log can be used.",
   positionals: {
-    dir: { many: true, required: true, describe: "Data directories that are left: data/n1" },
+    dir: {
+      many: true,
+      required: true,
+      read: parsePath,
+      describe: "Data directories that are left: data/n1",
+    },
   },
   flags: {
     "dry-run": { type: "boolean", describe: "Only show what is there and what would be done" },

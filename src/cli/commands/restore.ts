@@ -1,6 +1,6 @@
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
-import { InvalidValue, parseName } from "../../runtime/config/quantity.ts";
+import { InvalidValue, parseName, parsePath } from "../../runtime/config/quantity.ts";
 import { firstOffsetOf, isCompacted } from "../../runtime/restore/best-copy.ts";
 import { restoreBackup, type Restored } from "../../runtime/restore/restore-backup.ts";
 import { namedLogsOf, type PlannedLog } from "../../runtime/restore/restore-plan.ts";
@@ -13,7 +13,7 @@ import { corruptionFound, invalidValue } from "../failure.ts";
 import { grouped } from "../numbers.ts";
 import { printObject } from "../output.ts";
 import { say } from "../terminal.ts";
-import { noBackup } from "./backup.ts";
+import { folderFlag, noBackup } from "./backup.ts";
 import { parseUntil } from "../read-position.ts";
 
 export const restore = defineCommand({
@@ -22,11 +22,13 @@ export const restore = defineCommand({
     "Records keep their offsets and times. The cluster gets a new id, so that no node of the\n" +
     "old one can join it. The data directories of all nodes are made below --data-dir; none of\n" +
     "them may exist yet. Where the nodes run on other machines, move each directory to its own.",
-  positionals: {
-    folder: { required: true, describe: "The folder with the backups" },
-  },
+  positionals: { folder: folderFlag },
   flags: {
-    "data-dir": { required: true, describe: "Where to make them: `data` gives data/n1 …" },
+    "data-dir": {
+      required: true,
+      read: parsePath,
+      describe: "Where to make them: `data` gives data/n1 …",
+    },
     nodes: {
       default: "n1,n2,n3",
       read: parseNodes,

@@ -1,4 +1,5 @@
 import { writeFile } from "node:fs/promises";
+import { parsePath } from "../../runtime/config/quantity.ts";
 import type { TraceFile } from "../../sim/campaign/trace-file.ts";
 import { replayLine } from "../../sim/options.ts";
 import type { RunResult } from "../../sim/run.ts";
@@ -18,7 +19,7 @@ export const run = defineCommand({
     },
     ...simulationFlags,
     skip: { default: "", describe: "Faults to leave out, by number: 1-7,9" },
-    trace: { describe: "Write all events to this file" },
+    trace: { read: parsePath, describe: "Write all events to this file" },
     view: { type: "boolean", describe: "Open it on a page, at the first violation" },
   },
   examples: [
@@ -66,7 +67,7 @@ function textOf(result: RunResult): string {
 }
 
 const traceFile = {
-  trace: { required: true, describe: "A trace that `sim run --trace` wrote" },
+  trace: { required: true, read: parsePath, describe: "A trace that `sim run --trace` wrote" },
 } as const;
 
 /** @throws Failure when the trace is that of running nodes, which has no seed */
@@ -111,7 +112,10 @@ export const shrink = defineCommand({
   details: "Ends it sooner and leaves out faults. Writes the trace of the smallest one.",
   positionals: traceFile,
   flags: {
-    output: { describe: "File to write; default: beside the trace, ending in .small" },
+    output: {
+      read: parsePath,
+      describe: "File to write; default: beside the trace, ending in .small",
+    },
     "max-runs": { read: integer(), default: "300", describe: "Most simulations to try" },
   },
   examples: [["sim shrink t.ndjson", "find the cause"]],

@@ -10,6 +10,7 @@ import { defineCommand } from "../command.ts";
 import { logsIn, onlyLogFlag, pathOfLog } from "../directory-logs.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
+import { parsePath } from "../../runtime/config/quantity.ts";
 import { logFlag } from "../log-flag.ts";
 import { counted, grouped, transferText } from "../numbers.ts";
 import { printObject, printRows, printVerdicts } from "../output.ts";
@@ -120,6 +121,7 @@ export const info = defineCommand({
   positionals: {
     path: {
       required: true,
+      read: parsePath,
       describe: "A .checkpoint or .manifest file, or a data directory: its newest checkpoint",
     },
   },
@@ -211,6 +213,7 @@ export const verify = defineCommand({
     path: {
       many: true,
       required: true,
+      read: parsePath,
       describe: "Data directories, or .checkpoint and .manifest files",
     },
   },

@@ -23,6 +23,7 @@ import {
 import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import { defineCommand } from "../command.ts";
 import { messageAbout } from "../../common/log-hints.ts";
+import { parsePath, parseStoreLocation } from "../../runtime/config/quantity.ts";
 import { type LogPlace, logsIn, onlyLogFlag } from "../directory-logs.ts";
 import { stateIn } from "../directory-state.ts";
 import { corruptionFound } from "../failure.ts";
@@ -37,11 +38,12 @@ export const verify = defineCommand({
     "The older part of the log may be in the remote storage. It is read, too, if you say where\n" +
     "that is: every byte of every object that the log names.",
   positionals: {
-    path: { many: true, required: true, describe: "Directories or .log files" },
+    path: { many: true, required: true, read: parsePath, describe: "Directories or .log files" },
   },
   flags: {
     ...onlyLogFlag,
     "remote-storage-location": {
+      read: parseStoreLocation,
       describe: "Read the remote storage, too: the nodes' remote.storage.location",
     },
   },

@@ -3,6 +3,7 @@ import { createServer } from "node:net";
 import { dirname, resolve } from "node:path";
 import { hostOf, portOf } from "../../common/address.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
+import { parsePath } from "../../runtime/config/quantity.ts";
 import type { TlsFiles } from "../../wire/tls.ts";
 import { readArguments } from "../arguments.ts";
 import { start } from "../commands/start.ts";
@@ -19,6 +20,7 @@ const DEFAULT_PROCFILE = "Procfile";
 export const procfileFlag = {
   procfile: {
     default: DEFAULT_PROCFILE,
+    read: parsePath,
     describe: "The nodes of the cluster; without a Procfile: three nodes, with their data in data/",
   },
 } as const;

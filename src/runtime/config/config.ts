@@ -30,8 +30,10 @@ import {
   parseDurationMs,
   parseInteger,
   parseName,
+  parsePath,
   parseRatio,
   parseSizeBytes,
+  parseStoreLocation,
   parseSwitch,
   quoted,
 } from "./quantity.ts";
@@ -50,14 +52,19 @@ type Parse<T> = (text: string) => T;
 
 function parseDirectory(text: string): string {
   if (text === "") throw new InvalidValue(NO_DIRECTORY);
-  return text;
+  return parsePath(text);
 }
 
 function parseFile(text: string): string {
   if (text === "") throw new InvalidValue("needs the path of a file");
   if (/\n|-----BEGIN/.test(text))
     throw new InvalidValue("needs the path of a file, not its content");
-  return text;
+  return parsePath(text);
+}
+
+function parseLocation(text: string): string {
+  if (text === "") throw new InvalidValue("needs a folder, or s3://bucket/prefix");
+  return parseStoreLocation(text);
 }
 
 function parseCommand(text: string): string {
@@ -154,7 +161,7 @@ export const SETTING_PARSERS = {
   "log.remote.storage.enable": parseSwitch,
   "log.local.retention.ms": optional(duration(1, MAX_SETTING_MS, "ms")),
   "log.local.retention.bytes": optional(bytes(1, 2 ** 50)),
-  "remote.storage.location": optional(parseFile),
+  "remote.storage.location": optional(parseLocation),
   "remote.storage.cache.bytes": bytes(2 ** 20, 2 ** 50),
   "log.scrub.bytes.per.second": bytes(4096, 2 ** 30),
   "snapshot.max.record.bytes.between": bytes(MIN_SNAPSHOT_RECORD_BYTES, 2 ** 50),

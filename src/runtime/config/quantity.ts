@@ -1,4 +1,6 @@
 import { hostOf, portOf } from "../../common/address.ts";
+import { urlProblem } from "../../common/url-as-path.ts";
+
 const DURATION_UNITS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 /** A number and a unit: `30s`, `30 seconds`. A unit is known by its first letter, except `ms`. */
 const DURATION_PART = /(\d+(?:\.\d+)?) *(ms|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhd]) */gy;
@@ -121,6 +123,20 @@ export function formatSize(bytes: number): string {
 function safe(value: number, text: string): number {
   if (!Number.isSafeInteger(value)) throw new InvalidValue(`${quoted(text)} is too large`);
   return value;
+}
+
+/** Checks the path of a file or directory. @throws InvalidValue */
+export function parsePath(text: string): string {
+  const problem = urlProblem(text);
+  if (problem !== undefined) throw new InvalidValue(problem);
+  return text;
+}
+
+/** Checks the place of the remote storage: a folder, or a bucket. @throws InvalidValue */
+export function parseStoreLocation(text: string): string {
+  const problem = text.startsWith("s3://") ? undefined : urlProblem(text);
+  if (problem !== undefined) throw new InvalidValue(`${problem}, or s3://bucket/prefix`);
+  return text;
 }
 
 /** Checks the name of a node. @throws InvalidValue */

@@ -84,20 +84,15 @@ class FileGone extends LogError {
 }
 
 /** The error for a file that no node gave in any attempt. */
-async function missing({ name, sources }: CopyOptions, file: SourceFile): Promise<LogError> {
-  const log = logPrefix(name);
+async function missing({ sources }: CopyOptions, file: SourceFile): Promise<LogError> {
   if (file.kind !== "segment")
-    return new LogError("UNAVAILABLE", `${log}no node gives a ${file.kind} file that it needs`);
+    return new LogError("UNAVAILABLE", `no node gives a ${file.kind} file that it needs`);
   const listed = (await sources[0].segments()).find(({ firstIndex }) => firstIndex === file.index);
-  const what = `${log}no node gives the segment that begins with entry ${file.index}`;
+  const what = `no node gives the segment that begins with entry ${file.index}`;
   if (listed?.state !== "remote") return new LogError("UNAVAILABLE", what);
   return new LogError("UNAVAILABLE", `${what}, which is only in remote storage`, {
     hint: "do the nodes reach it? `balsa verify --remote-storage-location` names lost objects",
   });
-}
-
-function logPrefix(name = DEFAULT_LOG_NAME): string {
-  return `log ${name}: `;
 }
 
 /** What the segments continue. */
@@ -186,8 +181,8 @@ class Copy {
     if (expected !== undefined && !continues(footer, expected))
       throw new FatalError(
         "corruption",
-        `${logPrefix(this.#options.name)}the segment that begins with entry ${firstIndex} does ` +
-          "not continue the one before it; next: check the nodes with `balsa verify`",
+        `the segment that begins with entry ${firstIndex} does not continue the one before it; ` +
+          "next: check the nodes with `balsa verify`",
       );
     const name = `${String(footer.baseOffset).padStart(20, "0")}-${firstIndex}.log`;
     const sha256 = Buffer.from(footer.sha256).toString("hex");
@@ -211,7 +206,7 @@ class Copy {
 
   /** Copies a file from the first node whose copy is intact, unless the folder has it. */
   async #store(file: BackupFile, wanted: SourceFile): Promise<void> {
-    const { name, sources, notes } = this.#options;
+    const { name = DEFAULT_LOG_NAME, sources, notes } = this.#options;
     const faults: string[] = [];
     for (const source of sources) {
       try {
@@ -219,7 +214,7 @@ class Copy {
         if (fault === undefined) return;
         const place = fault.byte === undefined ? "" : ` at byte ${fault.byte}`;
         faults.push(`${file.name} of ${source.nodeId} is corrupt${place}: ${fault.what}`);
-        notes.push(`${logPrefix(name)}${faults.at(-1)}`);
+        notes.push(`log ${name}: ${faults.at(-1)}`);
       } catch (thrown) {
         unlessUnavailable(thrown);
       }
@@ -227,7 +222,7 @@ class Copy {
     if (faults.length === 0) throw new FileGone(sources[0].nodeId, wanted);
     throw new FatalError(
       "corruption",
-      `${logPrefix(name)}no node has an intact copy: ${faults.join("; ")}`,
+      `no node has an intact copy: ${faults.join("; ")}`,
     );
   }
 

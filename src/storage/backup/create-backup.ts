@@ -94,7 +94,11 @@ async function copyAll(
   logs.sort((one, other) => sequenceOf(one.id) - sequenceOf(other.id));
   if (missing.length === 0)
     return defaultLog && { ...defaultLog, ...(logs.length > 0 && { logs }) };
-  if (defaultLog === undefined && logs.length === 0) throw firstError;
+  if (defaultLog === undefined && logs.length === 0) {
+    if (options.logs.length > 1)
+      for (const { name, why } of missing) options.notes.push(`log ${name}: ${why}`);
+    throw firstError;
+  }
   return { ...(defaultLog ?? withoutFiles(previous)), logs, missing };
 }
 

@@ -2,15 +2,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, Log } from "../client/index.ts";
 import { Scope } from "../client/scope.ts";
 import { LogError } from "../common/errors.ts";
-import type { LogId, NamedLog } from "../common/log-id.ts";
+import { DEFAULT_LOG_NAME, type LogId, type NamedLog } from "../common/log-id.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { BackupSource, BackupSources } from "../storage/backup/copy-log.ts";
-import type { LogToCopy } from "../storage/backup/create-backup.ts";
+import { isFaultOfLog, type LogToCopy } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { RequestOf, ResponseOf } from "../wire/call-port.ts";
 import type { NodeConnections } from "../wire/calls.ts";
 import type { WireNodeStatus } from "../wire/log-messages.ts";
 import { allSegments } from "../wire/segment-pages.ts";
+import { confirmUnlisted } from "../wire/unlisted-node.ts";
 import {
   askFullStatus,
   type ClusterArguments,
@@ -19,7 +20,7 @@ import {
 } from "./cluster-client.ts";
 import { askEveryLog } from "./cluster-logs.ts";
 import { resolveEndpoints } from "./endpoints.ts";
-import { EXIT, Failure, invalidValue } from "./failure.ts";
+import { invalidValue } from "./failure.ts";
 
 const POLL_MS = 100;
 
@@ -53,14 +54,15 @@ export async function logsToCopy(access: BackupAccess): Promise<readonly LogToCo
   return all;
 }
 
-/** The names of the other logs that the groups of a log read; none if it is deleted. */
+/** The names of the other logs that the groups of a log read; none if it is deleted or cannot answer. */
 async function sourcesOfGroups(log: Log): Promise<readonly string[]> {
   try {
     // This waits for an election, and the next call does not.
     await log.offsets();
     return (await log.admin.names()).groups.flatMap(({ source }) => source ?? []);
   } catch (thrown) {
-    if (LogError.from(thrown).code === "LOG_NOT_FOUND") return [];
+    // The copy of the log reports such a fault.
+    if (isFaultOfLog(thrown) || LogError.from(thrown).code === "LOG_NOT_FOUND") return [];
     throw thrown;
   }
 }
@@ -81,8 +83,10 @@ export async function findSources(
   do {
     const all = await askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
     const names = all.map(({ nodeId }) => nodeId);
-    if (wanted !== undefined && !names.includes(wanted))
+    if (wanted !== undefined && !names.includes(wanted)) {
+      confirmUnlisted(all, wanted);
       throw invalidValue("--from-node", `there is no node ${wanted}`, `nodes: ${names.join(", ")}`);
+    }
     const leader = leaderOf(all);
     // A node of another cluster may run at the address of a member.
     const members = all.filter(({ clusterId }) => clusterId === leader?.clusterId);
@@ -95,10 +99,15 @@ export async function findSources(
     }
     await sleep(POLL_MS);
   } while (Date.now() < deadlineMs);
-  const who = wanted ?? "no follower";
-  const log = named === undefined ? "the log" : `the log ${named.name}`;
-  const message = `${who} has not sealed ${log} before entry ${firstIndex} in time`;
-  throw new Failure(EXIT.timeout, "TIMEOUT", message, "`balsa status` shows how far each node is");
+  const who = wanted === undefined ? "no follower has" : `${wanted} has not`;
+  const name = named?.name ?? DEFAULT_LOG_NAME;
+  throw new LogError(
+    "TIMEOUT",
+    `${who} sealed the log ${name} before entry ${firstIndex} in time`,
+    {
+      hint: `\`balsa status --log ${name}\` shows how far each node is`,
+    },
+  );
 }
 
 function candidatesOf(

@@ -33,16 +33,26 @@ export interface BackupAccess {
   readonly wanted: string | undefined;
 }
 
-/** All logs of the cluster. @throws LogError PERMISSION_DENIED when the caller does not see all */
-export async function logsToCopy(access: BackupAccess): Promise<readonly LogToCopy[]> {
+/**
+ * All logs of the cluster.
+ * @param notes receives a sentence if no majority can confirm that these are all
+ * @throws LogError PERMISSION_DENIED when the caller does not see all
+ */
+export async function logsToCopy(
+  access: BackupAccess,
+  notes: string[],
+): Promise<readonly LogToCopy[]> {
   const { args, client } = access;
-  // A client waits for an election, and a single call does not.
-  await client.offsets();
-  const logs = await askEveryLog(args);
+  const isStopped = await isDefaultLogStopped(client);
+  const logs = await askEveryLog(args, isStopped ? "local" : "linearizable");
+  if (isStopped)
+    notes.push("the default log is corrupt, so one node lists the logs: it may not know them all");
   const all: LogToCopy[] = [];
   for (const { id, name } of logs) {
     const named = id === "" ? undefined : { id, name };
     const handle = named === undefined ? client : client.log(name, { id });
+    // A local call resolves the name without the default log. The copy reports any failure.
+    if (isStopped) await handle.offsets({ consistency: "local" }).catch(() => undefined);
     const sources = async () => {
       const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
       return findSources(access, named, firstIndex);
@@ -54,7 +64,18 @@ export async function logsToCopy(access: BackupAccess): Promise<readonly LogToCo
   return all;
 }
 
-/** The names of the other logs that the groups of a log read; none if it is deleted or cannot answer. */
+/** This waits for an election, which a single call does not. */
+async function isDefaultLogStopped(client: Client): Promise<boolean> {
+  try {
+    await client.offsets();
+    return false;
+  } catch (thrown) {
+    if (LogError.from(thrown).code === "CORRUPT") return true;
+    throw thrown;
+  }
+}
+
+/** The names of the other logs that the groups of a log read; none if it does not answer. */
 async function sourcesOfGroups(log: Log): Promise<readonly string[]> {
   try {
     // This waits for an election, and the next call does not.

@@ -111,8 +111,11 @@ export async function askLogs(
  * For a command that may skip no log.
  * @throws LogError PERMISSION_DENIED when the caller does not see all
  */
-export async function askEveryLog(args: ClusterArguments): Promise<ListLogsResponse["logs"]> {
-  const { hidden, logs } = await askLogs(args, "linearizable");
+export async function askEveryLog(
+  args: ClusterArguments,
+  consistency: CatalogueConsistency = "linearizable",
+): Promise<ListLogsResponse["logs"]> {
+  const { hidden, logs } = await askLogs(args, consistency);
   if (hidden === 0) return logs;
   throw new LogError("PERMISSION_DENIED", `you have no right to ${hidden} of the logs`, {
     hint: "this command concerns all of them: it needs the right `read:*`",

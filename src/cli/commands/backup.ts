@@ -101,11 +101,12 @@ async function backUp(
   const connections = new NodeConnections(await clusterAccess());
   const notes: string[] = [];
   try {
-    const logs = await logsToCopy({ client, connections, args, wanted: args.fromNode });
-    const leader = leaderOf(await askStatus(resolveEndpoints(args.endpoints), args.timeout));
-    if (leader === undefined)
-      throw new LogError("NO_QUORUM", "no node leads", { hint: "try again" });
-    const { clusterId, clusterVersion } = leader;
+    const logs = await logsToCopy({ client, connections, args, wanted: args.fromNode }, notes);
+    const nodes = await askStatus(resolveEndpoints(args.endpoints), args.timeout);
+    // A corrupt default log has no leader.
+    const node = leaderOf(nodes) ?? nodes.find(({ clusterId }) => clusterId === client.clusterId);
+    if (node === undefined) throw new LogError("NO_QUORUM", "no node leads", { hint: "try again" });
+    const { clusterId, clusterVersion } = node;
     const place = { fileSystem: nodeFileSystem, folder: args.folder };
     const wallMs = Date.now();
     return await createBackup({ ...place, clusterId, clusterVersion, logs, wallMs, notes });

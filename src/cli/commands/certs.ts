@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import { join } from "node:path";
 import { isRight, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
-import { ageText, InvalidValue } from "../../runtime/config/quantity.ts";
+import { ageText, InvalidValue, parsePath } from "../../runtime/config/quantity.ts";
 import { certificateName, dayOf, expiryOf } from "../../wire/certificates.ts";
 import type { Authority, Issued, Subject } from "../authority.ts";
 import { defineCommand, integer } from "../command.ts";
@@ -19,7 +19,7 @@ const AUTHORITY_DAYS = 3650;
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
 const flags = {
-  dir: { default: "certs", describe: "Directory of the files" },
+  dir: { default: "certs", read: parsePath, describe: "Directory of the files" },
   days: { read: integer(1), default: "365", describe: "How long new certificates are valid" },
 } as const;
 
@@ -177,7 +177,7 @@ export const token = defineCommand({
         "The rights are for this log, or for all that match, as in 'shop-*'; may be repeated",
     },
     days: { ...flags.days, describe: "How long it is valid" },
-    out: { describe: "The file; default: NAME.token" },
+    out: { read: parsePath, describe: "The file; default: NAME.token" },
   },
   examples: [
     ["certs token ci --right append", "for a build that only appends"],

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseDurationMs } from "../../runtime/config/quantity.ts";
+import { parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
 import type { ChaosCluster } from "../../chaos/cluster.ts";
 import type { ChaosReport } from "../../chaos/report.ts";
 import type { ChaosOptions, ChaosResult } from "../../chaos/run.ts";
@@ -28,6 +28,7 @@ export const run = defineCommand({
   positionals: {
     scenario: {
       required: true,
+      read: parsePath,
       describe: "A name (`balsa chaos list`), or a .yaml file of your own",
     },
   },
@@ -45,7 +46,10 @@ export const run = defineCommand({
       type: "boolean",
       describe: "Start three nodes for this run, on free ports, and break links and disks too",
     },
-    keep: { describe: "Keep history, data and logs in this directory whatever the verdict" },
+    keep: {
+      read: parsePath,
+      describe: "Keep history, data and logs in this directory whatever the verdict",
+    },
     ...procfileFlag,
   },
   ignores: [["procfile", "with", "own"]],

@@ -21,6 +21,7 @@ import { logFlag } from "../log-flag.ts";
 import type { OutputFormat } from "../output.ts";
 import { bytesJson } from "../../wire/record-lines.ts";
 import { printable, printableLines } from "../../common/printable.ts";
+import { parsePath } from "../../runtime/config/quantity.ts";
 
 export const dump = defineCommand({
   details:
@@ -36,6 +37,7 @@ export const dump = defineCommand({
     path: {
       many: true,
       required: true,
+      read: parsePath,
       describe: "Directories, .log, .checkpoint, .manifest, .compacted; with -x .index too",
     },
   },

@@ -10,7 +10,7 @@ import {
   type TraceFacts,
 } from "../../common/trace.ts";
 import { nearest } from "../../common/nearest.ts";
-import { parseDurationMs } from "../../runtime/config/quantity.ts";
+import { parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
 import type { SimulationEvent } from "../../sim/simulation.ts";
 import type { TraceResponse } from "../../wire/log-messages.ts";
 import type { Access } from "../../wire/identity.ts";
@@ -26,7 +26,7 @@ import { shellWord } from "../shell-path.ts";
 import { say } from "../terminal.ts";
 
 const positionals = {
-  source: { describe: "A node (n1), or a trace file; default: all nodes" },
+  source: { read: parsePath, describe: "A node (n1), or a trace file; default: all nodes" },
 } as const;
 
 const flags = {
@@ -35,7 +35,7 @@ const flags = {
   node: { describe: "Only these nodes: n1,n2" },
   from: { read: parseDurationMs, describe: "Of a file: only from this time on: 1500ms, 3s" },
   to: { read: parseDurationMs, describe: "Of a file: only up to this time" },
-  out: { describe: "Write a recording for the page instead: `balsa view FILE`" },
+  out: { read: parsePath, describe: "Write a recording for the page instead: `balsa view FILE`" },
   follow: { type: "boolean", describe: "With --out: record until Ctrl-C" },
   ...logFlags,
 } as const;

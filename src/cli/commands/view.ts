@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { isLoopback, portOf } from "../../common/address.ts";
-import { InvalidValue, parseAddress } from "../../runtime/config/quantity.ts";
+import { InvalidValue, parseAddress, parsePath } from "../../runtime/config/quantity.ts";
 import { ViewServer, type ViewSource } from "../../view/server.ts";
 import { type ClusterArguments, clusterFlags } from "../cluster-client.ts";
 import { requireReachable } from "../reachability.ts";
@@ -23,7 +23,7 @@ export const view = defineCommand({
     "`balsa trace --out`, the trace of a simulation, or the scene.ndjson of a chaos run.\n" +
     "A menu on the page chooses among several logs.\n" +
     "Only this machine can reach the page, and only with the whole address.",
-  positionals: { file: { describe: "A recording; default: the running nodes" } },
+  positionals: { file: { read: parsePath, describe: "A recording; default: the running nodes" } },
   flags: {
     open: { type: "boolean", describe: "Open the page in a browser" },
     listen: {

@@ -220,10 +220,7 @@ class Copy {
       }
     }
     if (faults.length === 0) throw new FileGone(sources[0].nodeId, wanted);
-    throw new FatalError(
-      "corruption",
-      `no node has an intact copy: ${faults.join("; ")}`,
-    );
+    throw new FatalError("corruption", `no node has an intact copy: ${faults.join("; ")}`);
   }
 
   async #storeWith(

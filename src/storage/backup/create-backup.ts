@@ -96,7 +96,8 @@ async function copyAll(
     return defaultLog && { ...defaultLog, ...(logs.length > 0 && { logs }) };
   if (defaultLog === undefined && logs.length === 0) {
     if (options.logs.length > 1)
-      for (const { name, why } of missing) options.notes.push(`log ${name}: ${why}`);
+      for (const { name, why } of missing)
+        options.notes.push(`the log ${name} is not copied: ${why}`);
     throw firstError;
   }
   return { ...(defaultLog ?? withoutFiles(previous)), logs, missing };

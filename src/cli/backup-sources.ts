@@ -52,7 +52,7 @@ export async function logsToCopy(
     const named = id === "" ? undefined : { id, name };
     const handle = named === undefined ? client : client.log(name, { id });
     // A local call resolves the name without the default log. The copy reports any failure.
-    if (isStopped) await handle.offsets({ consistency: "local" }).catch(() => undefined);
+    if (isStopped) await handle.admin.status().catch(() => undefined);
     const sources = async () => {
       const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
       return findSources(access, named, firstIndex);

@@ -140,7 +140,9 @@ groups:
           fix: "`balsa segments retention NODE --log NAME` says why each segment is kept"
 
       - record: balsa:upkeep_delayed
-        expr: increase(balsa_upkeep_delays_total[15m]) > 0 and on(instance, log) balsa_raft_voter
+        expr: >-
+          increase(balsa_upkeep_delays_total[15m]) > 0 and on(instance, log) balsa_raft_voter
+          or on(instance, log) balsa_problem{kind="upkeepDelayed"}
       - alert: BalsaUpkeepDelayed
         expr: count by (instance) (balsa:upkeep_delayed)
         labels: { severity: warning }
@@ -149,7 +151,7 @@ groups:
             {{ $labels.instance }} could not delete or compact segments of {{ $value }} log(s):
             {{- range query (printf "topk(5, balsa:upkeep_delayed{instance=%q})" $labels.instance) }}
             {{ or .Labels.log "default" }}{{ end }}
-          fix: The output of that node has the reason
+          fix: "`balsa check` and the output of that node have the reason"
 
       - record: balsa:corrupt
         expr: balsa_raft_damaged == 1
@@ -191,6 +193,43 @@ groups:
             `balsa group list --log {{ or $labels.log "default" }}` shows it;
             seek it, or delete it with its position if its source is gone
 
+      - alert: BalsaGroupLostRecords
+        expr: max by (log, id, group) (balsa_group_lost_records) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            {{ $value }} records were deleted before the group {{ or $labels.group $labels.id }}
+            of the log {{ or $labels.log "default" }} had committed them
+          fix: >-
+            Raise the retention; `balsa group seek {{ or $labels.group "NAME" }} --to start
+            --log {{ or $labels.log "default" }}` accepts the loss
+
+      # BalsaUpkeepDelayed has the kind that is left out here.
+      - alert: BalsaProblem
+        expr: count by (instance, kind) (balsa_problem{severity="warning", kind!="upkeepDelayed"})
+        for: 2m
+        labels: { severity: warning }
+        annotations: &problem
+          summary: >-
+            {{ $labels.instance }} has the problem {{ $labels.kind }}
+            {{- $series := printf "instance=%q, kind=%q" $labels.instance $labels.kind }}
+            {{- range query (printf "topk(5, balsa_problem{%s, log!=''})" $series) }},
+            in the log {{ .Labels.log }}{{ end }}
+          fix: "`balsa check` has the cause and the next step"
+      - alert: BalsaProblem
+        expr: count by (instance, kind) (balsa_problem{severity="critical"})
+        for: 2m
+        labels: { severity: critical }
+        annotations: *problem
+      - alert: BalsaFilesDiffer
+        expr: count by (file) (count_values by (file) ("hash", balsa_file_hash)) > 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The nodes differ in their {{ $labels.file }} file, so they admit different callers
+          fix: Give every node the same file; `balsa check` names the nodes that differ
+
       - alert: BalsaCertificateExpires
         expr: balsa_certificate_expiry_seconds < 30 * 24 * 3600
         labels: { severity: warning }
@@ -198,7 +237,9 @@ groups:
           summary: The certificate of {{ $labels.instance }} ({{ $labels.of }}) expires within 30 days
           fix: "`balsa certs renew` makes new ones; copy them over the old files"
       - alert: BalsaSyncsSlow
-        expr: histogram_quantile(0.99, rate(balsa_wal_fsync_duration_seconds_bucket[5m])) > 0.5
+        expr: >-
+          histogram_quantile(0.99, rate(balsa_wal_fsync_duration_seconds_bucket[5m])) > 0.5
+          unless on(instance) balsa_problem{kind=~"diskSlow|diskStalled"}
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -210,7 +251,9 @@ groups:
           max by (log)
           (histogram_quantile(0.99, rate(balsa_commit_latency_seconds_bucket[5m])) > 0.5)
       - alert: BalsaCommitsSlow
-        expr: count(balsa:commits_slow) unless on() ALERTS{alertname="BalsaSyncsSlow"}
+        expr: >-
+          count(balsa:commits_slow) unless on() ALERTS{alertname="BalsaSyncsSlow"}
+          unless on() balsa_problem{kind=~"diskSlow|diskStalled"}
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -239,3 +282,33 @@ groups:
         annotations:
           summary: The thread of {{ $labels.instance }} is busy all the time
           fix: Clients should append larger batches, or fewer of them
+
+      # These two follow from many faults, so they are silent while another alert names the node.
+      - record: balsa:node_has_alert
+        expr: >-
+          balsa:node and on(instance) ALERTS{alertname=~"Balsa(NodeDown|DiskLow|Corruption)"}
+          or balsa:node and on(instance) balsa_problem{kind="diskStalled"}
+          or balsa:node and on(peer) ALERTS{alertname=~"Balsa(PeerUnreachable|Follower.*)"}
+      - record: balsa:link_down
+        expr: >-
+          balsa_peer_reachable == 0
+          unless on(peer) balsa:node_has_alert unless on(instance) balsa:node_has_alert
+      - alert: BalsaLinkDown
+        expr: count(balsa:link_down)
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Some nodes do not reach each other
+            {{- range query "topk(5, balsa:link_down)" }};
+            {{ .Labels.instance }} does not reach {{ .Labels.peer }}{{ end }}
+          fix: Check the network between them, and their peer addresses
+      - alert: BalsaNodeNotReady
+        expr: >-
+          balsa_node_ready == 0 and on() max(balsa_node_ready) == 1
+          unless on(instance) balsa:node_has_alert
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not vote in every log, or has not caught up"
+          fix: "`balsa check` and /readyz of that node name the logs and the next step"

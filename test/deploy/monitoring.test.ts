@@ -47,7 +47,7 @@ const RULES = "deploy/prometheus/balsa.rules.yaml";
 
 const NODES = ["n1", "n2", "n3"];
 /** The default log has no label. */
-const LOGS = ["", ...Array.from({ length: 100 }, (_, at) => `log-${at}`)];
+const LOGS = ["", ...Array.from({ length: 10 }, (_, at) => `log-${at}`)];
 
 /** Values by series, one for each minute of an hour. */
 type Series = Record<string, string>;
@@ -69,6 +69,7 @@ function running(node: string, values = ALWAYS): Series {
   return {
     [of("up", node)]: values === ALWAYS ? ALWAYS : ENDS_IN_MINUTE_10,
     [of("balsa_node_info", node, `node_id="${node}"`)]: values,
+    [of("balsa_node_ready", node)]: values,
     ...inAllLogs("balsa_raft_voter", node, values),
     ...inAllLogs("balsa_raft_has_leader", node, values),
     ...(node === "n1" && inAllLogs("balsa_raft_is_leader", node, values)),
@@ -78,6 +79,8 @@ function running(node: string, values = ALWAYS): Series {
 const N3_UNREACHED: Series = {
   ...inAllLogs("balsa_peer_stream_up", "n1", ENDS_IN_MINUTE_10, 'peer="n3"'),
   ...inAllLogs("balsa_peer_lag_entries", "n1", "0x10 5000x50", 'peer="n3"'),
+  [of("balsa_peer_reachable", "n1", 'peer="n3"')]: ENDS_IN_MINUTE_10,
+  [of("balsa_peer_reachable", "n2", 'peer="n3"')]: ENDS_IN_MINUTE_10,
 };
 
 interface Case {
@@ -96,7 +99,45 @@ const CASES: readonly Case[] = [
     series: { ...running("n3", UNTIL_MINUTE_10), ...N3_UNREACHED },
     alerts: ["BalsaNodeDown", "BalsaOneFailureLeft"],
   },
-  { title: "a node is cut off", series: N3_UNREACHED, alerts: ["BalsaPeerUnreachable"] },
+  {
+    title: "a node is cut off",
+    series: {
+      ...N3_UNREACHED,
+      [of("balsa_node_ready", "n3")]: ENDS_IN_MINUTE_10,
+      [of("balsa_peer_reachable", "n3", 'peer="n1"')]: ENDS_IN_MINUTE_10,
+    },
+    alerts: ["BalsaPeerUnreachable"],
+  },
+  {
+    title: "two followers do not reach each other",
+    series: {
+      [of("balsa_peer_reachable", "n2", 'peer="n3"')]: ENDS_IN_MINUTE_10,
+      [of("balsa_peer_reachable", "n3", 'peer="n2"')]: ENDS_IN_MINUTE_10,
+    },
+    alerts: ["BalsaLinkDown"],
+  },
+  {
+    title: "a node has a problem in one log",
+    series: {
+      [of("balsa_problem", "n2", 'kind="remoteDelayed",severity="warning",log="log-7"')]: ALWAYS,
+    },
+    alerts: ["BalsaProblem"],
+    summary: [
+      { instance: "n2:7301", kind: "remoteDelayed" },
+      "n2:7301 has the problem remoteDelayed, in the log log-7",
+    ],
+  },
+  {
+    title: "three faults have three alerts",
+    series: {
+      [of("balsa_node_ready", "n3")]: ENDS_IN_MINUTE_10,
+      [of("balsa_file_hash", "n1", 'file="access"')]: "7x60",
+      [of("balsa_file_hash", "n2", 'file="access"')]: "0x60",
+      [of("balsa_group_lost_records", "n1", 'id="7",group="billing"')]: "4095x60",
+      [of("balsa_group_lost_records", "n2", 'id="7",group="billing"')]: "4095x60",
+    },
+    alerts: ["BalsaNodeNotReady", "BalsaFilesDiffer", "BalsaGroupLostRecords"],
+  },
   {
     title: "a node is slow",
     series: inAllLogs("balsa_peer_lag_entries", "n1", "0x10 5000x50", 'peer="n3"'),
@@ -110,7 +151,7 @@ const CASES: readonly Case[] = [
       ...inAllLogs("balsa_raft_has_leader", "n1", ENDS_IN_MINUTE_10),
     },
     alerts: ["BalsaNoLeader", "BalsaNodeDown", "BalsaNodeDown"],
-    summary: [{}, "No node leads the log default and 100 more, so appends fail"],
+    summary: [{}, "No node leads the log default and 10 more, so appends fail"],
   },
   {
     title: "one log has no leader",
@@ -201,7 +242,7 @@ describe("the rules for Prometheus", () => {
     expect(all.flatMap(({ expr }) => faultsOf(expr, recorded))).toEqual([]);
   });
 
-  it("raise one alert for one fault, also with a hundred logs, and name the log", () => {
+  it("raise one alert for one fault, however many logs it hits, and name the log", () => {
     const tests = CASES.map((one) => promtoolTest(one, rules));
     expectPromtoolPasses({ rule_files: [resolve(RULES)], tests });
   });

@@ -112,6 +112,8 @@ export interface ConsumerGroup {
   readonly source?: string | null;
   /** A restore or a rescue has lost records of the source that it had passed: it needs a seek. */
   readonly stopped?: boolean;
+  /** The source has no majority that confirms its end, so the lag may be higher. */
+  readonly unconfirmed?: true;
   /** Milliseconds since 1970 of its latest entry in the log. */
   readonly usedTimestamp: number;
 }

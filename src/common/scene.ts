@@ -300,6 +300,8 @@ export interface GroupPosition {
   /** The log that it reads, if that is another one. `null`: deleted. `""`: hidden. */
   readonly source?: string | null;
   readonly stopped?: boolean;
+  /** The source has no majority that confirms its end, so the lag may be higher. */
+  readonly unconfirmed?: true;
 }
 
 export interface GroupPicture extends GroupPosition {

@@ -6,7 +6,6 @@ import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import type { CursorStatus } from "../runtime/replica/appends/append-api.ts";
 import type { SourceId } from "../statemachine/cursors.ts";
 import type { ServerCall } from "../wire/call-port.ts";
-import type { ReadRange } from "../wire/group-position.ts";
 import type { WireGroupSource } from "../wire/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
@@ -56,10 +55,13 @@ export async function describeSources(
 async function factsOf(
   log: NodeLogApi,
   rights: readonly string[],
-): Promise<Pick<WireGroupSource, "highWatermark" | "logStartOffset" | "name">> {
+): Promise<Pick<WireGroupSource, "highWatermark" | "logStartOffset" | "name" | "unconfirmed">> {
   if (!isShown(log, rights)) return { name: "", highWatermark: 0 };
-  const { highWatermark, logStartOffset } = await rangeOf(log);
-  return { name: nameOf(log), highWatermark, logStartOffset };
+  const asked = log.log().reader.offsets("linearizable");
+  const confirmed = await asked.catch(() => undefined);
+  const { highWatermark, logStartOffset } = confirmed ?? log.status();
+  const facts = { name: nameOf(log), highWatermark, logStartOffset };
+  return confirmed === undefined ? { ...facts, unconfirmed: true } : facts;
 }
 
 /** As in a list of the logs. */
@@ -79,10 +81,4 @@ function sourceLog(host: NodeApi, id: SourceId): NodeLogApi | undefined {
 
 function nameOf({ named }: NodeLogApi): string {
   return named?.name ?? DEFAULT_LOG_NAME;
-}
-
-/** As a majority confirms it; without one, as this node knows it. */
-async function rangeOf(log: NodeLogApi): Promise<ReadRange> {
-  const ends = log.log().reader.offsets("linearizable");
-  return ends.catch(() => log.status());
 }

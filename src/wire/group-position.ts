@@ -21,16 +21,19 @@ export function backlogOf(
 export function positionOf({ next, source }: WireName, range: ReadRange): GroupPosition {
   const { lag, lost } = backlogOf(next, source ?? range);
   const position = { nextOffset: next, lag, ...(lost > 0 && { lost }) };
-  return source ? { ...position, source: source.name ?? null, stopped: source.stopped } : position;
+  if (!source) return position;
+  const { name = null, stopped, unconfirmed } = source;
+  return { ...position, source: name, stopped, ...(unconfirmed === true && { unconfirmed }) };
 }
 
 export function lagText(
-  { lag, lost, source, stopped }: GroupPosition,
+  { lag, lost, source, stopped, unconfirmed }: GroupPosition,
   numberText: (lag: number) => string = String,
 ): string {
   if (source === null || source === "") return "-";
   if (stopped === true) return "stopped";
-  return lost === undefined ? numberText(lag) : `${numberText(lag)} (${numberText(lost)} lost)`;
+  const text = `${numberText(lag)}${unconfirmed === true ? " (unconfirmed)" : ""}`;
+  return lost === undefined ? text : `${text} (${numberText(lost)} lost)`;
 }
 
 export function sourceText({ source }: GroupPosition): string {

@@ -251,6 +251,8 @@ export interface WireGroupSource {
   readonly stopped: boolean;
   /** As in NamesResponse. */
   readonly logStartOffset?: number | undefined;
+  /** The source has no majority that confirms its offsets, so they may be too low. */
+  readonly unconfirmed?: boolean | undefined;
 }
 
 export interface SeekGroupRequest {

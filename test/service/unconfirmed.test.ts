@@ -3,6 +3,7 @@ import type { Admin } from "../../src/client/admin.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { RequestOf, UnaryName } from "../../src/wire/call-port.ts";
+import { lagText, positionOf } from "../../src/wire/group-position.ts";
 import { confirmUnlisted } from "../../src/wire/unlisted-node.ts";
 import { LogsCluster } from "../runtime/logs/logs-cluster.ts";
 
@@ -61,6 +62,22 @@ describe("A node without a majority", () => {
       code: "NO_QUORUM",
       message: expect.stringContaining("the log orders"),
     });
+  });
+
+  it("marks the lag of a group whose source it cannot confirm", async () => {
+    const { cluster, simulation, call, isolate } = await started();
+    const sourceId = await cluster.create("orders");
+    await simulation.runFor(1000);
+    const { nodeId } = await cluster.leader();
+    await call(nodeId, "SeekGroup", { group: "billing", nextOffset: 0, sourceId });
+    const lags = async () => {
+      const answer = await call(nodeId, "Names", {});
+      if (answer instanceof LogError) throw answer;
+      return answer.names.map((group) => lagText(positionOf(group, answer)));
+    };
+    expect(await lags()).toEqual(["0"]);
+    isolate(nodeId);
+    expect(await lags()).toEqual(["0 (unconfirmed)"]);
   });
 
   it("denies no voter", async () => {

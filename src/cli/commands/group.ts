@@ -52,13 +52,14 @@ export const describe = defineCommand({
     const found = groups.find(({ name }) => name === args.group);
     if (found === undefined)
       throw invalidValue("group", `the log has no group "${args.group}"`, "`balsa group list`");
-    const { id, lag, lost, nextOffset, source, stopped, usedTimestamp } = found;
+    const { lost, ...position } = found;
+    const { id, nextOffset, source, stopped, usedTimestamp } = position;
     const why = "its source has lost records that it had passed: it needs `balsa group seek`";
     const lines = [
       `group        ${printable(args.group)}`,
       ...(source === undefined ? [] : [`source       ${sourceText(found)}`]),
       `next offset  ${nextOffset}`,
-      `lag          ${source === null || source === "" || stopped === true ? "-" : lag}`,
+      `lag          ${stopped === true ? "-" : lagText(position)}`,
       ...(lost === undefined ? [] : [`lost         ${lost} ${namingLog(LOST, chosenLog(args))}`]),
       ...(stopped === true ? [`stopped      ${namingLog(why, chosenLog(args))}`] : []),
       `last used    ${new Date(usedTimestamp).toISOString()}`,

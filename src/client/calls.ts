@@ -8,7 +8,7 @@ import type { AppendSpan } from "../wire/tracing.ts";
 import { changed } from "./binding.ts";
 import type { Endpoints } from "./endpoints.ts";
 import type { LogBinding } from "./log-binding.ts";
-import { refuseOtherLog } from "./log-option.ts";
+import { refuseDryRun, refuseOtherLog } from "./log-option.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
 import { Scope, sleep } from "./scope.ts";
 
@@ -81,6 +81,7 @@ export async function callCluster<Name extends UnaryName>(
 ): Promise<ResponseOf<Name>> {
   const { view, binding, clock, policy, scheduler } = context;
   const isChange = kind === "change";
+  if (isChange) refuseDryRun(options);
   const isLocal =
     name === "Status" || (request as Partial<OffsetsRequest>).consistency === "CONSISTENCY_LOCAL";
   const startedMs = clock.nowMs();

@@ -20,12 +20,8 @@ export interface ClientOptions extends ClientSettings, Identity {
   readonly endpoints: string | readonly string[];
 }
 
-const CLIENT_OPTIONS: Names<ClientOptions> = {
-  endpoints: true,
-  tls: { ca: true, cert: true, key: true },
-  token: true,
-  ...CLIENT_SETTINGS,
-};
+const IDENTITY: Names<Identity> = { tls: { ca: true, cert: true, key: true }, token: true };
+const CLIENT_OPTIONS: Names<ClientOptions> = { endpoints: true, ...IDENTITY, ...CLIENT_SETTINGS };
 
 /**
  * Connects to a cluster through any of its members. All endpoints are asked once, and the first
@@ -40,7 +36,10 @@ export async function connect(
 ): Promise<Client> {
   const given: ClientOptions = typeof options === "string" ? { endpoints: options } : options;
   processMistakes.checkOptions("connect()", given, CLIENT_OPTIONS);
-  processMistakes.checkOptions("connect(…, options)", call, CALL_OPTIONS);
+  processMistakes.checkOptions("connect(…, options)", call, { ...CALL_OPTIONS, ...IDENTITY });
+  // `connect(address, { tls })` clearly asks for TLS, and must not connect without it.
+  const misplaced = call as Identity | null;
+  const { tls = misplaced?.tls, token = misplaced?.token } = given;
   const endpoints = readEndpoints(given.endpoints);
   checkClusterId(given.clusterId);
   refuseOtherLog(given);
@@ -53,9 +52,7 @@ export async function connect(
     background: backgroundScheduler,
     endOfTick: (run) => queueMicrotask(() => process.nextTick(run)),
     random: systemRandom,
-    network: new ClientConnections(
-      await accessOf({ tls: given.tls, token: checkedToken(given.token) }),
-    ),
+    network: new ClientConnections(await accessOf({ tls, token: checkedToken(token) })),
     startSpan: startAppend,
     mistakes: processMistakes,
   };

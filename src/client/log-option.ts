@@ -21,6 +21,18 @@ export function refuseOtherLog(options: object | undefined, own: string = DEFAUL
   });
 }
 
+/**
+ * A caller who asks for a dry run wants nothing changed, so a warning would come too late.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function refuseDryRun(options: object | undefined): void {
+  const given: { readonly dryRun?: unknown } | undefined = options;
+  if (given?.dryRun !== true) return;
+  throw new LogError("INVALID_ARGUMENT", "this call has no dry run, so nothing was changed", {
+    hint: "leave out dryRun to make the change; only the changes of members have a dry run",
+  });
+}
+
 /** By its one own property, which is left of it when it is spread. */
 function isHandle(value: unknown): value is { readonly name: string } {
   const { admin } = Object(value) as { readonly admin?: { readonly trim?: unknown } };

@@ -195,7 +195,7 @@ const ELSEWHERE: readonly (readonly [words: RegExp, advice: string])[] = [
   [/^(timeoutMs|signal)$/, "It is an option of single calls, as in connect(to, { timeoutMs })."],
   [/^codec$/, "It is an option of producer(), tail(), view() and group()."],
   [/^log$/, "client.log(name) chooses the log."],
-  [/^dryRun$/i, "Only the changes of members have a dry run: this call makes its change."],
+  [/^dryRun$/i, "Only the changes of members have a dry run."],
 ];
 
 function adviceFor(name: string, names: AnyNames): string | undefined {

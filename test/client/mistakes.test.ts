@@ -162,6 +162,27 @@ describe("A dry run in the place of a member", () => {
   });
 });
 
+describe("A dry run of a call that has none", () => {
+  it("is refused, and deletes nothing", async () => {
+    const { client } = await start();
+    const orders = await client.logs.create("orders");
+    await orders.producer().append({ value: "kept" });
+    const [dryRun, refused] = [js({ dryRun: true }), { code: "INVALID_ARGUMENT" }];
+    await warningsOf(async () => {
+      await expect(orders.admin.trim(1, dryRun)).rejects.toMatchObject(refused);
+      await expect(client.logs.delete("orders", dryRun)).rejects.toMatchObject(refused);
+    });
+    expect(await orders.offsets()).toEqual({ logStartOffset: 0, highWatermark: 1 });
+  });
+});
+
+describe("TLS in the second argument of connect", () => {
+  it("is used", async () => {
+    const connecting = connect("127.0.0.1:1", js({ tls: { ca: "no-such-authority.crt" } }));
+    await expect(connecting).rejects.toThrow("no-such-authority.crt");
+  });
+});
+
 describe("A field of a record that is not stored", () => {
   it("gives one warning for all appends, which store the value", async () => {
     const { client, cluster } = await start();

@@ -129,6 +129,7 @@ export const describe = defineCommand({
       ["log start", log.logStartOffset],
       ["end", log.highWatermark],
       ["bytes", grouped(log.bytes)],
+      ...(noteOn(log) === "" ? [] : [["note", noteOn(log)]]),
       ...settings,
     ];
     const width = Math.max(...[...SETTING_NAMES.keys()].map((key) => key.length));

@@ -46,10 +46,10 @@ class Node implements AsyncDisposable {
     await this.#running?.finished;
   }
 
-  /** Changes one byte of the record at `offset`; returns the name of its segment. */
-  corrupt(offset: number): string {
+  /** Changes one byte of the record with this offset or value; returns its segment's name. */
+  corrupt(record: number | string): string {
     const log = join(this.directory, "d", "log");
-    const value = VALUES[offset] ?? "";
+    const value = typeof record === "string" ? record : (VALUES[record] ?? "");
     const segments = readdirSync(log).filter((name) => name.endsWith(".log"));
     const file = segments.find((name) => readFileSync(join(log, name)).includes(value)) ?? "";
     const bytes = readFileSync(join(log, file));
@@ -113,6 +113,22 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     copyFileSync(join(files, copy), join(node.directory, "d", "log", file));
     await node.start("leader.ready");
     expect(await node.run("tail", "-o", "start", "-e")).toEqual(lines(VALUES));
+  });
+
+  it("backs up its other logs, and no command takes that backup for whole", async () => {
+    await using node = await Node.filled();
+    await node.run("log", "create", "orders");
+    await node.run("append", "one", "--log", "orders");
+    await node.run("append", "record-5");
+    await node.stop();
+    node.corrupt("record-5");
+    await node.start("entry.unrepaired");
+    expect(await node.run("backup", "create", "store")).toEqual(ends(8, "default: NOT COPIED"));
+    expect(await node.run("backup", "verify", "store")).toEqual(ends(8, "lacks the log default"));
+    const restore = ["restore", "store", "--data-dir", "new", "--nodes", "n1"];
+    expect(await node.run(...restore, "--dry-run")).toEqual(ends(8, "MISSING: all its records"));
+    expect(readdirSync(node.directory)).not.toContain("new");
+    expect(await node.run(...restore)).toEqual(ends(8, "orders: up to offset 1 from backup"));
   });
 
   it("in the active segment refuses everything with the cause, until it is rescued", async () => {

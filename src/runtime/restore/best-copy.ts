@@ -1,6 +1,7 @@
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
+import { compacts } from "../../statemachine/settings.ts";
 import { type Backup, type BackupLog, logOf } from "../../storage/backup/backup-folder.ts";
 import { corruptionOf } from "../../storage/backup/check-backup.ts";
 import {
@@ -8,6 +9,7 @@ import {
   changesIn,
   type LogContents,
   readContents,
+  readManifest,
   type RestorePoint,
 } from "../../storage/backup/restore-log.ts";
 
@@ -55,6 +57,47 @@ export async function findBestCopy(
     const log = logOf(backup, id);
     return log === undefined ? [] : [{ backup, log }];
   });
+  const found = await closestCopy(place, backups, copies, id, to);
+  if (found === undefined || found instanceof FatalError || found.endsAtPoint) return found;
+  const next = copies.find(({ log }) => !reaches(log, to));
+  // The later state of the default log would have a later catalogue.
+  const hasCatalogue = id === "" && backups.some(({ logs }) => logs !== undefined);
+  if (next === undefined || to === undefined || "offset" in to || hasCatalogue) return found;
+  const compacted = await compactedAfter(place, next, found, to.timestamp).catch(corruptionOf);
+  return compacted === undefined || compacted instanceof FatalError ? found : compacted;
+}
+
+/**
+ * A log that was compacted after the time, but got no record in between, still has the values that
+ * its keys had then.
+ * @param closest what is restored otherwise
+ */
+async function compactedAfter(
+  place: BackupPlace,
+  { backup, log }: Copy,
+  closest: RestoredPart,
+  timestamp: number,
+): Promise<BestCopy | undefined> {
+  const { settings, logStartOffset } = closest.state;
+  const manifest = await readManifest(place, log);
+  if (manifest === undefined || settings === undefined || !compacts(settings)) return undefined;
+  const last = manifest.files.at(-1);
+  const isUnchanged = last?.nextOffset === manifest.nextOffset && last.lastTimestamp <= timestamp;
+  if (!isUnchanged || manifest.logStartOffset > logStartOffset) return undefined;
+  const part = await readCopy(place, log, { timestamp });
+  const missing = [beginningText(part, undefined)].filter((text) => text !== undefined);
+  const exact = { endsAtPoint: true, isLater: false, corruption: undefined };
+  return { ...part, ...exact, backups: [backup], missing };
+}
+
+/** The newest intact copy that reaches back to `to`; without one, the oldest. */
+async function closestCopy(
+  place: BackupPlace,
+  backups: readonly Backup[],
+  copies: readonly Copy[],
+  id: string,
+  to: RestorePoint | undefined,
+): Promise<BestCopy | FatalError | undefined> {
   const reaching = copies.filter(({ log }) => reaches(log, to));
   let corruption: FatalError | undefined;
   for (const copy of [

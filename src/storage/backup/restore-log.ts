@@ -1,8 +1,9 @@
 import { LogIndex, type Offset, Term } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import type { Frame, FrameHeader } from "../../common/frame.ts";
+import { decodeManifest, type Manifest } from "../compaction/manifest.ts";
 import { type FileSystem, withFile } from "../disk/file-system.ts";
-import { copyBytes } from "../disk/files.ts";
+import { copyBytes, readWhole } from "../disk/files.ts";
 import { HARD_STATE_FORMAT, HardStateStore, SKIPPED_TERMS } from "../disk/hard-state.ts";
 import { initialChain } from "../disk/identity.ts";
 import { KNOWN_DISKS_FORMAT } from "../disk/known-disks.ts";
@@ -78,6 +79,21 @@ export async function readContents(
   const first = all[0]?.footer;
   const firstChain = first?.firstIndex === 1 ? first.prevChain : undefined;
   return { snapshot, checkpoint, segments, activeBytes, start: log.start, end, firstChain };
+}
+
+/**
+ * The list of the compacted files; absent: the log is not compacted.
+ * @throws FatalError("corruption") naming a corrupt file
+ */
+export async function readManifest(
+  { fileSystem, folder, verified }: BackupPlace,
+  { files }: BackupLog,
+): Promise<Manifest | undefined> {
+  const file = files.find(({ kind }) => kind === "manifest");
+  if (file === undefined) return undefined;
+  await verifyFiles(fileSystem, folder, [file], verified);
+  const manifest = decodeManifest(await readWhole(fileSystem, storedPath(folder, file)));
+  return typeof manifest === "object" ? manifest : undefined;
 }
 
 /** The restored entries that change the state of the log, in order. */

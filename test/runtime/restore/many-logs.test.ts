@@ -3,6 +3,7 @@ import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import type { NamedLog } from "../../../src/common/log-id.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
+import type { LogNode } from "../../../src/runtime/node.ts";
 import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
 import { ALL_LOST, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import {
@@ -286,6 +287,23 @@ describe("a restore from several backups", () => {
     expect(await cluster.counts(clicks)).toEqual([0, 0, 0]);
     const lost = expect.stringMatching(/^any records from offset 0 on: .* removed them/);
     expect(missing).toEqual({ default: [], orders: [], bills: [], clicks: [lost] });
+  });
+
+  it("gives a compacted log its values of that time, or says that they are later", async () => {
+    const { cluster: old, disk } = await shop(19);
+    const map = await old.create("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
+    await old.on(map).append("k", "first");
+    const early = await now(old);
+    await old.on(map).append("k", "second");
+    const to = await now(old);
+    await clean(old, map);
+    await backUpAll(old, disk);
+    const { cluster, logs } = await restoredFromAll(disk.fork(), { to });
+    expect(logs.at(-1)).toMatchObject({ isLater: false, endsAtPoint: true });
+    const records = await cluster.records((await cluster.leaderOf(map)) as LogNode);
+    expect(records).toEqual([{ offset: 1, key: "k", value: "second" }]);
+    const { missing } = await restoredFromAll(disk, { to: early });
+    expect(missing["map"]).toEqual([expect.stringContaining("LATER state")]);
   });
 
   it("undoes a trim with the segments of an older backup, or names what it removed", async () => {

@@ -6,7 +6,6 @@ import { type AddressInfo, connect as connectTcp } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
-import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
 import { afterAll, describe, expect, it, vi } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
@@ -15,6 +14,7 @@ import { serveControl } from "../../src/cli/supervisor/control.ts";
 import { type Client, codecs, connect, LogError } from "../../src/client/index.ts";
 import { hostOf, portOf } from "../../src/common/address.ts";
 import { type Random, seededRandom } from "../../src/common/ports.ts";
+import { Semaphore } from "../../src/common/semaphore.ts";
 import { loadConfig } from "../../src/server/node-config.ts";
 import { quietLogger } from "../../src/server/node-logger.ts";
 import { runNode } from "../../src/server/node-process.ts";
@@ -88,7 +88,8 @@ async function startNode(nodeId: Name, hasTls: boolean, flags: Record<string, st
 /** Connects, however often the first connection fails. */
 function reach(endpoints: string, hasTls: boolean): Promise<Client> {
   const options = { endpoints, tls: hasTls ? FILES.admin : undefined, retry: PATIENT };
-  return waitFor(`a client of ${endpoints}`, () => connect(options).catch(asExpected));
+  const attempt = () => connect(options, { timeoutMs: PATIENT.maxElapsedMs }).catch(asExpected);
+  return waitFor(`a client of ${endpoints}`, attempt);
 }
 
 /** The library may fail, but only with its own errors. */
@@ -185,6 +186,21 @@ function aborted(signal: AbortSignal): Promise<unknown> {
   });
 }
 
+/**
+ * Lets only a few cases work towards their faults at a time; any number may wait after theirs. With
+ * more, a slow machine would miss the product's time limits, and each retry would add to the load.
+ */
+async function paced<T>(pace: Semaphore, run: () => Promise<T>, hit?: AbortSignal): Promise<T> {
+  await pace.acquire();
+  const running = run();
+  await Promise.race(hit === undefined ? [running] : [running, aborted(hit)]).finally(() =>
+    pace.release(),
+  );
+  return running;
+}
+
+const PACE = { clients: new Semaphore(2), peers: new Semaphore(4) };
+
 const at = (address: string) => ({ host: hostOf(address), port: portOf(address), agent: false });
 
 describe.concurrent("a connection that is reset, closed or stalled at any stage", () => {
@@ -200,18 +216,18 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
         const [givesUp, patienceMs] = [random.next() < 0.5, 1000 * random.next()];
         const givenUp = new AbortController();
         fault.hit.addEventListener("abort", () => setTimeout(() => givenUp.abort(), patienceMs));
-        // A node refuses a flood of handshakes.
-        await sleep(20 * number);
         await using link = await FaultyLink.start(node.address, tls);
         link.fault = fault;
         let round = 0;
-        await waitFor(`a client meets: ${fault.name}`, async () => {
+        const attempt = async () => {
           await using client = await reach(link.address, hasTls);
           const key = `case-${number}-${round++}.`;
           if (givesUp) await work(client, key, givenUp.signal).catch(asExpected);
           else expect(await work(client, key), fault.name).toEqual(["a", "b", "c"]);
           return fault.hit.aborted;
-        });
+        };
+        const meet = () => waitFor(`a client meets: ${fault.name}`, attempt);
+        await paced(PACE.clients, meet, fault.hit);
         await released(link, fault.name);
       });
       await Promise.all(runs);
@@ -230,20 +246,22 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
         const clients = `n1=${client1},n2=${client2}`;
         const start = (id: Name, peer: string, client: string) =>
           startNode(id, hasTls, { voters, clients, "listen-peer": peer, "listen-client": client });
-        await using _n1 = await start("n1", peer1, client1);
-        await using _n2 = await start("n2", peer2, client2);
+        await using _n1 = await paced(PACE.peers, () => start("n1", peer1, client1));
+        await using _n2 = await paced(PACE.peers, () => start("n2", peer2, client2));
         await using client = await reach(`${client1},${client2}`, hasTls);
         const producer = client.producer();
         let appended = 0;
         const append = async () => expect((await producer.append("x")).offset).toBe(appended++);
         for (const fault of faults) {
           await append();
-          link1.fault = link2.fault = fault;
-          await waitFor(`a peer meets: ${fault.name}`, async () => {
+          const attempt = async () => {
+            link1.fault = link2.fault = fault;
             for (const link of [link1, link2]) link.closeHealthy();
-            for (let i = 0; i < 5; i++) await append();
+            for (let i = 0; i < 5 && !fault.hit.aborted; i++) await append();
             return fault.hit.aborted;
-          });
+          };
+          const meet = () => waitFor(`a peer meets: ${fault.name}`, attempt);
+          await paced(PACE.peers, meet, fault.hit);
         }
         await append();
         for (const link of [link1, link2]) await released(link, `peers ${stage.name}`);

@@ -12,6 +12,7 @@ import {
   readManifest,
   type RestorePoint,
 } from "../../storage/backup/restore-log.ts";
+import { deletionsDroppedTo } from "../../storage/compaction/manifest.ts";
 
 /** One log in one backup. */
 interface Copy {
@@ -82,7 +83,9 @@ async function compactedAfter(
   const manifest = await readManifest(place, log);
   if (manifest === undefined || settings === undefined || !compacts(settings)) return undefined;
   const last = manifest.files.at(-1);
-  const isUnchanged = last?.nextOffset === manifest.nextOffset && last.lastTimestamp <= timestamp;
+  // Compaction keeps the last record, unless that is an old deletion.
+  const hasLastRecord = last !== undefined && deletionsDroppedTo(manifest) < manifest.nextOffset;
+  const isUnchanged = hasLastRecord && last.lastTimestamp <= timestamp;
   if (!isUnchanged || manifest.logStartOffset > logStartOffset) return undefined;
   const part = await readCopy(place, log, { timestamp });
   const missing = [beginningText(part, undefined)].filter((text) => text !== undefined);

@@ -306,6 +306,20 @@ describe("a restore from several backups", () => {
     expect(missing["map"]).toEqual([expect.stringContaining("LATER state")]);
   });
 
+  it("does not take a compacted log for unchanged that has dropped a later deletion", async () => {
+    const { cluster: old, disk } = await shop(20);
+    const settings = { cleanupPolicy: "compact", deleteRetentionMs: 0 } as const;
+    const map = await old.create("map", { ...settings, minCleanableDirtyRatio: 0 });
+    for (const key of ["kept", "deleted"]) await old.on(map).append(key, "value");
+    const to = await now(old);
+    await old.on(map).append("deleted", undefined);
+    await clean(old, map);
+    await backUpAll(old, disk);
+    await clean(old, map);
+    const { logs } = await restore(disk.mount(), await backUpAll(old, disk), { to });
+    expect(logs.at(-1)).toMatchObject({ isLater: true });
+  });
+
   it("undoes a trim with the segments of an older backup, or names what it removed", async () => {
     for (const [trimmed, count, lost] of [
       [20, 55, []],

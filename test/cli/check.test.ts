@@ -1,4 +1,8 @@
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { freePorts } from "../../src/chaos/free-ports.ts";
 import { CHECKS } from "../../src/cli/health/checks.ts";
 import { mayStop } from "../../src/cli/health/may-stop.ts";
 import { parseMetrics } from "../../src/cli/health/metrics-page.ts";
@@ -8,6 +12,7 @@ import { LogError } from "../../src/common/errors.ts";
 import { problemsOf } from "../../src/runtime/problems.ts";
 import type { WireMember } from "../../src/wire/admin-messages.ts";
 import type { WireNodeStatus } from "../../src/wire/log-messages.ts";
+import { balsa, RunningBalsa } from "./run-balsa.ts";
 import { SingleNode } from "./single-node.ts";
 
 const LAST = 5000;
@@ -320,6 +325,23 @@ describe("balsa check", () => {
     expect(nobody).toMatchObject({ code: 2, stderr: "" });
     expect(nobody.stdout.toString()).toMatch(/^BALSA CRITICAL - cannot connect to localhost:1/);
   });
+});
+
+it("says what a node waits for before its cluster is founded", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "balsa-waiting-"));
+  const [address = "", ...others] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
+  const clients = ["--clients", `n1=${address},n2=${others[0]}`];
+  const voters = ["--node-id", "n1", "--voters", `n1=${others[1]},n2=${others[2]}`];
+  const node = new RunningBalsa(["start", "--data-dir", directory, ...voters, ...clients]);
+  onTestFinished(async () => {
+    node.child.kill("SIGKILL");
+    await node.finished;
+    rmSync(directory, { recursive: true, force: true });
+  });
+  await node.says("serves clients at");
+  const { code, stdout } = await balsa(["check", "--endpoints", address]);
+  expect([code, stdout.toString()]).toEqual([5, expect.stringContaining("n1 does not take part")]);
+  expect(stdout.toString()).not.toContain("rescue");
 });
 
 describe("the checks with named logs", () => {

@@ -44,7 +44,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
       const start = down.length > 0 ? `start ${listed(down)}: ` : "";
       const fix = `${start}a majority of the voters must be up and reach each other`;
       // So many voters have lost their disks that the others can never elect a leader.
-      const isLost = voters.length - forgot.length < majorityOf(voters);
+      const isLost = forgot.length > 0 && voters.length - forgot.length < majorityOf(voters);
       return [critical("no node leads", isLost ? RESCUE : fix)];
     }
     const leads = `${leader.nodeId} leads term ${leader.term}`;

@@ -14,7 +14,8 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   const names = members.map((one) => one.nodeId);
   const member = members.find((one) => one.nodeId === nodeId);
   // A named log that does not have the node yet, or has let it go, does not need it.
-  if (member === undefined && name !== undefined) return `${nodeId} is no member`;
+  if (member === undefined && name !== undefined && members.length > 0)
+    return `${nodeId} is not a member`;
   const leader = leaderOf(nodes)?.nodeId;
   if (leader === undefined)
     return [critical("the log has stopped already: no node leads", "`balsa check` says more")];

@@ -16,6 +16,7 @@ export interface Observed {
   readonly nodes: readonly WireNodeStatus[];
   /** Why no majority confirms the leader; absent: it does. */
   readonly unconfirmed?: LogError | undefined;
+  /** Empty if no node has opened the log. */
   readonly members: readonly WireMember[];
   /** The page of each node, or why there is none. */
   readonly metrics: ReadonlyMap<string, MetricsPage | LogError>;
@@ -108,7 +109,10 @@ async function askLeader(
   const { adminService, logService } = await import("../../wire/protos.ts");
   const access = await logAccessOf(logId);
   const leader = leaderOf(nodes);
-  const asked = (leader ?? nodes.find((node) => !isDown(node)))?.clientAddress ?? "";
+  const knowing = leader ?? nodes.find((node) => !isDown(node) && node.role !== "waiting");
+  // The check `members` says what the nodes wait for.
+  if (knowing === undefined) return { members: [] };
+  const asked = knowing.clientAddress;
   // Only a leader that a majority follows answers a linearizable read.
   const read = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
   const confirmed = leader && callNode(asked, logService().Offsets, read, timeoutMs, access);

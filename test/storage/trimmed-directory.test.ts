@@ -89,6 +89,21 @@ describe("verify of a log whose prefix was deleted", () => {
     }
   });
 
+  it("says what the node can start from instead of a corrupt checkpoint", async () => {
+    const advice = async (on: SimDisk, corrupt: readonly number[]) => {
+      const copy = on.fork();
+      for (const index of corrupt)
+        flip(copy, `data/snapshots/${String(index).padStart(20, "0")}.checkpoint`, 60);
+      const { next = "" } = (await verify(copy))[0] ?? {};
+      const [repair] = await repairDataDirectory(copy.mount(), "data", { apply: false });
+      expect(repair?.what).toContain(next);
+      return next;
+    };
+    expect(await advice(disk, [8])).toContain("starts from another one");
+    expect(await advice(disk, [8, 12])).toContain("starts only if it can fetch one");
+    expect(await advice(whole, [4, 8, 12])).toContain("starts from the first entry");
+  });
+
   it("looks at one checkpoint alone", async () => {
     expect(lines(await verify(disk, CHECKPOINT_8))).toEqual([]);
     flip(disk, CHECKPOINT_8, 60);

@@ -87,7 +87,7 @@ const OBJECT_AGAIN =
 const NOTHING_LOST = "nothing is lost: the entries themselves are in the .log file";
 
 /** Where something was seen, and what. */
-interface Seen {
+export interface Seen {
   readonly file: string;
   readonly byte?: number | undefined;
   readonly index?: LogIndex | undefined;
@@ -206,12 +206,21 @@ export function oldRecord(file: string, what: string): VerifyFinding {
   return finding("damaged", { file, byte: 16, what }, means, next);
 }
 
-export const CHECKPOINT_LATER =
-  "the node starts from another one, and rewrites this one when it can";
+/** The next step for a corrupt checkpoint, by what the node can start from instead. */
+const WITHOUT_CHECKPOINT = {
+  another: "nothing: the node starts from another one, and rewrites this one when it can",
+  log: "nothing: the node starts from the first entry, and rewrites this one when it can",
+  none:
+    "without an intact checkpoint, the node starts only if it can fetch one: keep the other " +
+    "nodes running, or copy this file from the same folder of one of them",
+} as const;
 
-export function corruptCheckpoint(seen: Seen): VerifyFinding {
+export function corruptCheckpoint(
+  seen: Seen,
+  startsFrom: keyof typeof WITHOUT_CHECKPOINT,
+): VerifyFinding {
   const means = "the node neither starts from it nor sends it to others; no entry is affected";
-  return finding("damaged", seen, means, `nothing: ${CHECKPOINT_LATER}`);
+  return finding("damaged", seen, means, WITHOUT_CHECKPOINT[startsFrom]);
 }
 
 export function tornCheckpoint(file: string): VerifyFinding {

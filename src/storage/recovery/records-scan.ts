@@ -22,6 +22,7 @@ import {
   corruptCheckpoint,
   oldRecord,
   otherVersion,
+  type Seen,
   tornCheckpoint,
   unusableJournal,
   unusableRecord,
@@ -93,6 +94,7 @@ function isSame<T>(format: RecordFormat<T>, a: T, b: T): boolean {
 
 /**
  * Checks every byte of the checkpoints among `names`; files that are none are left to others.
+ * @param firstIndex the entry with which the log begins, if that is known.
  * @returns where the intact ones stand.
  */
 export async function* checkCheckpoints(
@@ -100,11 +102,14 @@ export async function* checkCheckpoints(
   directory: string,
   names: readonly string[],
   counts: VerifyCounts,
+  firstIndex?: number,
 ): AsyncGenerator<VerifyFinding, readonly LogStart[]> {
   const intact: LogStart[] = [];
+  // What follows from a corrupt checkpoint depends on all the others.
+  const faults: (VerifyFinding | Seen)[] = [];
   for (const name of names) {
     const file = join(directory, name);
-    if (isUnfinishedCheckpoint(name)) yield tornCheckpoint(file);
+    if (isUnfinishedCheckpoint(name)) faults.push(tornCheckpoint(file));
     const index = parseCheckpointName(name);
     if (index === undefined) continue;
     const read = await unlessDeleted(fileSystem, file, () =>
@@ -117,9 +122,13 @@ export async function* checkCheckpoints(
     const { found } = read;
     if (found.kind === "valid") intact.push(found.checkpoint.start);
     else if (found.kind === "newer")
-      yield otherVersion({ file, byte: 8, what: `format version ${found.version}` });
-    else yield corruptCheckpoint({ file, byte: found.byte, what: found.reason });
+      faults.push(otherVersion({ file, byte: 8, what: `format version ${found.version}` }));
+    else faults.push({ file, byte: found.byte, what: found.reason });
   }
+  const hasAnother = intact.some(({ last }) => last.index + 1 >= (firstIndex ?? 0));
+  const otherwise = firstIndex === 1 ? "log" : "none";
+  const startsFrom = hasAnother ? "another" : otherwise;
+  for (const fault of faults) yield "kind" in fault ? fault : corruptCheckpoint(fault, startsFrom);
   return intact;
 }
 

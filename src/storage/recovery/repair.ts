@@ -9,7 +9,6 @@ import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 import type { LogStart } from "../types.ts";
 import { checkCompactedLog } from "./compacted-scan.ts";
 import {
-  CHECKPOINT_LATER,
   isCorruptHead,
   isCorruption,
   noCounts,
@@ -84,7 +83,8 @@ async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
   if (identity.cluster === undefined) return;
   const directory = join(path, LOG_DIRECTORY);
   const snapshots = join(path, SNAPSHOT_DIRECTORY);
-  const checkpoints = await repairCheckpoints(repair, snapshots);
+  const firstIndex = stored && (stored.record.firstSegment?.firstIndex ?? 1);
+  const checkpoints = await repairCheckpoints(repair, snapshots, firstIndex);
   await repairCompactedLog(repair, snapshots, stored?.record.compactedTo);
   const { reset } = stored?.record ?? {};
   if (reset !== undefined) {
@@ -157,10 +157,11 @@ function reportCompacted(
 async function repairCheckpoints(
   repair: OfflineRepair,
   directory: string,
+  firstIndex: number | undefined,
 ): Promise<readonly LogStart[]> {
   const { fileSystem } = repair;
   const names = (await fileSystem.list(directory)) ?? [];
-  const checks = checkCheckpoints(fileSystem, directory, names, noCounts());
+  const checks = checkCheckpoints(fileSystem, directory, names, noCounts(), firstIndex);
   const unfinished: string[] = [];
   for (;;) {
     const { done, value } = await checks.next();
@@ -168,13 +169,13 @@ async function repairCheckpoints(
       await remove(repair, directory, unfinished);
       return value;
     }
-    const { kind, file, byte, what } = value;
+    const { kind, file, byte, what, next } = value;
     const index = parseCheckpointName(nameOf(file));
     if (kind === "torn") {
       repair.report("mend", file, "left by work that was interrupted; removed");
       unfinished.push(file);
     } else if (kind === "foreign") repair.report("stuck", file, what, { byte, index });
-    else repair.report("start", file, `${what}; ${CHECKPOINT_LATER}`, { byte, index });
+    else repair.report("start", file, `${what}; next: ${next}`, { byte, index });
   }
 }
 

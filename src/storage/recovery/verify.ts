@@ -174,12 +174,13 @@ async function* checkDirectory(
     yield* journal;
   }
   const folder = join(path, SNAPSHOT_DIRECTORY);
-  const starts = yield* checkCheckpoints(fileSystem, folder, snapshots, counts);
+  const manifest = manifestOf(hardState);
+  const firstIndex = manifest && (manifest.firstSegment?.firstIndex ?? 1);
+  const starts = yield* checkCheckpoints(fileSystem, folder, snapshots, counts, firstIndex);
   const manifestNow = async () => manifestOf(await hardStateNow());
   const compactedTo = async () => (await manifestNow())?.compactedTo;
   yield* checkCompactedLog(fileSystem, folder, snapshots, compactedTo, counts);
   const directory = join(path, LOG_DIRECTORY);
-  const manifest = manifestOf(hardState);
   if (manifest?.reset !== undefined)
     return yield unfinishedReset(directory, manifest.reset.last.index);
   const facts = { origin: originOf(identity), starts, ...manifest, manifestNow };

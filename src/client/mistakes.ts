@@ -34,6 +34,14 @@ export interface AnyNames {
   readonly [name: string]: Rule;
 }
 
+const alternatives = new WeakSet<object>();
+
+/** Marks names of which only one counts: the first in this list that is given. */
+export function onlyOneOf<List extends AnyNames>(names: List): List {
+  alternatives.add(names);
+  return names;
+}
+
 /** For each method, the names of each argument that is an object, and `true` for the others. */
 export type Signatures<Api> = {
   readonly [Method in keyof Api]: Api[Method] extends (...args: infer Args) => unknown
@@ -78,7 +86,9 @@ export class Mistakes {
     }
     // A record, an entry or an acknowledgement may stand for `{ offset }`.
     const isPlace = hasUnknown && "offset" in names && ("term" in given || "value" in given);
-    if (hasUnknown && !isPlace) this.#reportNames(call, given, names, path);
+    if (isPlace) return;
+    if (hasUnknown) this.#reportNames(call, given, names, path);
+    if (alternatives.has(names)) this.#reportSurplus(call, given, names, path);
   }
 
   /** Reports the fields of a record that are not stored. */
@@ -139,6 +149,19 @@ export class Mistakes {
     const options = unknown.length === 1 ? "option" : "options";
     const shown = quoted(unknown.map((name) => path + name));
     this.#emit(call, `ignores the ${options} ${shown}. ${[...new Set(advice)].join(" ")}`);
+  }
+
+  #reportSurplus(
+    call: string,
+    given: Record<string, unknown>,
+    names: AnyNames,
+    path: string,
+  ): void {
+    const present = Object.keys(names).filter((name) => given[name] !== undefined);
+    const [first = "", ...others] = present.map((name) => path + name);
+    if (others.length === 0) return;
+    const text = () => `ignores ${quoted(others)}, because "${first}" is given. Give only one.`;
+    this.report(call, others.join(), text);
   }
 
   /** A name whose value is undefined says nothing, so nothing is lost with it. */

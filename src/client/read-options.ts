@@ -3,7 +3,7 @@ import { MAX_BATCH_BYTES } from "../common/limits.ts";
 import type { OffsetsResponse } from "../wire/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import { CALL_OPTIONS, callCluster, type CallOptions, type ClientContext } from "./calls.ts";
-import type { Names } from "./mistakes.ts";
+import { type Names, onlyOneOf } from "./mistakes.ts";
 import { type Codec, type LogRecord, readKey } from "./record.ts";
 
 /**
@@ -68,11 +68,11 @@ export interface BatchesOptions {
   readonly maxRecords?: number | undefined;
 }
 
-export const FROM_NAMES: Names<Exclude<From, string>> = {
+export const FROM_NAMES: Names<Exclude<From, string>> = onlyOneOf({
   offset: true,
-  timestamp: true,
   last: true,
-};
+  timestamp: true,
+});
 
 export const CONSISTENCIES = { oneOf: { linearizable: true, local: true } } as const;
 

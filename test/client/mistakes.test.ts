@@ -249,6 +249,24 @@ describe("An unknown option", () => {
       ]);
   });
 
+  it("gives one for a second position in from, which does not count", async () => {
+    const { client } = await start();
+    await client.producer().appendBatch(["a", "b", "c"]);
+    const read = (from: unknown) => all(client.tail(js({ from, to: "end" })));
+    const warnings = await warningsOf(async () => {
+      const records = await read({ last: 1, offset: 1 });
+      expect(records).toHaveLength(2);
+      await read({ last: 1, offset: 1 });
+      // A record has an offset and a timestamp, and stands for its offset.
+      await read(records[0]);
+      expect(await client.admin.seekGroup("g", js({ timestamp: 0, last: 1 }))).toBe(2);
+    });
+    expect(warnings).toEqual([
+      'tail() ignores "from.last", because "from.offset" is given. Give only one.',
+      'admin.seekGroup() ignores "timestamp", because "last" is given. Give only one.',
+    ]);
+  });
+
   it("gives none for what a program may rightly pass", async () => {
     const { client } = await start(true);
     const warnings = await warningsOf(async () => {

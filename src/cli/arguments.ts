@@ -191,6 +191,8 @@ function switchOf(long: string, flag: Flag, words: readonly string[]): boolean |
   );
   const [, shown, text] = /^(.*?)=(.*)$/s.exec(last ?? "") ?? [];
   if (shown === undefined || text === undefined) return undefined;
+  // Scripts write `--quiet=$QUIET`, with a variable that may be unset.
+  if (text === "") return false;
   return valueOf({ ...flag, read: parseSwitch }, shown, text) as boolean;
 }
 

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { readArguments } from "../../src/cli/arguments.ts";
 import { append } from "../../src/cli/commands/append.ts";
+import { dump } from "../../src/cli/commands/dump.ts";
 import { start } from "../../src/cli/commands/start.ts";
 import { runCommandLine } from "../../src/cli/program.ts";
 
@@ -23,6 +24,7 @@ describe("the arguments of a command", () => {
     ["append --no-key -k false x", { key: "false" }],
     ["append --key= x", { key: "" }],
     ["append --print-acks=yes -q=1 x", { printAcks: true, quiet: true }],
+    ["append --quiet= x", { quiet: false, value: ["x"] }],
     ["append --print-acks=off --json=ON x", { printAcks: false, writeOut: "json" }],
     ["append --print-acks=1 --no-print-acks -- -q=1", { printAcks: false, quiet: false }],
     ["--json --timeout 2s append x", { writeOut: "json", timeout: 2000, value: ["x"] }],
@@ -43,6 +45,10 @@ async function answerTo(line: string): Promise<readonly [code: number, said: str
 }
 
 describe("A flag that a command does not follow", () => {
+  it("may be empty where the command does not need it", () => {
+    expect(() => readArguments("dump", dump, ["n1", "--encryption-key-file", ""])).not.toThrow();
+  });
+
   it("is absent when --no- cancels it, and false when it is a setting of a node", () => {
     const cancelled = readArguments("append", append, ["--producer", "p", "--no-producer"]);
     expect(cancelled).not.toHaveProperty("producer");
@@ -66,6 +72,14 @@ describe("A flag that a command does not follow", () => {
     ["append -q true", 0, 'warning: "true" is taken as the setting of -q'],
   ])("is named: %s", async (line, code, said) => {
     expect(await answerTo(line)).toEqual([code, expect.stringContaining(said)]);
+  });
+
+  it("is named where a question of why has its own node", async () => {
+    // The wrong address ends the command before it calls a node.
+    const said = async (line: string) => (await answerTo(`why ${line} --endpoints x:y:z`))[1];
+    expect(await said("leader n1 --node n2")).toContain("warning: --node has no effect");
+    for (const line of ["leader n1 --node n1", "read --node n2", "entry 3 --node n2"])
+      expect(await said(line)).not.toContain("warning");
   });
 
   it.each(["append -k a -k a x", "append -D ;", "append -w json --json x", "append -q -- true"])(

@@ -48,7 +48,10 @@ export const dump = defineCommand({
       type: "boolean",
       describe: "Print every byte, with the names and values of the fields",
     },
-    "encryption-key-file": { describe: "Keys for --records, as in encryption.key.file" },
+    "encryption-key-file": {
+      mayBeEmpty: true,
+      describe: "Keys for --records, as in encryption.key.file",
+    },
     ...logFlag,
     from: { read: integer(), default: "0", describe: "Only entries from this index on" },
     to: { read: integer(), describe: "Only entries up to this index" },

@@ -10,8 +10,14 @@ import { type ArgumentsOf, defineCommand } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { findNodes } from "../live-page.ts";
 import { printObject } from "../output.ts";
+import { say } from "../terminal.ts";
 
 const QUESTIONS = ["leader", "entry", "segment", "read"] as const;
+
+/** Whether the word after the question is a node. */
+function isAboutNode(question: string): question is "leader" | "read" {
+  return question === "leader" || question === "read";
+}
 
 const positionals = {
   question: {
@@ -42,6 +48,9 @@ export const why = defineCommand({
     ["why read n2", "why a read at n2 waits"],
   ],
   async run(args) {
+    const { what, node = what } = args;
+    if (isAboutNode(args.question) && what !== undefined && node !== what)
+      say(`warning: --node has no effect, because the question names the node ${what}`);
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
     const history = await historyOf(endpoints, args.timeout, await logAccess(args));
@@ -93,7 +102,7 @@ function questionOf(
   const kind = QUESTIONS.find((known) => known === question);
   if (kind === undefined)
     throw invalidValue("<question>", `"${question}" is none of ${QUESTIONS.join(", ")}`);
-  if (kind === "leader" || kind === "read") return { kind, node: nodeNamed(what ?? node, history) };
+  if (isAboutNode(kind)) return { kind, node: nodeNamed(what ?? node, history) };
   if (what === undefined)
     throw invalidValue("[what]", `"why ${kind}" needs one`, `balsa why ${kind} --help`);
   if (kind === "segment") return { kind, node: nodeNamed(node, history), file: what };

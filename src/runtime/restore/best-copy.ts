@@ -1,5 +1,6 @@
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
+import type { Cursor } from "../../statemachine/cursors.ts";
 import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
 import { compacts } from "../../statemachine/settings.ts";
 import { type Backup, type BackupLog, logOf } from "../../storage/backup/backup-folder.ts";
@@ -88,7 +89,10 @@ async function compactedAfter(
   const isUnchanged = hasLastRecord && last.lastTimestamp <= timestamp;
   if (!isUnchanged || manifest.logStartOffset > logStartOffset) return undefined;
   const part = await readCopy(place, log, { timestamp });
-  const missing = [beginningText(part, undefined)].filter((text) => text !== undefined);
+  const hasMoved = groupsOf(part).some(({ usedMs }) => usedMs > timestamp);
+  const missing = [beginningText(part, undefined), hasMoved ? LATER_GROUPS : undefined].filter(
+    (text) => text !== undefined,
+  );
   const exact = { endsAtPoint: true, isLater: false, corruption: undefined };
   return { ...part, ...exact, backups: [backup], missing };
 }
@@ -123,11 +127,14 @@ async function closestCopy(
       if (!(other instanceof FatalError)) continue;
     }
     const newer = backups.slice(backups.indexOf(copy.backup) + 1);
-    const endsAtPoint = !isLater && coversPoint(copy, contents, newer, id, to);
+    const isCovered = !isLater && coversPoint(copy, contents, newer, to);
+    const isQuiet = !isLater && !isCovered && stayedQuiet(contents, newer, id, to);
+    const endsAtPoint = isCovered || isQuiet;
     const ended = isLater || endsAtPoint ? undefined : endedEarly(copy, newer, id, corruption);
     const missing = [
       isLater ? laterText(copy, part) : beginningText(part, earlier),
       ended && `any records from offset ${contents.end.offset} on: ${ended.why}`,
+      isQuiet && groupsOf(part).length > 0 ? EARLIER_GROUPS : undefined,
     ].filter((text) => text !== undefined);
     const cause = isLater ? corruption?.message : ended?.corruption;
     return { ...part, backups: used, endsAtPoint, isLater, missing, corruption: cause };
@@ -204,18 +211,25 @@ async function withBeginning(
   return { contents, used };
 }
 
-/** Whether the log had no record at the point that comes after those of the copy. */
+/** Whether the copy has every entry that the log had at the point. */
 function coversPoint(
   { backup, log }: Copy,
+  { end }: LogContents,
+  newer: readonly Backup[],
+  to: RestorePoint | undefined,
+): boolean {
+  if (to === undefined) return newer.length === 0;
+  if ("offset" in to) return log.end.offset >= to.offset;
+  return end.index < log.end.index || backup.madeAt > to.timestamp;
+}
+
+/** Whether a later copy shows that the log got no record between `end` and the point. */
+function stayedQuiet(
   { end }: LogContents,
   newer: readonly Backup[],
   id: string,
   to: RestorePoint | undefined,
 ): boolean {
-  if (to === undefined) return newer.length === 0;
-  if ("offset" in to) return log.end.offset >= to.offset;
-  if (end.index < log.end.index || backup.madeAt > to.timestamp) return true;
-  // A later copy may show that the log got no record in between.
   return newer.some((one) => {
     const later = logOf(one, id);
     return later !== undefined && !reaches(later, to) && later.start.offset === end.offset;
@@ -240,6 +254,15 @@ function endedEarly(
   const fate = logOf(next, id) === undefined ? "the log was deleted" : `${REMOVED} them`;
   return { why: `they are newer than the backup ${backup.id}, and ${fate} before the next one` };
 }
+
+function groupsOf({ state }: RestoredPart): readonly Cursor[] {
+  return state.cursors.all().filter(({ kind }) => kind === "group");
+}
+
+// A group can move while its log gets no record.
+const GROUPS = "the positions of its groups at that time";
+const LATER_GROUPS = `${GROUPS}: LATER ones are restored, so groups skip records`;
+const EARLIER_GROUPS = `${GROUPS}: earlier ones are restored, so groups may read records again`;
 
 const REMOVED = "retention, compaction or a trim removed";
 

@@ -306,6 +306,33 @@ describe("a restore from several backups", () => {
     expect(missing["map"]).toEqual([expect.stringContaining("LATER state")]);
   });
 
+  it("says that the groups of a compacted log have moved on after the time", async () => {
+    const { cluster: old, disk, orders } = await shop(21);
+    const map = await old.create("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
+    await old.on(map).append("k", "value");
+    await old.seek(map, orders, 5);
+    const to = await now(old);
+    await old.seek(map, orders, 20);
+    await clean(old, map);
+    const { logs } = await restore(disk.mount(), await backUpAll(old, disk), { to });
+    expect(logs.at(-1)?.missing.join()).toContain("groups skip records");
+  });
+
+  it("says that the groups of a quiet log come from an older backup", async () => {
+    const { cluster: old, bills, disk, orders } = await shop(22);
+    await old.seek(bills, orders, 5);
+    await backUpAll(old, disk);
+    await old.seek(bills, orders, 20);
+    const to = await now(old);
+    const leader = await old.leaderOf(bills);
+    await old.result(leader.log().maintenance.trim(Offset(5)));
+    const next = await old.result(leader.log().maintenance.roll(true));
+    await old.until("it is cleaned", () => leader.status().raft?.prev.index === next - 1);
+    await backUpAll(old, disk);
+    const { missing } = await restoredFromAll(disk, { to });
+    expect(missing["bills"]).toEqual([expect.stringContaining("may read records again")]);
+  });
+
   it("does not take a compacted log for unchanged that has dropped a later deletion", async () => {
     const { cluster: old, disk } = await shop(20);
     const settings = { cleanupPolicy: "compact", deleteRetentionMs: 0 } as const;

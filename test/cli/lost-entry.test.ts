@@ -131,6 +131,21 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     expect(await node.run(...restore)).toEqual(ends(8, "orders: up to offset 1 from backup"));
   });
 
+  it("is restored with exit code 8 if the list of its newest backup is corrupt", async () => {
+    await using node = await Node.filled();
+    await node.run("backup", "create", "store");
+    await node.run("append", "record-5");
+    await node.run("backup", "create", "store");
+    const store = join(node.directory, "store");
+    const lists = readdirSync(store).filter((name) => name.endsWith(".backup"));
+    const [older = "", newest = ""] = lists.sort();
+    writeFileSync(join(store, newest), "{");
+    const restore = ["restore", "store", "--data-dir", "new", "--dry-run"];
+    expect(await node.run(...restore)).toEqual(ends(8, "may have more records"));
+    for (const enough of [`--backup=${older.replace(".backup", "")}`, "--to=3"])
+      expect(await node.run(...restore, enough)).toEqual(ends(0, "would restore"));
+  });
+
   it("in the active segment refuses everything with the cause, until it is rescued", async () => {
     await using node = await Node.filled();
     await node.stop();

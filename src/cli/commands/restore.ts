@@ -4,7 +4,7 @@ import { InvalidValue, parseName, parsePath } from "../../runtime/config/quantit
 import { firstOffsetOf, isCompacted } from "../../runtime/restore/best-copy.ts";
 import { restoreBackup, type Restored } from "../../runtime/restore/restore-backup.ts";
 import { namedLogsOf, type PlannedLog } from "../../runtime/restore/restore-plan.ts";
-import { type Backup, listBackups } from "../../storage/backup/backup-folder.ts";
+import { type Backup, backupPath, listBackups } from "../../storage/backup/backup-folder.ts";
 import type { RestorePoint } from "../../storage/backup/restore-log.ts";
 import { join } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
@@ -89,7 +89,11 @@ export const restore = defineCommand({
     await printObject(writeOut, made, [...planLines(restored), ...outcome].join("\n"));
     for (const note of notes) say(note);
     if (to !== undefined && "offset" in to) warnOfBatch(restored, to.offset, log);
-    reportShortfall(restored);
+    // The name of a backup's file is its time.
+    const newest = backupPath(folder, (all.at(-1) as Backup).id);
+    const unread = corrupt.map(({ path }) => path).filter((path) => path > newest);
+    const wantsNewest = to === undefined || log !== undefined || logs.some(endsEarly);
+    reportShortfall(restored, id === undefined && wantsNewest ? unread : []);
   },
 });
 
@@ -164,6 +168,10 @@ function extentOf(log: PlannedLog): string {
   return `up to offset ${grouped(nextOffset)} ${from}${start}`;
 }
 
+function endsEarly({ endsAtPoint, isLater }: PlannedLog): boolean {
+  return !endsAtPoint && !isLater;
+}
+
 function warnOfBatch({ logs }: Restored, offset: number, name = DEFAULT_LOG_NAME): void {
   const log = logs.find((one) => one.name === name);
   if (log?.endsAtPoint === true && log.contents.end.offset < offset)
@@ -173,9 +181,10 @@ function warnOfBatch({ logs }: Restored, offset: number, name = DEFAULT_LOG_NAME
 /**
  * Records that no backup could have get a warning. Corruption is an error, and so are records from
  * after the point: a script must not start such a cluster unasked.
+ * @param unread the corrupt lists of backups that may have more of what was asked for
  * @throws Failure
  */
-function reportShortfall({ clusterId, leftOut, logs }: Restored): void {
+function reportShortfall({ clusterId, leftOut, logs }: Restored, unread: readonly string[]): void {
   const namesOf = (some: readonly NamedLog[]) =>
     `the ${some.length === 1 ? "log" : "logs"} ${some.map(({ name }) => name).join(", ")}`;
   const short = [...logs.filter(({ missing }) => missing.length > 0), ...leftOut];
@@ -190,6 +199,8 @@ function reportShortfall({ clusterId, leftOut, logs }: Restored): void {
   ];
   if (corrupt.length > 0)
     throw corruptionFound("a backup is corrupt or incomplete", [namesOf(corrupt)], next);
+  if (unread.length > 0)
+    throw corruptionFound("a newer backup is corrupt, and may have more records", unread, next);
   const later = logs.filter(({ contents, isLater }) => isLater && isCompacted(contents));
   if (later.length > 0)
     throw invalidValue("--to", `compaction left only a later state of ${namesOf(later)}`, next);

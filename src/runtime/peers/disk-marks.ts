@@ -84,7 +84,10 @@ export class DiskMarks {
   mayVoteAtStart(configurations: readonly Configuration[]): boolean {
     const { diskId, nodeId } = this.#identity.current;
     const before = configurations.at(-2)?.membership.nodes?.find((one) => one.nodeId === nodeId);
-    const isRemoved = before !== undefined && this.#context.members.node(nodeId) === undefined;
+    const { members } = this.#context;
+    // The entry of a restore names its voters without their disks, and removes none of them.
+    const isNamed = members.node(nodeId) !== undefined || members.voters.includes(nodeId);
+    const isRemoved = before !== undefined && !isNamed;
     return isRemoved ? before.diskId === diskId : this.ownDiskIsVoter;
   }
 

@@ -123,6 +123,15 @@ describe("a backup of many logs", () => {
     expect([next.id[0], await cluster.counts(next)]).toEqual(["4", [0, 0, 0]]);
   });
 
+  it("comes back with the new members after a change of the old ones", async () => {
+    const { cluster: old, orders, disk } = await shop(21);
+    await old.join("n4");
+    const { cluster } = await restored(disk, await backUpAll(old, disk));
+    await cluster.on(orders).fill(1);
+    const { raft } = (await cluster.leader()).status();
+    expect(raft?.configuration.membership.voters).toEqual(["n1", "n2", "n3"]);
+  });
+
   it("has the latest changes of a quiet log, and copies nothing twice", async () => {
     const { cluster: old, orders, disk } = await shop(2);
     await backUpAll(old, disk);

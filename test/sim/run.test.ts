@@ -16,7 +16,7 @@ const SEEDS = Number(process.env["SEEDS"] ?? 80);
 const COMPRESSED_SEEDS = Math.ceil(SEEDS / 12);
 const ENCRYPTED_SEEDS = Math.ceil(SEEDS / 8);
 const REMOTE_SEEDS = Math.ceil(SEEDS / 12);
-const MEMBERS_SEEDS = Math.ceil(SEEDS / 4);
+const MEMBERS_SEEDS = Math.ceil(SEEDS / 3);
 const NAMES_SEEDS = Math.ceil(SEEDS / 8);
 const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 1);
 

@@ -1,4 +1,4 @@
-// Writes src/wire/*-messages.ts: the messages and services of proto/ as TypeScript types.
+// Writes src/wire/messages/*-messages.ts: the messages and services of proto/ as TypeScript types.
 // With --check it writes nothing, and fails if a file is out of date.
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -109,7 +109,7 @@ function moduleOf(name) {
   return `// Generated from ${file} by \`npm run messages\`. Do not edit.
 // Numbers are safe integers and not negative. A message that is not set is \`null\`; an \`optional\`
 // field that is not set is absent. Received bytes are views of the message's memory.
-import type { Method } from "./method.ts";
+import type { Method } from "../method.ts";
 
 ${items.map((item) => `${commentOf(item)}export ${declarationOf(item)}`).join("\n\n")}
 `;
@@ -122,7 +122,7 @@ function formatted(text, file) {
 }
 
 for (const name of ["admin", "log", "raft"]) {
-  const file = `src/wire/${name}-messages.ts`;
+  const file = `src/wire/messages/${name}-messages.ts`;
   const text = formatted(moduleOf(name), file);
   if (!process.argv.includes("--check")) writeFileSync(join(root, file), text);
   else if (readFileSync(join(root, file), "utf8") !== text) {

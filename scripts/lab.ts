@@ -2,8 +2,8 @@
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { EXIT, Failure } from "#dist/cli/failure.js";
-import { printFailure } from "#dist/cli/print-failure.js";
-import { leaveWhenOutputFails } from "#dist/cli/terminal.js";
+import { printFailure } from "#dist/cli/output/print-failure.js";
+import { leaveWhenOutputFails } from "#dist/cli/output/terminal.js";
 import { nearest } from "#dist/common/nearest.js";
 import { ALL_LABS, findLab } from "./lab/all-labs.ts";
 import { check } from "./lab/check.ts";

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { parseScenario } from "../src/chaos/scenario.ts";
 import { describeLine, parseLogLine } from "../src/server/log-line.ts";
 import { printable } from "../src/common/printable.ts";
-import { parseByte, parseTemplate } from "../src/cli/record-text.ts";
+import { parseByte, parseTemplate } from "../src/cli/records/record-text.ts";
 import { encodeFrame } from "../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../src/common/ports.ts";
 import { parseMessage } from "../src/maelstrom/message.ts";
@@ -14,18 +14,18 @@ import { parseMix } from "../src/sim/faults/mixes.ts";
 import { parseSkip } from "../src/sim/options.ts";
 import { decodeControl } from "../src/statemachine/control.ts";
 import { parseAddress } from "../src/view/page/address.ts";
-import { iterateFrames } from "../src/wire/frame-records.ts";
-import { JsonRecords } from "../src/wire/json-records.ts";
-import { membersOf } from "../src/wire/json-members.ts";
+import { iterateFrames } from "../src/wire/records/frame-records.ts";
+import { JsonRecords } from "../src/wire/records/json-records.ts";
+import { membersOf } from "../src/wire/records/json-members.ts";
 import {
   countRecords,
   decodeRecordBatch,
   encodeRecordBatch,
   joinBatch,
   splitBatch,
-} from "../src/wire/record-batch.ts";
+} from "../src/wire/records/record-batch.ts";
 import { readFromIn } from "../src/wire/read-from.ts";
-import { LineSplitter } from "../src/wire/line-splitter.ts";
+import { LineSplitter } from "../src/wire/records/line-splitter.ts";
 import { mutateBytes } from "./support/mutate.ts";
 import { rounds, SEED } from "./support/seed.ts";
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { contextsPath } from "../src/cli/contexts.ts";
+import { contextsPath } from "../src/cli/connection/contexts.ts";
 import { isolate } from "./support/environment.ts";
 import { MAX_SHRINK_RUNS } from "./support/property-settings.ts";
 import { SEED } from "./support/seed.ts";

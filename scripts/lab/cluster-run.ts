@@ -1,9 +1,9 @@
 import type { SceneRecord } from "#dist/common/scene.js";
 import { ALL_CHECKS, type Violation } from "#dist/sim/checkers/index.js";
-import type { SimHost } from "#dist/sim/host.js";
+import type { SimHost } from "#dist/sim/cluster/host.js";
 import { runSimulation } from "#dist/sim/run.js";
-import { SceneObserver } from "#dist/sim/scene-observer.js";
-import type { Simulation } from "#dist/sim/simulation.js";
+import { SceneObserver } from "#dist/sim/sandbox/scene-observer.js";
+import type { Simulation } from "#dist/sim/cluster/simulation.js";
 import { copyOf, judgeCall, type Mistake } from "./judge-call.ts";
 import type { Lab, Task } from "./lab.ts";
 import type { StudentCode } from "./student-code.ts";

@@ -1,6 +1,6 @@
 import { inspect } from "node:util";
 import type { Planted } from "#dist/sim/options.js";
-import type { Simulation } from "#dist/sim/simulation.js";
+import type { Simulation } from "#dist/sim/cluster/simulation.js";
 
 /** A production file whose exported functions a student writes. */
 export interface Lab {

@@ -1,6 +1,6 @@
 import { servePage } from "#dist/cli/commands/view.js";
-import { sceneSource } from "#dist/cli/recording.js";
-import { say } from "#dist/cli/terminal.js";
+import { sceneSource } from "#dist/cli/page/recording.js";
+import { say } from "#dist/cli/output/terminal.js";
 import type { SceneHead, SceneRecord } from "#dist/common/scene.js";
 import { addressOf } from "#dist/view/page/address.js";
 import { check, type Finding } from "./check.ts";

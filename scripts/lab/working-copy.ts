@@ -1,6 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { shellWord } from "#dist/cli/shell-path.js";
+import { shellWord } from "#dist/cli/output/shell-path.js";
 import { repositoryPath } from "../local-cluster/repository-path.ts";
 import type { Lab } from "./lab.ts";
 import { skeletonOf } from "./skeleton.ts";

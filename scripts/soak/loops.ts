@@ -9,7 +9,7 @@ import { createNode } from "#dist/embedding/create-node.js";
 import type { NodeApi } from "#dist/runtime/node-api.js";
 import { startHttp } from "#dist/service/http.js";
 import { startService } from "#dist/service/server.js";
-import { NodeConnections } from "#dist/wire/calls.js";
+import { NodeConnections } from "#dist/wire/grpc/calls.js";
 import type { Loop, Round } from "./measure.ts";
 import { Metronome, type Rig } from "./rig.ts";
 

@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
-import type { Link } from "../sim/history.ts";
+import type { Link } from "../sim/observations/history.ts";
 import type { ChaosCluster } from "./cluster.ts";
 import type { DiskFault } from "./disk-switch.ts";
 import { newDiskFault, removeFault, transferFault } from "./member-faults.ts";

@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
 import type { Client, Log, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
 import { type LogId, type NamedLog, sequenceOf } from "../common/log-id.ts";
-import type { AppendOperation, ReadOperation, RunRecord } from "../sim/history.ts";
+import type { AppendOperation, ReadOperation, RunRecord } from "../sim/observations/history.ts";
 import { LOCK_FILE } from "../storage/disk/layout.ts";
 import { driverMs } from "./cluster.ts";
 

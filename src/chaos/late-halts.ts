@@ -1,5 +1,5 @@
 import type { NodeId } from "../common/brand.ts";
-import type { Fault } from "../sim/history.ts";
+import type { Fault } from "../sim/observations/history.ts";
 import type { ChaosCluster } from "./cluster.ts";
 
 /** On a busy machine a node halts so long after the end of the fault that caused it. */

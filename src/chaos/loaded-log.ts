@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import { uncheckedIn } from "../sim/checkers/index.ts";
-import type { ReadLog, Recovery, RunRecord, SealedFile } from "../sim/history.ts";
+import type { ReadLog, Recovery, RunRecord, SealedFile } from "../sim/observations/history.ts";
 import { namedLogPath } from "../storage/disk/layout.ts";
 import { Workload } from "./clients.ts";
 import { type ChaosCluster, type ChaosNode, driverMs } from "./cluster.ts";

@@ -4,8 +4,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect, LogError } from "../client/index.ts";
 import type { LogId, NamedLog } from "../common/log-id.ts";
 import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
-import type { CatalogueChange, Fault, HeldLogs, NamedLogsRecord } from "../sim/history.ts";
-import { hasFollowedCatalogue, traceOfLog } from "../sim/named-logs-record.ts";
+import type {
+  CatalogueChange,
+  Fault,
+  HeldLogs,
+  NamedLogsRecord,
+} from "../sim/observations/history.ts";
+import { hasFollowedCatalogue, traceOfLog } from "../sim/observations/named-logs-record.ts";
 import { LOGS_DIRECTORY } from "../storage/disk/layout.ts";
 import { type ChaosNode, driverMs } from "./cluster.ts";
 import { RunHistory } from "./history.ts";

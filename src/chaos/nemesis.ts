@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeId } from "../common/brand.ts";
 import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
-import type { Fault } from "../sim/history.ts";
+import type { Fault } from "../sim/observations/history.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";
 import { prepareFault } from "./faults.ts";
 import type { PreparedFault } from "./prepared-fault.ts";

@@ -13,15 +13,19 @@ import type {
   ReadLog,
   RunRecord,
   SealedFile,
-} from "../sim/history.ts";
-import { type LogPage, readWholeLog } from "../sim/read-log.ts";
+} from "../sim/observations/history.ts";
+import { type LogPage, readWholeLog } from "../sim/observations/read-log.ts";
 import { plainBytes } from "../storage/compression/inflating-file-system.ts";
 import { LOG_DIRECTORY } from "../storage/disk/layout.ts";
-import type { Channel } from "../wire/call-port.ts";
-import { NodeConnections } from "../wire/calls.ts";
-import { iterateFrames } from "../wire/frame-records.ts";
-import type { WireConsistency, WireListedLog, WireNodeStatus } from "../wire/log-messages.ts";
-import { decodeRecordBatch } from "../wire/record-batch.ts";
+import type { Channel } from "../wire/call-network.ts";
+import { NodeConnections } from "../wire/grpc/calls.ts";
+import { iterateFrames } from "../wire/records/frame-records.ts";
+import type {
+  WireConsistency,
+  WireListedLog,
+  WireNodeStatus,
+} from "../wire/messages/log-messages.ts";
+import { decodeRecordBatch } from "../wire/records/record-batch.ts";
 import type { ChaosNode } from "./cluster.ts";
 import type { RunHistory } from "./history.ts";
 

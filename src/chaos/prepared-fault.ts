@@ -1,5 +1,5 @@
 import type { NodeId } from "../common/brand.ts";
-import type { Fault } from "../sim/history.ts";
+import type { Fault } from "../sim/observations/history.ts";
 
 /** A fault that is ready to begin. */
 export interface PreparedFault {

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { codecs, connect, LogError } from "../client/index.ts";
-import type { Recovery } from "../sim/history.ts";
+import type { Recovery } from "../sim/observations/history.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";
 import type { RunHistory } from "./history.ts";
 import type { NodeCalls } from "./node-calls.ts";

@@ -2,7 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import type { NamedLog } from "../common/log-id.ts";
 import { type Outcome, outcomeOf, type Verdict, type Violation } from "../sim/checkers/index.ts";
 import { titleOf } from "../sim/checkers/named-logs.ts";
-import type { NamedLogRecord, ReadLog, RunRecord } from "../sim/history.ts";
+import type { NamedLogRecord, ReadLog, RunRecord } from "../sim/observations/history.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { isCorruption, noCounts, verifyDataDirectory } from "../storage/recovery/verify.ts";
 import type { ChaosResult } from "./run.ts";

@@ -3,7 +3,7 @@ import { LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
 import type { LogId } from "../common/log-id.ts";
 import { judge, type Verdict, type Violation } from "../sim/checkers/index.ts";
-import type { Fault, RunRecord } from "../sim/history.ts";
+import type { Fault, RunRecord } from "../sim/observations/history.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";
 import { RunHistory } from "./history.ts";
 import { LATE_HALT_MS, restartLateHalts } from "./late-halts.ts";

@@ -7,19 +7,19 @@ import { systemScheduler } from "../common/system-ports.ts";
 import type { BackupSource, BackupSources } from "../storage/backup/copy-log.ts";
 import { isFaultOfLog, type LogToCopy } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
-import type { RequestOf, ResponseOf } from "../wire/call-port.ts";
-import type { NodeConnections } from "../wire/calls.ts";
-import type { WireNodeStatus } from "../wire/log-messages.ts";
-import { allSegments } from "../wire/segment-pages.ts";
-import { confirmUnlisted } from "../wire/unlisted-node.ts";
+import type { RequestOf, ResponseOf } from "../wire/call-network.ts";
+import type { NodeConnections } from "../wire/grpc/calls.ts";
+import type { WireNodeStatus } from "../wire/messages/log-messages.ts";
+import { allSegments } from "../wire/answers/segment-pages.ts";
+import { confirmUnlisted } from "../wire/answers/unlisted-node.ts";
 import {
   askFullStatus,
   type ClusterArguments,
   explainAdvertised,
   leaderOf,
-} from "./cluster-client.ts";
-import { askEveryLog } from "./cluster-logs.ts";
-import { resolveEndpoints } from "./endpoints.ts";
+} from "./connection/cluster-client.ts";
+import { askEveryLog } from "./connection/cluster-logs.ts";
+import { resolveEndpoints } from "./connection/endpoints.ts";
 import { invalidValue } from "./failure.ts";
 
 const POLL_MS = 100;

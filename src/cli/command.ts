@@ -1,6 +1,6 @@
 import { InvalidValue, parseInteger } from "../runtime/config/quantity.ts";
 import { EXIT, Failure } from "./failure.ts";
-import type { OutputFormat } from "./output.ts";
+import type { OutputFormat } from "./output/output.ts";
 
 /** One flag or positional. The parser, the help and the type of the arguments are made of it. */
 export interface Flag<T = unknown> {

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 import { runCommandLine } from "./program.ts";
-import { leaveWhenOutputFails, neverWaitForTerminal } from "./terminal.ts";
+import { leaveWhenOutputFails, neverWaitForTerminal } from "./output/terminal.ts";
 
 leaveWhenOutputFails();
 neverWaitForTerminal();

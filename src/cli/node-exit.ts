@@ -3,7 +3,7 @@ import type { FatalError } from "../common/errors.ts";
 import { deferred } from "../common/promises.ts";
 import type { NodeLogger } from "../server/node-logger.ts";
 import { EXIT, reportOf } from "./failure.ts";
-import { say } from "./terminal.ts";
+import { say } from "./output/terminal.ts";
 
 /** Ends the process at once, without cleaning up: recovery does that at the next start. */
 export function exitBecause(error: FatalError): never {

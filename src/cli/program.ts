@@ -1,7 +1,7 @@
 import type { Argv, CommandModule } from "yargs";
 import { packageVersion } from "../server/package-files.ts";
-import { argumentsOf, declareFlags, newParser, withCommandFirst } from "./arguments.ts";
-import { useIdentityOf } from "./cluster-client.ts";
+import { argumentsOf, declareFlags, newParser, withCommandFirst } from "./arguments/arguments.ts";
+import { useIdentityOf } from "./connection/cluster-client.ts";
 import { BALSA } from "./command-list.ts";
 import {
   badUsage,
@@ -10,13 +10,13 @@ import {
   type CommandGroup,
   helpHint,
 } from "./command.ts";
-import { COMPLETE, completionFor, completionWords } from "./completion.ts";
-import { contextFlags } from "./contexts.ts";
+import { COMPLETE, completionFor, completionWords } from "./arguments/completion.ts";
+import { contextFlags } from "./connection/contexts.ts";
 import { EXIT, Failure } from "./failure.ts";
-import { logFlag, useLogOf } from "./log-flag.ts";
-import { write } from "./output.ts";
-import { printFailure } from "./print-failure.ts";
-import { unknownCommand } from "./unknown-command.ts";
+import { logFlag, useLogOf } from "./arguments/log-flag.ts";
+import { write } from "./output/output.ts";
+import { printFailure } from "./output/print-failure.ts";
+import { unknownCommand } from "./arguments/unknown-command.ts";
 
 const MAX_COLUMNS = 100;
 

@@ -11,18 +11,18 @@ import type {
   WireSegmentOutlook,
   WireTransfer,
   WireVoters,
-} from "../wire/admin-messages.ts";
+} from "../wire/messages/admin-messages.ts";
 import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
-import type { Channel, RequestOf, ResponseOf, UnaryName } from "../wire/call-port.ts";
+import type { Channel, RequestOf, ResponseOf, UnaryName } from "../wire/call-network.ts";
 import type {
   NamesResponse,
   WireNodeStatus,
   WirePeerProgress,
   WireSegment,
-} from "../wire/log-messages.ts";
-import { allSegments, statusWithSegments } from "../wire/segment-pages.ts";
-import { confirmUnlisted } from "../wire/unlisted-node.ts";
-import { positionOf } from "../wire/group-position.ts";
+} from "../wire/messages/log-messages.ts";
+import { allSegments, statusWithSegments } from "../wire/answers/segment-pages.ts";
+import { confirmUnlisted } from "../wire/answers/unlisted-node.ts";
+import { positionOf } from "../wire/answers/group-position.ts";
 import {
   Backoff,
   CALL_OPTIONS,

@@ -6,14 +6,14 @@ import {
   type ClientListener,
   type ClientStream,
   fromFailure,
-} from "../wire/call-port.ts";
+} from "../wire/call-network.ts";
 import type {
   AppendFailure,
   AppendStreamRequest,
   AppendStreamResponse,
   OpenProducer,
   ProducerOpened,
-} from "../wire/log-messages.ts";
+} from "../wire/messages/log-messages.ts";
 import {
   type AppendBuffer,
   markWritten,

@@ -2,7 +2,7 @@ import { ADVERTISE_HINT, isRefused, notReachable } from "../common/address.ts";
 import { LogError, type LogErrorDetails } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
-import { type CallNetwork, type Channel, clusterMismatch } from "../wire/call-port.ts";
+import { type CallNetwork, type Channel, clusterMismatch } from "../wire/call-network.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { Scope } from "./scope.ts";
 

@@ -5,8 +5,8 @@ import {
   systemRandom,
   systemScheduler,
 } from "../common/system-ports.ts";
-import { accessOf, type Identity } from "../wire/identity.ts";
-import { ClientConnections } from "../wire/client-connections.ts";
+import { accessOf, type Identity } from "../wire/tls/identity.ts";
+import { ClientConnections } from "../wire/grpc/client-connections.ts";
 import { logService } from "../wire/protos.ts";
 import { startAppend } from "../wire/tracing.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./calls.ts";

@@ -1,5 +1,5 @@
 import type { LogError } from "../common/errors.ts";
-import type { AppendRequest } from "../wire/log-messages.ts";
+import type { AppendRequest } from "../wire/messages/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import { changed } from "./binding.ts";
 import type { Mistakes, Names } from "./mistakes.ts";

@@ -1,8 +1,8 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import type { ClientStream } from "../wire/call-port.ts";
-import type { GetRequest, GetResponse } from "../wire/log-messages.ts";
+import type { ClientStream } from "../wire/call-network.ts";
+import type { GetRequest, GetResponse } from "../wire/messages/log-messages.ts";
 import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
 import { Scope } from "./scope.ts";
 

@@ -1,7 +1,7 @@
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../common/limits.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import type { GroupOpened } from "../wire/log-messages.ts";
+import type { GroupOpened } from "../wire/messages/log-messages.ts";
 import { LeaderLivenessCheck } from "./append-stream.ts";
 import { Backoff, type ClientContext, logIdOf } from "./calls.ts";
 import { MemberStream } from "./member-stream.ts";

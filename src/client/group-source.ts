@@ -1,6 +1,6 @@
 import { deletedSource } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import type { NamesResponse } from "../wire/log-messages.ts";
+import type { NamesResponse } from "../wire/messages/log-messages.ts";
 import type { ClientContext } from "./calls.ts";
 
 /**

@@ -3,7 +3,7 @@ import { MAX_BATCH_RECORDS } from "../common/limits.ts";
 import { errorAbout, namingLog } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
 import { Sequencer } from "../common/promises.ts";
-import type { GroupOpened } from "../wire/log-messages.ts";
+import type { GroupOpened } from "../wire/messages/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import { changed } from "./binding.ts";
 import {

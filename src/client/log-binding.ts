@@ -3,8 +3,8 @@ import { deletedLog } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
-import type { Channel } from "../wire/call-port.ts";
-import type { WireConsistency } from "../wire/log-messages.ts";
+import type { Channel } from "../wire/call-network.ts";
+import type { WireConsistency } from "../wire/messages/log-messages.ts";
 import { changed, type ClusterBinding } from "./binding.ts";
 import { Scope } from "./scope.ts";
 

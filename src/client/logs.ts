@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { randomHex } from "../common/ports.ts";
-import type { WireListedLog } from "../wire/log-messages.ts";
+import type { WireListedLog } from "../wire/messages/log-messages.ts";
 import { type LogSettings, toWireChanges } from "./admin.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "./calls.ts";
 import type { Log } from "./log.ts";

@@ -1,13 +1,13 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import type { Channel, ClientListener, ClientStream } from "../wire/call-port.ts";
+import type { Channel, ClientListener, ClientStream } from "../wire/call-network.ts";
 import type {
   GroupOpened,
   JoinGroup,
   JoinGroupRequest,
   JoinGroupResponse,
-} from "../wire/log-messages.ts";
+} from "../wire/messages/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import type { ClientContext } from "./calls.ts";
 import { type AppendExpectation, wireCondition } from "./conditions.ts";

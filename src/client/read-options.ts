@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_BATCH_BYTES } from "../common/limits.ts";
-import type { OffsetsResponse } from "../wire/log-messages.ts";
+import type { OffsetsResponse } from "../wire/messages/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import { CALL_OPTIONS, callCluster, type CallOptions, type ClientContext } from "./calls.ts";
 import { type Names, onlyOneOf } from "./mistakes.ts";

@@ -1,14 +1,14 @@
 import { LogError } from "../common/errors.ts";
 import type { Frame, ProducerStamp } from "../common/frame.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../common/limits.ts";
-import { frameBatch } from "../wire/frame-records.ts";
+import { frameBatch } from "../wire/records/frame-records.ts";
 import {
   type BatchRecord,
   encodeRecordBatch,
   hasLoneSurrogate,
   type RecordHeader,
   recordSize,
-} from "../wire/record-batch.ts";
+} from "../wire/records/record-batch.ts";
 import { classOf, invalid, kindOf } from "./append-arguments.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
 

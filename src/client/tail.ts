@@ -1,12 +1,12 @@
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import { iterateFrames } from "../wire/frame-records.ts";
+import { iterateFrames } from "../wire/records/frame-records.ts";
 import type {
   OffsetsResponse,
   TailRequest,
   TailResponse,
   WireConsistency,
-} from "../wire/log-messages.ts";
+} from "../wire/messages/log-messages.ts";
 import { arrivals } from "./arrivals.ts";
 import {
   Backoff,

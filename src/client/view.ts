@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { Semaphore } from "../common/semaphore.ts";
-import type { GetResponse, TailResponse } from "../wire/log-messages.ts";
+import type { GetResponse, TailResponse } from "../wire/messages/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import {

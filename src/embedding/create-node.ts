@@ -9,7 +9,7 @@ import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
 import { CONFIG_KEYS } from "../runtime/config/keys.ts";
 import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded-state.ts";
-import { portLimits } from "../wire/port-limits.ts";
+import { portLimits } from "../wire/ports/port-limits.ts";
 import { ReplicatedState, type StateMachine, type StateNode } from "./replicated-state.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";

@@ -14,8 +14,8 @@ import type { AppendAck } from "../runtime/replica/appends/append-api.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import { HighWatermarkWaiters } from "../runtime/replica/reads/high-watermark-waiters.ts";
 import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
-import { iterateFrames } from "../wire/frame-records.ts";
-import { encodeRecordBatch } from "../wire/record-batch.ts";
+import { iterateFrames } from "../wire/records/frame-records.ts";
+import { encodeRecordBatch } from "../wire/records/record-batch.ts";
 import { snapshotHeader, SnapshotReader, type StateSnapshot } from "./state-snapshots.ts";
 
 /**

@@ -14,8 +14,8 @@ import { type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import { ClientProcess } from "../sim/calls/client-process.ts";
 import { ALL_LOST } from "../sim/disk/index.ts";
-import type { SimHost } from "../sim/host.ts";
-import { Simulation } from "../sim/simulation.ts";
+import type { SimHost } from "../sim/cluster/host.ts";
+import { Simulation } from "../sim/cluster/simulation.ts";
 import {
   ReplicatedState,
   STATE_CALL_OPTIONS,

@@ -9,8 +9,8 @@ import {
 } from "../sim/faults/nemesis.ts";
 import { NETWORK_FAULTS } from "../sim/faults/network-faults.ts";
 import { PROCESS_FAULTS } from "../sim/faults/process-faults.ts";
-import { SimProcess } from "../sim/host.ts";
-import type { Simulation } from "../sim/simulation.ts";
+import { SimProcess } from "../sim/cluster/host.ts";
+import type { Simulation } from "../sim/cluster/simulation.ts";
 import type { Program } from "./test-program.ts";
 
 const FAULT_NAMES = [

@@ -3,7 +3,7 @@ import { deferred } from "../common/promises.ts";
 import { processMistakes } from "../client/client-warnings.ts";
 import type { Client } from "../client/log-client.ts";
 import { ClientProcess, type SimClientOptions } from "../sim/calls/client-process.ts";
-import type { Simulation } from "../sim/simulation.ts";
+import type { Simulation } from "../sim/cluster/simulation.ts";
 import { withTime } from "./test-client.ts";
 import type { TestTime } from "./test-time.ts";
 

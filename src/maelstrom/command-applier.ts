@@ -4,7 +4,7 @@ import { type Frame, frameLength } from "../common/frame.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { deferred, type Deferred } from "../common/promises.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import { frameRecords, iterateFrames } from "../wire/frame-records.ts";
+import { frameRecords, iterateFrames } from "../wire/records/frame-records.ts";
 import { type CommandResult, decodeCommand, StateMachines } from "./state-machines.ts";
 
 /** Bytes of frames that are read and applied together. */

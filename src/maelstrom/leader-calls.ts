@@ -3,7 +3,7 @@ import { ERROR_CODES, type ErrorCode, LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
-import { countRecords } from "../wire/record-batch.ts";
+import { countRecords } from "../wire/records/record-batch.ts";
 import { type Body, isWhole, refused, unavailable } from "./message.ts";
 import type { PeerCalls } from "./peer-calls.ts";
 import { base64, fromJson, toJson } from "./peer-codec.ts";

@@ -3,7 +3,7 @@ import { unreachable } from "../common/assert.ts";
 import { countHolding } from "../common/binary-search.ts";
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import { countRecords, encodeRecordBatch } from "../wire/record-batch.ts";
+import { countRecords, encodeRecordBatch } from "../wire/records/record-batch.ts";
 import { type Body, CODES, isObject, parseJson, refused, WorkbenchError } from "./message.ts";
 
 /** The result of a command. It is the same on every node. */

@@ -5,7 +5,7 @@ import type { LogId, NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
-import type { ReadRange } from "../wire/group-position.ts";
+import type { ReadRange } from "../wire/answers/group-position.ts";
 import type { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import { asFatal, logContext } from "./log-context.ts";

@@ -5,7 +5,7 @@ import type { NamedLog } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { inlineWorkers } from "../storage/compaction/index.ts";
-import { batchCodec } from "../wire/record-batch.ts";
+import { batchCodec } from "../wire/records/record-batch.ts";
 import { ClusterMembers } from "./cluster-members.ts";
 import { type NodeContext, type NodeOptions, type NodePorts, pause } from "./context.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";

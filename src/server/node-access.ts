@@ -8,9 +8,9 @@ import type { NodeConfig } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import { type Problem, problemsOf } from "../runtime/problems.ts";
 import { AccessControl } from "../service/access.ts";
-import type { GrpcPort } from "../wire/grpc-port.ts";
-import { TlsCredentials } from "../wire/tls.ts";
-import { dayOf, expiryOf } from "../wire/certificates.ts";
+import type { GrpcPort } from "../wire/grpc/grpc-port.ts";
+import { TlsCredentials } from "../wire/tls/tls.ts";
+import { dayOf, expiryOf } from "../wire/tls/certificates.ts";
 import type { NodeLogger } from "./node-logger.ts";
 
 /** How often the files and open calls are checked again. */

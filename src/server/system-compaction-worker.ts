@@ -4,7 +4,7 @@ import { compressFile, type CompressionResult } from "../storage/compaction/comp
 import { type CompactionResult, runCompaction } from "../storage/compaction/run.ts";
 import { aesCipher } from "../storage/encryption/aes-gcm.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
-import { batchCodec } from "../wire/record-batch.ts";
+import { batchCodec } from "../wire/records/record-batch.ts";
 import {
   failureOf,
   type FromWorker,

@@ -12,10 +12,10 @@ import {
   type RightKind,
 } from "../runtime/config/rights.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import type { GuardedCall, PortGuard } from "../wire/grpc-port.ts";
-import type { Connection } from "../wire/connections.ts";
-import type { AdminService } from "../wire/admin-messages.ts";
-import type { LogService } from "../wire/log-messages.ts";
+import type { GuardedCall, PortGuard } from "../wire/grpc/grpc-port.ts";
+import type { Connection } from "../wire/ports/connections.ts";
+import type { AdminService } from "../wire/messages/admin-messages.ts";
+import type { LogService } from "../wire/messages/log-messages.ts";
 import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
 import { denied, RIGHTS_KEY } from "./logs.ts";
 

@@ -8,12 +8,12 @@ import type {
   ChangeSettingsRequest,
   WireLogSettings,
   SegmentsRequest,
-} from "../wire/admin-messages.ts";
+} from "../wire/messages/admin-messages.ts";
 import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
-import { pageOf } from "../wire/segment-pages.ts";
+import { pageOf } from "../wire/answers/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 import { metricsText } from "./metrics-text.ts";
-import type * as admin from "../wire/admin-messages.ts";
+import type * as admin from "../wire/messages/admin-messages.ts";
 
 export function getSettings({ node }: ServiceContext): Promise<admin.GetSettingsResponse> {
   const settings = node.recoveredLog?.maintenance.settings();

@@ -9,7 +9,7 @@ import type {
   Settle,
 } from "../runtime/replica/appends/append-api.ts";
 import type { LogApi } from "../runtime/replica/log-api.ts";
-import { accept, type ServerDuplex } from "../wire/call-port.ts";
+import { accept, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   AppendFailure,
   AppendRequest,
@@ -18,9 +18,9 @@ import type {
   AppendStreamResponse,
   OpenProducer,
   StreamedAppend,
-} from "../wire/log-messages.ts";
+} from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
-import { countRecords } from "../wire/record-batch.ts";
+import { countRecords } from "../wire/records/record-batch.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { ServiceContext } from "./context.ts";
 

@@ -4,7 +4,7 @@ import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../runtime/metrics/metrics.ts";
 import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import type { KeyReads } from "../runtime/replica/reads/read-newest.ts";
-import type { ServerCall } from "../wire/call-port.ts";
+import type { ServerCall } from "../wire/call-network.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { MemberStatusClient } from "./member-status.ts";
 

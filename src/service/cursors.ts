@@ -2,7 +2,7 @@ import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../common/limits.ts";
 import type { CursorOpened, GroupPlace } from "../runtime/replica/appends/append-api.ts";
-import { accept, type ServerCall, type ServerDuplex } from "../wire/call-port.ts";
+import { accept, type ServerCall, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   ForgetNameRequest,
   JoinGroup,
@@ -13,7 +13,7 @@ import type {
   OpenNameRequest,
   OpenNameResponse,
   SeekGroupRequest,
-} from "../wire/log-messages.ts";
+} from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
 import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";

@@ -1,5 +1,5 @@
-import { accept, type ServerDuplex } from "../wire/call-port.ts";
-import type { GetRequest, GetResponse } from "../wire/log-messages.ts";
+import { accept, type ServerDuplex } from "../wire/call-network.ts";
+import type { GetRequest, GetResponse } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
 import type { ServiceContext } from "./context.ts";
 import { getKey } from "./keys.ts";

@@ -5,8 +5,8 @@ import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
 import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import type { CursorStatus } from "../runtime/replica/appends/append-api.ts";
 import type { SourceId } from "../statemachine/cursors.ts";
-import type { ServerCall } from "../wire/call-port.ts";
-import type { WireGroupSource } from "../wire/log-messages.ts";
+import type { ServerCall } from "../wire/call-network.ts";
+import type { WireGroupSource } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
 

@@ -14,7 +14,7 @@ import {
   type ServerCall,
   type ServerDuplex,
   type ServerStream,
-} from "../wire/call-port.ts";
+} from "../wire/call-network.ts";
 import type { Received } from "../wire/method.ts";
 import * as admin from "./admin.ts";
 import { append, appendStream, PendingAppends } from "./append.ts";

@@ -1,6 +1,6 @@
 import { createUnzip } from "node:zlib";
 import { LogError } from "../common/errors.ts";
-import { beginsLikeGzip, withHead } from "../wire/input-encoding.ts";
+import { beginsLikeGzip, withHead } from "../wire/records/input-encoding.ts";
 import { HttpError } from "./http-headers.ts";
 import { invalid } from "./http-query.ts";
 

@@ -1,8 +1,8 @@
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import type { Cancel, Scheduler } from "../common/ports.ts";
-import type { LogRecord } from "../wire/log-messages.ts";
-import { recordJson } from "../wire/record-lines.ts";
+import type { LogRecord } from "../wire/messages/log-messages.ts";
+import { recordJson } from "../wire/records/record-lines.ts";
 import { EVENTS_TYPE, LINES_TYPE } from "./http-headers.ts";
 
 /** So often a quiet event stream sends a comment, which distinguishes it from a lost node. */

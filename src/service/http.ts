@@ -4,12 +4,12 @@ import { FIRST_CALL_TIMEOUT_MS } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import { normalizeTarget } from "../wire/http-target.ts";
-import { portLimits } from "../wire/port-limits.ts";
-import { Port } from "../wire/port.ts";
-import { type Connection, type ConnectionLimits, Connections } from "../wire/connections.ts";
-import type { TlsCredentials } from "../wire/tls.ts";
-import { TlsServer } from "../wire/tls-server.ts";
+import { normalizeTarget } from "../wire/ports/http-target.ts";
+import { portLimits } from "../wire/ports/port-limits.ts";
+import { Port } from "../wire/ports/port.ts";
+import { type Connection, type ConnectionLimits, Connections } from "../wire/ports/connections.ts";
+import type { TlsCredentials } from "../wire/tls/tls.ts";
+import { TlsServer } from "../wire/tls/tls-server.ts";
 import { HttpRecords, type LogHandlers, logOfUrl } from "./http-records.ts";
 import { METRICS_CONTENT_TYPE, metricsText } from "./metrics-text.ts";
 

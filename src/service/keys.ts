@@ -2,8 +2,8 @@ import type { Offset } from "../common/brand.ts";
 import { startsWith } from "../runtime/replica/reads/ordered-keys.ts";
 import type { KeyIndexApi, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { readNewest } from "../runtime/replica/reads/read-newest.ts";
-import { frameRecords, selectRecords } from "../wire/frame-records.ts";
-import type { GetRequest, GetResponse, TailRequest } from "../wire/log-messages.ts";
+import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
+import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
 import { frameBytes, offsetAfterFrames, readConsistency, type SelectedAnswer } from "./read.ts";
 

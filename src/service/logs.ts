@@ -15,14 +15,14 @@ import type {
   CreateLogRequest,
   CreateLogResponse,
   DeleteLogRequest,
-} from "../wire/admin-messages.ts";
+} from "../wire/messages/admin-messages.ts";
 import type {
   ListLogsRequest,
   ListLogsResponse,
   ResolveLogRequest,
   ResolveLogResponse,
   WireListedLog,
-} from "../wire/log-messages.ts";
+} from "../wire/messages/log-messages.ts";
 import { requestedChanges } from "./admin.ts";
 import { confirmedLogs } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";

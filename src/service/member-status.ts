@@ -3,8 +3,8 @@ import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import { afterCongestion, type Scheduler } from "../common/ports.ts";
 import type { NodeLogApi } from "../runtime/node-api.ts";
-import type { CallNetwork } from "../wire/call-port.ts";
-import type { StatusRequest, WireNodeStatus } from "../wire/log-messages.ts";
+import type { CallNetwork } from "../wire/call-network.ts";
+import type { StatusRequest, WireNodeStatus } from "../wire/messages/log-messages.ts";
 
 /** A member that does not answer within this is shown as down. */
 const MEMBER_STATUS_TIMEOUT_MS = 1000;

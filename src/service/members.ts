@@ -20,7 +20,7 @@ import type {
   PreferLeadersRequest,
   WireCatchUp,
   WireVoters,
-} from "../wire/admin-messages.ts";
+} from "../wire/messages/admin-messages.ts";
 import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 

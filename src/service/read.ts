@@ -2,7 +2,7 @@ import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { decodeHeader, FRAME_HEADER_BYTES } from "../common/frame.ts";
 import type { Consistency, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
-import { frameRecords, halvedAbove, iterateFrames } from "../wire/frame-records.ts";
+import { frameRecords, halvedAbove, iterateFrames } from "../wire/records/frame-records.ts";
 import type {
   EntryRequest,
   EntryResponse,
@@ -17,7 +17,7 @@ import type {
   ReadRequest,
   ReadResponse,
   TailResponse,
-} from "../wire/log-messages.ts";
+} from "../wire/messages/log-messages.ts";
 import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "./context.ts";
 
 export const NO_FRAMES = new Uint8Array(0);

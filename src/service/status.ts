@@ -4,7 +4,7 @@ import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import type { NodeLogApi, NodeStatus } from "../runtime/node-api.ts";
 import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
-import type { ServerStream } from "../wire/call-port.ts";
+import type { ServerStream } from "../wire/call-network.ts";
 import type {
   StatusRequest,
   StatusResponse,
@@ -14,9 +14,9 @@ import type {
   WireNodeStatus,
   WireNodeView,
   WireTraceEvent,
-} from "../wire/log-messages.ts";
+} from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
-import { pageOf } from "../wire/segment-pages.ts";
+import { pageOf } from "../wire/answers/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 
 /** `Status`: of this node, or of all members, in the order of their names. */

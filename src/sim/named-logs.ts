@@ -7,13 +7,18 @@ import type {
   NamedLogRecord,
   NamedLogsRecord,
   Recovery,
-} from "./history.ts";
-import type { SimHost } from "./host.ts";
-import { faultsOfLog, hasFollowedCatalogue, rolesText, traceOfLog } from "./named-logs-record.ts";
+} from "./observations/history.ts";
+import type { SimHost } from "./cluster/host.ts";
+import {
+  faultsOfLog,
+  hasFollowedCatalogue,
+  rolesText,
+  traceOfLog,
+} from "./observations/named-logs-record.ts";
 import { recoverNamedLog } from "./recovery.ts";
-import { namesOf, readLogs, sealedFiles } from "./run-record.ts";
-import { LOGS_PATH, type SimLog } from "./sim-log.ts";
-import type { Simulation } from "./simulation.ts";
+import { namesOf, readLogs, sealedFiles } from "./observations/run-record.ts";
+import { LOGS_PATH, type SimLog } from "./cluster/sim-log.ts";
+import type { Simulation } from "./cluster/simulation.ts";
 
 /** All members have created and deleted what their catalogue says within this time. */
 const SETTLED_MS = 10_000;

@@ -2,7 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings.ts";
-import { DATA_DIRECTORY } from "./sim-log.ts";
+import { DATA_DIRECTORY } from "./cluster/sim-log.ts";
 
 /** The size of a simulation. Limits are so small that short runs reach them. */
 export interface SimulationOptions {

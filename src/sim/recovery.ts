@@ -1,12 +1,12 @@
 import { randomInteger } from "../common/ports.ts";
 import { workThroughBacklog } from "./clients/groups.ts";
 import type { Workload } from "./clients/workload.ts";
-import type { Delays, Recovery } from "./history.ts";
-import { isLeader, type SimHost } from "./host.ts";
+import type { Delays, Recovery } from "./observations/history.ts";
+import { isLeader, type SimHost } from "./cluster/host.ts";
 import { HEARTBEAT_INTERVAL_MS } from "./options.ts";
-import type { Backlog } from "./programs-record.ts";
-import type { SimLog } from "./sim-log.ts";
-import type { Simulation } from "./simulation.ts";
+import type { Backlog } from "./observations/programs-record.ts";
+import type { SimLog } from "./cluster/sim-log.ts";
+import type { Simulation } from "./cluster/simulation.ts";
 
 /** Each step of the recovery may take this long. */
 const LIMIT_MS = 30_000;

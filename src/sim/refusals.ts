@@ -4,13 +4,13 @@ import { membersOf } from "../common/membership.ts";
 import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
 import { FaultInjection, type Nemesis } from "./faults/nemesis.ts";
 import { hasBackup, restoreBackup } from "./faults/operator-backup.ts";
-import type { Refusal } from "./history.ts";
-import type { SimHost } from "./host.ts";
+import type { Refusal } from "./observations/history.ts";
+import type { SimHost } from "./cluster/host.ts";
 import { payloadOf } from "./matrix/cluster-image.ts";
-import { readLog } from "./read-log.ts";
+import { readLog } from "./observations/read-log.ts";
 import { scrubAll } from "./recovery.ts";
-import type { SimLog } from "./sim-log.ts";
-import type { Simulation } from "./simulation.ts";
+import type { SimLog } from "./cluster/sim-log.ts";
+import type { Simulation } from "./cluster/simulation.ts";
 
 /** In this time the nodes start, find what is corrupt, and ask each other for it. */
 const NOTICE_MS = 5000;

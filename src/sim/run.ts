@@ -1,13 +1,13 @@
 import type { NodeId } from "../common/brand.ts";
 import { judge, type Skipped, uncheckedIn, type Violation } from "./checkers/index.ts";
 import { Workload } from "./clients/workload.ts";
-import { createSimulation } from "./create-simulation.ts";
+import { createSimulation } from "./cluster/create-simulation.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./faults/corruption-faults.ts";
 import { parseMix } from "./faults/mixes.ts";
 import { type FaultKind, Nemesis } from "./faults/nemesis.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
-import type { Recovery, Refusal, RunRecord } from "./history.ts";
-import type { SimHost } from "./host.ts";
+import type { Recovery, Refusal, RunRecord } from "./observations/history.ts";
+import type { SimHost } from "./cluster/host.ts";
 import { NamedLogs } from "./named-logs.ts";
 import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
@@ -27,10 +27,16 @@ import {
   rejoinStranded,
   surviveLosses,
 } from "./refusals.ts";
-import { RetentionWatch } from "./retention-watch.ts";
-import { boundsOf, namesOf, readLogs, sampleBounds, sealedFiles } from "./run-record.ts";
-import type { Simulation, SimulationEvent } from "./simulation.ts";
-import { StampWatch } from "./stamp-watch.ts";
+import { RetentionWatch } from "./observations/retention-watch.ts";
+import {
+  boundsOf,
+  namesOf,
+  readLogs,
+  sampleBounds,
+  sealedFiles,
+} from "./observations/run-record.ts";
+import type { Simulation, SimulationEvent } from "./cluster/simulation.ts";
+import { StampWatch } from "./observations/stamp-watch.ts";
 
 /** The cluster has this time to form before the first fault, in seven of eight simulations. */
 const FORMING_MS = 10_000;

@@ -6,7 +6,7 @@ import type {
   AppendEntriesRequest,
   AppendEntriesResponse,
   TracedEntry,
-} from "../wire/raft-messages.ts";
+} from "../wire/messages/raft-messages.ts";
 import { unlessZero } from "./call-codec.ts";
 import type { PeerMessage } from "./peer-transport.ts";
 

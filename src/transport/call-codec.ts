@@ -20,7 +20,7 @@ import type {
   TimeoutNowRequest,
   WireMeeting,
   WireSnapshotOffer,
-} from "../wire/raft-messages.ts";
+} from "../wire/messages/raft-messages.ts";
 import type {
   FetchAnswer,
   FetchRequest,

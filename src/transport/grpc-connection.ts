@@ -4,11 +4,11 @@ import type { NodeId } from "../common/brand.ts";
 import { NO_TLS } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
-import { credentialsOf } from "../wire/grpc-internals.ts";
-import { Congestion, keepAlive, type KeepaliveTimes } from "../wire/keepalive.ts";
-import { sessionOf } from "../wire/grpc-internals.ts";
-import type { TlsCredentials } from "../wire/tls.ts";
-import { secure } from "../wire/tls-client.ts";
+import { credentialsOf } from "../wire/grpc/grpc-internals.ts";
+import { Congestion, keepAlive, type KeepaliveTimes } from "../wire/ports/keepalive.ts";
+import { sessionOf } from "../wire/grpc/grpc-internals.ts";
+import type { TlsCredentials } from "../wire/tls/tls.ts";
+import { secure } from "../wire/tls/tls-client.ts";
 import { readIdentity, writeIdentity } from "./call-codec.ts";
 import type { PeerHandler } from "./peer-transport.ts";
 

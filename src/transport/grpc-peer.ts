@@ -11,9 +11,9 @@ import type {
   AppendEntriesResponse,
   InstallSnapshotResponse,
   WireLogBatch,
-} from "../wire/raft-messages.ts";
+} from "../wire/messages/raft-messages.ts";
 import { type FailedCall, fromStatus } from "../wire/status.ts";
-import type { TlsCredentials } from "../wire/tls.ts";
+import type { TlsCredentials } from "../wire/tls/tls.ts";
 import { type AppendEntriesEncoder, fromAppendEntriesResponse } from "./append-entries-codec.ts";
 import {
   fromFetchEntriesResponse,

@@ -13,8 +13,8 @@ import type { LogId } from "../common/log-id.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { AppendEntriesResult, ReadIndexResult, RequestVoteResult } from "../raft/messages.ts";
-import type { Connections } from "../wire/connections.ts";
-import { accept } from "../wire/call-port.ts";
+import type { Connections } from "../wire/ports/connections.ts";
+import { accept } from "../wire/call-network.ts";
 import type { Received } from "../wire/method.ts";
 import type {
   AppendEntriesRequest,
@@ -30,7 +30,7 @@ import type {
   TimeoutNowRequest,
   WireLogBatch,
   WireMeeting,
-} from "../wire/raft-messages.ts";
+} from "../wire/messages/raft-messages.ts";
 import { respond, toStatus } from "../wire/status.ts";
 import {
   type AppendEntriesEncoder,

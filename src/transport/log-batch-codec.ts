@@ -1,9 +1,9 @@
 /** The messages of named logs on their shared stream. Bodies are those of the default log. */
 import { unreachable } from "../common/assert.ts";
 import { isLogId } from "../common/log-id.ts";
-import { accept } from "../wire/call-port.ts";
+import { accept } from "../wire/call-network.ts";
 import { raftService } from "../wire/protos.ts";
-import type { WireLogBatch, WireLogMessage } from "../wire/raft-messages.ts";
+import type { WireLogBatch, WireLogMessage } from "../wire/messages/raft-messages.ts";
 import {
   type AppendEntriesEncoder,
   fromAppendEntriesRequest,

@@ -4,7 +4,7 @@ import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_WINDOW_BYTES } from "../common/limits.ts
 import type { CatalogueIds, LogId } from "../common/log-id.ts";
 import type { Message, ReceivedMessage } from "../raft/messages.ts";
 import type { EntryId } from "../raft/types.ts";
-import type { TracedEntry } from "../wire/raft-messages.ts";
+import type { TracedEntry } from "../wire/messages/raft-messages.ts";
 
 /** The identity that a node sends with every stream and call. */
 export interface PeerIdentity {

@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import type { TracedEntry } from "../wire/raft-messages.ts";
+import type { TracedEntry } from "../wire/messages/raft-messages.ts";
 import { type AppendSpan, continueAppend } from "../wire/tracing.ts";
 
 /** Traced entries of one stream that are followed at a time; others have no span here. */

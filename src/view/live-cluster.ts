@@ -2,11 +2,11 @@ import type { NodePicture, PeerPicture, ProcessState, SceneRecord } from "../com
 import { type PictureChanges, segmentPictureOf } from "../common/scene-changes.ts";
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
-import type { Channel } from "../wire/call-port.ts";
+import type { Channel } from "../wire/call-network.ts";
 import type { TraceFacts } from "../common/trace.ts";
-import { NodeConnections } from "../wire/calls.ts";
-import type { Access } from "../wire/identity.ts";
-import type { WireNodeStatus, WireNodeView } from "../wire/log-messages.ts";
+import { NodeConnections } from "../wire/grpc/calls.ts";
+import type { Access } from "../wire/tls/identity.ts";
+import type { WireNodeStatus, WireNodeView } from "../wire/messages/log-messages.ts";
 import { TraceScene } from "./trace-scene.ts";
 
 /** How often the processes are looked at, and a node is asked that does not answer. */

@@ -17,7 +17,7 @@ import {
 } from "../common/scene.ts";
 import { changedBy } from "../common/scene-changes.ts";
 import { systemClock } from "../common/system-ports.ts";
-import { normalizeTarget } from "../wire/http-target.ts";
+import { normalizeTarget } from "../wire/ports/http-target.ts";
 
 /** What the user wants to do to a node of the scene, or to the cluster. */
 export interface Action {

@@ -3,7 +3,7 @@
 // such a node refuses.
 import { LogError } from "../common/errors.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
-import type { CallName } from "./call-port.ts";
+import type { CallName } from "./call-network.ts";
 
 /** Metadata of the calls of the twins. */
 export const LOG_ID_KEY = "balsa-log-id";

@@ -2,7 +2,7 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { MethodDefinition } from "@grpc/grpc-js";
 import { fromJSON, loadSync, type Options, type PackageDefinition } from "@grpc/proto-loader";
-import type { AdminService } from "./admin-messages.ts";
+import type { AdminService } from "./messages/admin-messages.ts";
 import {
   decodePlainEntries,
   decodePlainResult,
@@ -14,9 +14,9 @@ import {
   encodePlainRequest,
   encodePlainResponse,
 } from "./codecs/append-stream.ts";
-import type { LogService } from "./log-messages.ts";
+import type { LogService } from "./messages/log-messages.ts";
 import { checked, type Method } from "./method.ts";
-import type { RaftService } from "./raft-messages.ts";
+import type { RaftService } from "./messages/raft-messages.ts";
 import { schemaOf } from "./schemas.ts";
 
 export const LOG_PROTO = "balsa/log/v1/log.proto";

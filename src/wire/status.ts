@@ -1,8 +1,8 @@
 import { Metadata, status as grpcStatus } from "@grpc/grpc-js";
 import { type ErrorCode, isErrorCode, LogError, NO_TLS, type Outcome } from "../common/errors.ts";
-import { isOwnError, noOffset, visibleError } from "./call-port.ts";
-import { DETAILS_KEY, encodeErrorInfo } from "./error-info.ts";
-import { STATUS_WORDING } from "./grpc-internals.ts";
+import { isOwnError, noOffset, visibleError } from "./call-network.ts";
+import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";
+import { STATUS_WORDING } from "./grpc/grpc-internals.ts";
 import { knowsOneLog } from "./log-routing.ts";
 
 /** The status with which grpc-js ends a failed call. */

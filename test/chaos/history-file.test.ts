@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { writeHistory } from "../../src/chaos/history.ts";
 import { judge } from "../../src/sim/checkers/index.ts";
-import type { RunRecord } from "../../src/sim/history.ts";
+import type { RunRecord } from "../../src/sim/observations/history.ts";
 import { goodRun } from "../sim/checkers/support/good-run.ts";
 import { PLANTED } from "../sim/checkers/support/planted.ts";
 

@@ -11,8 +11,8 @@ import { LogIndex, Offset, Term } from "../../src/common/brand.ts";
 import { COMPACTED_FLAG, encodeFrame, type Frame } from "../../src/common/frame.ts";
 import { compaction } from "../../src/sim/checkers/compaction.ts";
 import { HISTORY_CHECKS, judge } from "../../src/sim/checkers/index.ts";
-import type { ReadOperation, RunRecord } from "../../src/sim/history.ts";
-import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
+import type { ReadOperation, RunRecord } from "../../src/sim/observations/history.ts";
+import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 
 const CHECKS = [...HISTORY_CHECKS, compaction];

@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { grouped } from "../../src/cli/numbers.ts";
+import { grouped } from "../../src/cli/output/numbers.ts";
 import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { type Client, connect } from "../../src/index.ts";
 import { BALSA } from "./run-balsa.ts";

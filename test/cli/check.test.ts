@@ -10,8 +10,8 @@ import { inEveryLog } from "../../src/cli/health/named-logs.ts";
 import type { Observed } from "../../src/cli/health/observed.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { problemsOf } from "../../src/runtime/problems.ts";
-import type { WireMember } from "../../src/wire/admin-messages.ts";
-import type { WireNodeStatus } from "../../src/wire/log-messages.ts";
+import type { WireMember } from "../../src/wire/messages/admin-messages.ts";
+import type { WireNodeStatus } from "../../src/wire/messages/log-messages.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
 import { SingleNode } from "./single-node.ts";
 

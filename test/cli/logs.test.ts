@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Client, credentials, Metadata, type ServiceDefinition } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { askLogs } from "../../src/cli/cluster-logs.ts";
+import { askLogs } from "../../src/cli/connection/cluster-logs.ts";
 import { BALSA } from "../../src/cli/command-list.ts";
 import type { CommandGroup } from "../../src/cli/command.ts";
 import { COMMANDS_OF_A_LOG } from "../../src/common/log-hints.ts";

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { findSources } from "../../src/cli/backup-sources.ts";
-import type { ClusterArguments } from "../../src/cli/cluster-client.ts";
+import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";
 import { connect } from "../../src/index.ts";
-import { NodeConnections } from "../../src/wire/calls.ts";
+import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { segmentsOf } from "../runtime/replica/maintenance/segments.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import { eventually, PATIENT } from "../support/until.ts";

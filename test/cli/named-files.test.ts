@@ -70,7 +70,7 @@ describe("the parsers of files", () => {
     const program = `
       import { readFileSync } from "node:fs";
       import { parseScenario } from ${from("chaos/scenario.js")};
-      import { parseToken } from ${from("cli/token-file.js")};
+      import { parseToken } from ${from("cli/connection/token-file.js")};
       import { parseAccess } from ${from("runtime/config/access-file.js")};
       import { resolveConfig } from ${from("runtime/config/config.js")};
       import { parseEncryptionKeys } from ${from("runtime/config/encryption-keys.js")};

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { parseTemplate } from "../../src/cli/record-text.ts";
+import { parseTemplate } from "../../src/cli/records/record-text.ts";
 import type { LogRecord } from "../../src/client/index.ts";
 
 const record: LogRecord = {

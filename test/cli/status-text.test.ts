@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { statusText } from "../../src/cli/commands/status.ts";
-import { transferText } from "../../src/cli/numbers.ts";
-import type { WireNodeStatus } from "../../src/wire/log-messages.ts";
+import { transferText } from "../../src/cli/output/numbers.ts";
+import type { WireNodeStatus } from "../../src/wire/messages/log-messages.ts";
 
 function node(nodeId: string, changes: Partial<WireNodeStatus>): WireNodeStatus {
   return {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { asTable, type Column, wrapped } from "../../src/cli/output.ts";
+import { asTable, type Column, wrapped } from "../../src/cli/output/output.ts";
 
 const columns: readonly Column<string>[] = [
   { header: "NODE", value: (name) => name },

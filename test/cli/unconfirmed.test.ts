@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LiveLogs } from "../../src/cli/live-logs.ts";
+import { LiveLogs } from "../../src/cli/page/live-logs.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { startHttp } from "../../src/service/http.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { connect } from "../../src/index.ts";
-import { callNode } from "../../src/wire/calls.ts";
+import { callNode } from "../../src/wire/grpc/calls.ts";
 import { logService } from "../../src/wire/protos.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import { withinSomeLimit } from "../support/until.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { within } from "../../src/client/scope.ts";
 import { connect } from "../../src/index.ts";
-import { ClientConnections } from "../../src/wire/client-connections.ts";
+import { ClientConnections } from "../../src/wire/grpc/client-connections.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { PATIENT, turns } from "../support/until.ts";
 

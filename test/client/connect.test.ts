@@ -7,7 +7,7 @@ import { seededRandom } from "../../src/common/ports.ts";
 import { deferred } from "../../src/common/promises.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { codecs, connect, type LeaderInfo } from "../../src/index.ts";
-import type { Channel } from "../../src/wire/call-port.ts";
+import type { Channel } from "../../src/wire/call-network.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { until, withinSomeLimit } from "../support/until.ts";
 

@@ -3,7 +3,7 @@ import { type Batch, type ImportOptions, importRecords } from "../../src/client/
 import { deferred } from "../../src/common/promises.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { type Client, connect, LogError } from "../../src/index.ts";
-import { frameRecords } from "../../src/wire/frame-records.ts";
+import { frameRecords } from "../../src/wire/records/frame-records.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import type { FakeNode } from "../support/fake-node.ts";
 import { until } from "../support/until.ts";

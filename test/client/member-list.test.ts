@@ -3,8 +3,8 @@ import { openClient } from "../../src/client/log-client.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
-import { ClientConnections } from "../../src/wire/client-connections.ts";
-import { type Channel, clusterMismatch } from "../../src/wire/call-port.ts";
+import { ClientConnections } from "../../src/wire/grpc/client-connections.ts";
+import { type Channel, clusterMismatch } from "../../src/wire/call-network.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { eventually } from "../support/until.ts";
 

@@ -2,7 +2,7 @@ import { getEventListeners } from "node:events";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { payloadOf } from "../../src/common/frame.ts";
 import { type Client, codecs, connect, type Producer } from "../../src/index.ts";
-import { decodeRecordBatch } from "../../src/wire/record-batch.ts";
+import { decodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import type { FakeNode } from "../support/fake-node.ts";
 import { turns, until } from "../support/until.ts";

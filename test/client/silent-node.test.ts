@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { expect, it } from "vitest";
-import { NodeConnections } from "../../src/wire/calls.ts";
+import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 
 it("A stream ends when its node accepts the connection and says nothing", async () => {
   const sockets: Socket[] = [];

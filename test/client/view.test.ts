@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { type Client, codecs, connect, type KeyChange, type View } from "../../src/index.ts";
-import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import type { FakeNode } from "../support/fake-node.ts";
 import { record } from "../support/raw-log-client.ts";

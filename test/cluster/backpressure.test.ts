@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterEach, describe, expect, it } from "vitest";
 import { LocalCluster } from "../../scripts/local-cluster/local-cluster.ts";
 import { connect } from "../../src/index.ts";
-import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 

@@ -9,7 +9,7 @@ import { Readable } from "node:stream";
 import { createSecureContext } from "node:tls";
 import { afterAll, describe, expect, it, vi } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import { LiveLogs } from "../../src/cli/live-logs.ts";
+import { LiveLogs } from "../../src/cli/page/live-logs.ts";
 import { serveControl } from "../../src/cli/supervisor/control.ts";
 import { type Client, codecs, connect, LogError } from "../../src/client/index.ts";
 import { hostOf, portOf } from "../../src/common/address.ts";
@@ -21,8 +21,8 @@ import { runNode } from "../../src/server/node-process.ts";
 import { openRemoteStore } from "../../src/storage/node-remote-store.ts";
 import type { RemoteStore } from "../../src/storage/remote/remote-store.ts";
 import { ViewServer } from "../../src/view/server.ts";
-import { portLimits } from "../../src/wire/port-limits.ts";
-import { TlsCredentials } from "../../src/wire/tls.ts";
+import { portLimits } from "../../src/wire/ports/port-limits.ts";
+import { TlsCredentials } from "../../src/wire/tls/tls.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import {
   ConnectionFault,

@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
-import { iterateFrames } from "../../src/wire/frame-records.ts";
+import { iterateFrames } from "../../src/wire/records/frame-records.ts";
 import { eventually } from "../support/until.ts";
 import { HostileClient } from "../support/hostile-client.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";

@@ -4,7 +4,7 @@ import type { RunHistory } from "../../src/chaos/history.ts";
 import { type ChaosResult, judgeUnderLoad } from "../../src/chaos/run.ts";
 import { connect, LogError } from "../../src/client/index.ts";
 import type { NodeId } from "../../src/common/brand.ts";
-import type { Fault } from "../../src/sim/history.ts";
+import type { Fault } from "../../src/sim/observations/history.ts";
 import { eventually } from "../support/until.ts";
 import { ContainerCluster } from "./support/container-cluster.ts";
 import { buildImage, engineAnswers } from "./support/engine.ts";

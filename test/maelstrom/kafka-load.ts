@@ -1,4 +1,9 @@
-import type { ReadLog, RunRecord, AppendOperation, ReadOperation } from "../../src/sim/history.ts";
+import type {
+  ReadLog,
+  RunRecord,
+  AppendOperation,
+  ReadOperation,
+} from "../../src/sim/observations/history.ts";
 import { eventually } from "../support/until.ts";
 import { Load } from "./load.ts";
 

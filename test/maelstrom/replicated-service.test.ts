@@ -7,7 +7,7 @@ import { CommandApplier } from "../../src/maelstrom/command-applier.ts";
 import { requestKind } from "../../src/maelstrom/requests.ts";
 import { ReplicatedService } from "../../src/maelstrom/replicated-service.ts";
 import { decodeCommand } from "../../src/maelstrom/state-machines.ts";
-import { frameRecords } from "../../src/wire/frame-records.ts";
+import { frameRecords } from "../../src/wire/records/frame-records.ts";
 import { FakeNode } from "../support/fake-node.ts";
 import { until } from "../support/until.ts";
 

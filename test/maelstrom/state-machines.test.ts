@@ -10,7 +10,7 @@ import {
   StateMachines,
   ValueLog,
 } from "../../src/maelstrom/state-machines.ts";
-import { decodeRecordBatch } from "../../src/wire/record-batch.ts";
+import { decodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 
 const COMMANDS: readonly Command[] = [
   { op: "write", key: { b: 1 }, value: null },

@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/common/ports.ts";
 import { Workload } from "../../src/sim/clients/workload.ts";
-import type { SimHost } from "../../src/sim/host.ts";
+import type { SimHost } from "../../src/sim/cluster/host.ts";
 import {
   drawMaintenance,
   drawRemoteStorage,
   drawSimulationOptions,
   type SimulationOptions,
 } from "../../src/sim/options.ts";
-import { Simulation } from "../../src/sim/simulation.ts";
+import { Simulation } from "../../src/sim/cluster/simulation.ts";
 import { rounds } from "../support/seed.ts";
 
 const LIMIT_MS = 20_000;

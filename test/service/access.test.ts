@@ -5,9 +5,9 @@ import { type AccessRules, parseAccess } from "../../src/runtime/config/access-f
 import { type Right, RIGHT_FORMS, RIGHTS } from "../../src/runtime/config/rights.ts";
 import { AccessControl, type AdminAction, hashOfToken, NEEDS } from "../../src/service/access.ts";
 import { startService } from "../../src/service/server.ts";
-import { NodeConnections } from "../../src/wire/calls.ts";
-import { callStream, callUnary } from "../../src/wire/grpc-channel.ts";
-import type { GuardedCall } from "../../src/wire/grpc-port.ts";
+import { NodeConnections } from "../../src/wire/grpc/calls.ts";
+import { callStream, callUnary } from "../../src/wire/grpc/grpc-channel.ts";
+import type { GuardedCall } from "../../src/wire/grpc/grpc-port.ts";
 import {
   ADMIN_PROTO,
   adminService,
@@ -15,7 +15,7 @@ import {
   LOG_PROTO,
   logService,
 } from "../../src/wire/protos.ts";
-import type { Caller } from "../../src/wire/tls-server.ts";
+import type { Caller } from "../../src/wire/tls/tls-server.ts";
 import { FakeNode } from "../support/fake-node.ts";
 import { until } from "../support/until.ts";
 

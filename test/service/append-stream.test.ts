@@ -1,13 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { MAX_STREAM_PENDING_BYTES } from "../../src/service/append.ts";
-import type { ServerListener } from "../../src/wire/call-port.ts";
+import type { ServerListener } from "../../src/wire/call-network.ts";
 import type {
   AppendAcks,
   AppendStreamRequest,
   AppendStreamResponse,
   StreamedAppend,
-} from "../../src/wire/log-messages.ts";
+} from "../../src/wire/messages/log-messages.ts";
 import { serviceOf, startFakeCluster } from "../support/fake-cluster.ts";
 import { FakeNode } from "../support/fake-node.ts";
 import { batchOf, observe, RawLogClient } from "../support/raw-log-client.ts";

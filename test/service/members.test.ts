@@ -6,7 +6,7 @@ import type { Membership } from "../../src/common/membership.ts";
 import { earlierPromotions, effectOf, withChange } from "../../src/service/members.ts";
 import { KNOWN_DISKS_FORMAT } from "../../src/storage/disk/known-disks.ts";
 import { encodeRecord } from "../../src/storage/disk/paired-record.ts";
-import type { ChangeMemberRequest } from "../../src/wire/admin-messages.ts";
+import type { ChangeMemberRequest } from "../../src/wire/messages/admin-messages.ts";
 
 const THREE: Membership = { voters: ["n1", "n2", "n3"] };
 const WITH_LEARNER: Membership = { ...THREE, learners: ["n4"] };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { MAX_BATCH_BYTES } from "../../src/common/limits.ts";
-import { frameRecords, iterateFrames } from "../../src/wire/frame-records.ts";
+import { frameRecords, iterateFrames } from "../../src/wire/records/frame-records.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import { answerOf, batchOf, errorOf, observe, RawLogClient } from "../support/raw-log-client.ts";
 import { until } from "../support/until.ts";

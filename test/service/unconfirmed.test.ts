@@ -2,9 +2,9 @@ import { describe, expect, it } from "vitest";
 import type { Admin } from "../../src/client/admin.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
-import type { RequestOf, UnaryName } from "../../src/wire/call-port.ts";
-import { lagText, positionOf } from "../../src/wire/group-position.ts";
-import { confirmUnlisted } from "../../src/wire/unlisted-node.ts";
+import type { RequestOf, UnaryName } from "../../src/wire/call-network.ts";
+import { lagText, positionOf } from "../../src/wire/answers/group-position.ts";
+import { confirmUnlisted } from "../../src/wire/answers/unlisted-node.ts";
 import { LogsCluster } from "../runtime/logs/logs-cluster.ts";
 
 const LOCAL = "CONSISTENCY_LOCAL";

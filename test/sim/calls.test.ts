@@ -2,9 +2,9 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/common/ports.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { ALL_LOST } from "../../src/sim/disk/index.ts";
-import type { SimHost } from "../../src/sim/host.ts";
+import type { SimHost } from "../../src/sim/cluster/host.ts";
 import { drawSimulationOptions } from "../../src/sim/options.ts";
-import { Simulation } from "../../src/sim/simulation.ts";
+import { Simulation } from "../../src/sim/cluster/simulation.ts";
 
 const NEVER = new AbortController().signal;
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as x509 from "@peculiar/x509";
 import { Authority, type Subject, type Validity, validFor } from "../../src/cli/authority.ts";
-import { TlsCredentials, type TlsFiles } from "../../src/wire/tls.ts";
+import { TlsCredentials, type TlsFiles } from "../../src/wire/tls/tls.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
 import { connect, type MemberStatus } from "../../src/index.ts";
-import type { WireNodeStatus } from "../../src/wire/log-messages.ts";
+import type { WireNodeStatus } from "../../src/wire/messages/log-messages.ts";
 import type { Copy } from "./cluster-history.ts";
 import { eventually } from "./until.ts";
 

@@ -4,7 +4,7 @@ import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import type { AccessControl } from "../../src/service/access.ts";
 import { NodeService } from "../../src/service/handlers.ts";
 import { type Service, startService } from "../../src/service/server.ts";
-import { NodeConnections } from "../../src/wire/calls.ts";
+import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { FakeNode } from "./fake-node.ts";
 
 /** Fake nodes behind real gRPC services on loopback. */

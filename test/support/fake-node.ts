@@ -29,7 +29,7 @@ import type {
 import { HighWatermarkWaiters } from "../../src/runtime/replica/reads/high-watermark-waiters.ts";
 import type { RecordLocation } from "../../src/storage/types.ts";
 import type { FilePiece } from "../../src/transport/peer-transport.ts";
-import { frameRecords } from "../../src/wire/frame-records.ts";
+import { frameRecords } from "../../src/wire/records/frame-records.ts";
 import { FakeCursors } from "./fake-cursors.ts";
 import { FakeMaintenance } from "./fake-maintenance.ts";
 import { fakeStatus } from "./fake-status.ts";

@@ -19,8 +19,8 @@ import {
   raftService,
 } from "../../src/wire/protos.ts";
 import type { Method } from "../../src/wire/method.ts";
-import type { AppendEntriesResponse, WireMeeting } from "../../src/wire/raft-messages.ts";
-import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
+import type { AppendEntriesResponse, WireMeeting } from "../../src/wire/messages/raft-messages.ts";
+import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { samplesOf } from "../wire/samples.ts";
 import { mutateBytes, mutateField, pick } from "./mutate.ts";
 

@@ -12,11 +12,11 @@ import type {
   AppendStreamResponse,
   TailRequest,
   TailResponse,
-} from "../../src/wire/log-messages.ts";
+} from "../../src/wire/messages/log-messages.ts";
 import { logService } from "../../src/wire/protos.ts";
-import type { LogService } from "../../src/wire/log-messages.ts";
+import type { LogService } from "../../src/wire/messages/log-messages.ts";
 import type { Method } from "../../src/wire/method.ts";
-import { type BatchRecord, encodeRecordBatch } from "../../src/wire/record-batch.ts";
+import { type BatchRecord, encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { fromStatus } from "../../src/wire/status.ts";
 
 type RequestOf<M> = M extends Method<infer Request, infer _> ? Request : never;

@@ -8,7 +8,7 @@ import {
   fromAppendEntriesRequest,
 } from "../../src/transport/append-entries-codec.ts";
 import { encodeAppendEntries } from "../../src/wire/codecs/append-entries.ts";
-import { accept } from "../../src/wire/call-port.ts";
+import { accept } from "../../src/wire/call-network.ts";
 import { raftService } from "../../src/wire/protos.ts";
 
 const safeInteger = fc.nat({ max: MAX_RECEIVED_NUMBER });

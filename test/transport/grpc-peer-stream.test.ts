@@ -5,7 +5,7 @@ import { MAX_INFLIGHT_BYTES } from "../../src/common/limits.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { PeerStream, OPEN_TIMEOUT_MS } from "../../src/transport/grpc-peer-stream.ts";
 import { MAX_BACKOFF_MS, type PeerConnection } from "../../src/transport/grpc-connection.ts";
-import { Congestion } from "../../src/wire/keepalive.ts";
+import { Congestion } from "../../src/wire/ports/keepalive.ts";
 import { raftService } from "../../src/wire/protos.ts";
 import { ManualScheduler } from "./manual-scheduler.ts";
 

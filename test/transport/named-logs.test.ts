@@ -4,7 +4,7 @@ import { LogIndex, Term } from "../../src/common/brand.ts";
 import type { Message } from "../../src/raft/messages.ts";
 import { writeIdentity } from "../../src/transport/call-codec.ts";
 import { raftService } from "../../src/wire/protos.ts";
-import type { WireLogBatch } from "../../src/wire/raft-messages.ts";
+import type { WireLogBatch } from "../../src/wire/messages/raft-messages.ts";
 import {
   alone,
   appendEntries,

@@ -9,8 +9,8 @@ import type {
 } from "../../src/raft/messages.ts";
 import { GrpcPeerTransport } from "../../src/transport/grpc-peer-transport.ts";
 import type { PeerIdentity, PeerMessage } from "../../src/transport/peer-transport.ts";
-import type { GrpcPortLimits } from "../../src/wire/port-limits.ts";
-import type { TlsCredentials } from "../../src/wire/tls.ts";
+import type { GrpcPortLimits } from "../../src/wire/ports/port-limits.ts";
+import type { TlsCredentials } from "../../src/wire/tls/tls.ts";
 import { RecordingHandler } from "./recording-handler.ts";
 
 export function identityOf(nodeId: string, clusterId = "c1"): PeerIdentity {

@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { Metadata, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { NODE_ID_KEY, toWireHandshake, writeIdentity } from "../../src/transport/call-codec.ts";
-import { NodeConnections } from "../../src/wire/calls.ts";
+import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { raftService } from "../../src/wire/protos.ts";
-import { TlsCredentials } from "../../src/wire/tls.ts";
+import { TlsCredentials } from "../../src/wire/tls/tls.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
 import {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { Sandbox } from "../../src/sim/sandbox.ts";
-import type { SandboxAction } from "../../src/sim/scenario.ts";
+import { Sandbox } from "../../src/sim/sandbox/sandbox.ts";
+import type { SandboxAction } from "../../src/sim/sandbox/scenario.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { COURSE, LessonRun } from "../../src/view/lessons/course.ts";
 import type { Lesson } from "../../src/view/lessons/lesson.ts";

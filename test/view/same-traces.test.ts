@@ -7,7 +7,7 @@ import { buildForBrowser } from "../../scripts/build-page.mjs";
 import { traceFileOf, writeTrace } from "../../src/sim/campaign/trace-file.ts";
 import { DEFAULT_RUN, type RunOptions } from "../../src/sim/options.ts";
 import { runSimulation } from "../../src/sim/run.ts";
-import type { Scenario } from "../../src/sim/scenario.ts";
+import type { Scenario } from "../../src/sim/sandbox/scenario.ts";
 import { findChromium, openPage, serveFolder } from "./support/chromium.ts";
 import { sceneOf } from "./support/sandbox-scene.ts";
 

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from "vitest";
-import { Sandbox } from "../../src/sim/sandbox.ts";
+import { Sandbox } from "../../src/sim/sandbox/sandbox.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { headlineOf, type StoryItem, storyOf, wordsOf } from "../../src/view/story.ts";
 

@@ -2,7 +2,7 @@ import type { MethodDefinition } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
-import { accept } from "../../src/wire/call-port.ts";
+import { accept } from "../../src/wire/call-network.ts";
 import {
   ADMIN_PROTO,
   adminService,
@@ -14,7 +14,7 @@ import {
   raftService,
 } from "../../src/wire/protos.ts";
 import { checkNumbers } from "../../src/wire/method.ts";
-import { encodeRecordBatch } from "../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { schemaOf } from "../../src/wire/schemas.ts";
 import { samplesOf } from "./samples.ts";
 

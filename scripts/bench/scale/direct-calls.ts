@@ -1,4 +1,4 @@
-import type { WireNodeStatus } from "#dist/wire/log-messages.js";
+import type { WireNodeStatus } from "#dist/wire/messages/log-messages.js";
 import { logService } from "#dist/wire/protos.js";
 import type { Method } from "#dist/wire/method.js";
 import { Client, credentials } from "@grpc/grpc-js";

@@ -12,7 +12,7 @@ import {
   type StampInput,
 } from "#dist/storage/index.js";
 import { nodeFileSystem } from "#dist/storage/node-file-system.js";
-import { encodeRecordBatch } from "#dist/wire/record-batch.js";
+import { encodeRecordBatch } from "#dist/wire/records/record-batch.js";
 import { type LogShape, shapedEntries } from "./log-shape.ts";
 
 const RECORD_BYTES = 100;

@@ -1,5 +1,5 @@
 import { MAX_MESSAGE_BYTES } from "#dist/common/limits.js";
-import type { TailResponse } from "#dist/wire/log-messages.js";
+import type { TailResponse } from "#dist/wire/messages/log-messages.js";
 import { logService } from "#dist/wire/protos.js";
 import { Client, credentials } from "@grpc/grpc-js";
 

@@ -1,17 +1,17 @@
 import type { Batch, BatchSize, ImportResult } from "../../client/import.ts";
 import type { AppendAck, Log } from "../../client/index.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
-import { JsonRecords } from "../../wire/json-records.ts";
-import { batchesOfLines, batchesOfValues, InputNotes } from "../append-input.ts";
-import { importFailure, importWarning } from "../append-report.ts";
+import { JsonRecords } from "../../wire/records/json-records.ts";
+import { batchesOfLines, batchesOfValues, InputNotes } from "../records/append-input.ts";
+import { importFailure, importWarning } from "../records/append-report.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import { logFlags, logIdOf, withLog } from "../cluster-logs.ts";
+import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
-import { counted, grouped } from "../numbers.ts";
-import { parseByte } from "../record-text.ts";
-import { say } from "../terminal.ts";
+import { counted, grouped } from "../output/numbers.ts";
+import { parseByte } from "../records/record-text.ts";
+import { say } from "../output/terminal.ts";
 
 const positionals = {
   value: { many: true, describe: "Values; after -- also those that begin with a dash" },

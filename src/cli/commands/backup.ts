@@ -24,13 +24,13 @@ import {
   clusterFlags,
   leaderOf,
   withClient,
-} from "../cluster-client.ts";
-import { localNodeNames, resolveEndpoints } from "../endpoints.ts";
+} from "../connection/cluster-client.ts";
+import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
 import { corruptionFound, EXIT, Failure, invalidValue } from "../failure.ts";
-import { counted, grouped } from "../numbers.ts";
-import { printObject, printRows, printVerdicts } from "../output.ts";
-import { say } from "../terminal.ts";
+import { counted, grouped } from "../output/numbers.ts";
+import { printObject, printRows, printVerdicts } from "../output/output.ts";
+import { say } from "../output/terminal.ts";
 
 export const folderFlag = {
   required: true,
@@ -96,7 +96,7 @@ async function backUp(
   client: Client,
   args: ClusterArguments & { readonly folder: string; readonly fromNode: string | undefined },
 ): Promise<Backup | undefined> {
-  const { NodeConnections } = await import("../../wire/calls.ts");
+  const { NodeConnections } = await import("../../wire/grpc/calls.ts");
   const { logsToCopy } = await import("../backup-sources.ts");
   const connections = new NodeConnections(await clusterAccess());
   const notes: string[] = [];

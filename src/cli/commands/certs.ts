@@ -5,13 +5,13 @@ import { join } from "node:path";
 import { isRight, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue, parsePath } from "../../runtime/config/quantity.ts";
-import { certificateName, dayOf, expiryOf } from "../../wire/certificates.ts";
+import { certificateName, dayOf, expiryOf } from "../../wire/tls/certificates.ts";
 import type { Authority, Issued, Subject } from "../authority.ts";
 import { defineCommand, integer } from "../command.ts";
 import { Failure, EXIT, invalidValue } from "../failure.ts";
-import { printRows, write } from "../output.ts";
+import { printRows, write } from "../output/output.ts";
 import { replaceFile } from "../replace-file.ts";
-import { say } from "../terminal.ts";
+import { say } from "../output/terminal.ts";
 
 const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;

@@ -9,9 +9,9 @@ import type { Scenario } from "../../chaos/scenario.ts";
 import { defineCommand, integer } from "../command.ts";
 import { EXIT, Failure, unknownVerdict } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";
-import { printObject, printRows } from "../output.ts";
+import { printObject, printRows } from "../output/output.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
-import { say } from "../terminal.ts";
+import { say } from "../output/terminal.ts";
 
 /** Small, so that a run seals many. */
 const SEGMENT_BYTES = "256KiB";
@@ -181,7 +181,7 @@ async function recorded(
   { scenario, seed, log }: Options,
   run: () => Promise<ChaosResult>,
 ): Promise<ChaosResult> {
-  const { SceneRecorder } = await import("../recording.ts");
+  const { SceneRecorder } = await import("../page/recording.ts");
   const recorder = new SceneRecorder(
     join(directory, "scene.ndjson"),
     nodes.map(({ nodeId, client: address }) => ({ nodeId, address })),

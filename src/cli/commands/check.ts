@@ -1,7 +1,7 @@
-import { clusterFlags } from "../cluster-client.ts";
+import { clusterFlags } from "../connection/cluster-client.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT } from "../failure.ts";
-import { printRows, writeText } from "../output.ts";
+import { printRows, writeText } from "../output/output.ts";
 import { findings } from "../health/checks.ts";
 import { sentence } from "../health/finding.ts";
 import { asPlugin } from "../health/nagios.ts";

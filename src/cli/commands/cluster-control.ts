@@ -1,15 +1,15 @@
 import { constants } from "node:os";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import { localNodeNames } from "../endpoints.ts";
+import { localNodeNames } from "../connection/endpoints.ts";
 import { type Command, defineCommand, integer } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
 import { clockTime, describeLine, parseLogLine } from "../../server/log-line.ts";
-import { elapsedText } from "../numbers.ts";
-import { type OutputFormat, printObject, printRows, write } from "../output.ts";
+import { elapsedText } from "../output/numbers.ts";
+import { type OutputFormat, printObject, printRows, write } from "../output/output.ts";
 import { type ControlRequest, type Requester, requireAnswer } from "../supervisor/control.ts";
 import { procfileFlag, readLocalCluster } from "../supervisor/local-cluster.ts";
-import { readNodeLog } from "../supervisor/node-log.ts";
-import { say, sayWhileWaiting } from "../terminal.ts";
+import { readNodeLog } from "../supervisor/node-output.ts";
+import { say, sayWhileWaiting } from "../output/terminal.ts";
 
 export const status = defineCommand({
   details: "The answer of the supervisor. `balsa status` asks the nodes themselves.",

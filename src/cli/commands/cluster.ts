@@ -3,11 +3,11 @@ import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { useIdentityOf } from "../cluster-client.ts";
+import { useIdentityOf } from "../connection/cluster-client.ts";
 import { defineCommand } from "../command.ts";
-import { currentContext, LOCAL } from "../contexts.ts";
+import { currentContext, LOCAL } from "../connection/contexts.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { type OutputFormat, printObject } from "../output.ts";
+import { type OutputFormat, printObject } from "../output/output.ts";
 import { PROGRAM } from "../../server/package-files.ts";
 import { askSupervisor, findSupervisor } from "../supervisor/control.ts";
 import {
@@ -31,7 +31,7 @@ import {
   requireNamedOrKnown,
 } from "../supervisor/remove-data.ts";
 import { Supervisor } from "../supervisor/supervisor.ts";
-import { confirm, say, sayWhileWaiting } from "../terminal.ts";
+import { confirm, say, sayWhileWaiting } from "../output/terminal.ts";
 
 export const up = defineCommand({
   details:

@@ -1,13 +1,13 @@
 import type { Log, LogSettings } from "../../client/index.ts";
 import type { ResolvedSetting } from "../../runtime/config/config.ts";
 import { settingText } from "../../runtime/config/quantity.ts";
-import { logFlags, withLog } from "../cluster-logs.ts";
+import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
-import { configFlags, configFlagsIn } from "../config-flags.ts";
-import { deletionsBy } from "../deleting-settings.ts";
+import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
+import { deletionsBy } from "../settings/deleting-settings.ts";
 import { loadConfig } from "../../server/node-config.ts";
-import { counted } from "../numbers.ts";
-import { type Column, type OutputFormat, printObject, printRows } from "../output.ts";
+import { counted } from "../output/numbers.ts";
+import { type Column, type OutputFormat, printObject, printRows } from "../output/output.ts";
 import {
   assignment,
   SETTING_NAMES,
@@ -15,8 +15,8 @@ import {
   type SettingName,
   settingNamed,
   valueText,
-} from "../settings-text.ts";
-import { confirm, say } from "../terminal.ts";
+} from "../settings/settings-text.ts";
+import { confirm, say } from "../output/terminal.ts";
 
 export const print = defineCommand({
   details:

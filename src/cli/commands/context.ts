@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
 import { readTextFileSync, withHome } from "../../common/system-text-file.ts";
-import { clientIdentity, clusterFlags } from "../cluster-client.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { clientIdentity, clusterFlags } from "../connection/cluster-client.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { argumentName, defineCommand } from "../command.ts";
 import {
   type Context,
@@ -10,9 +10,9 @@ import {
   LOCAL,
   readContexts,
   writeContexts,
-} from "../contexts.ts";
+} from "../connection/contexts.ts";
 import { invalidValue } from "../failure.ts";
-import { printObject, printRows } from "../output.ts";
+import { printObject, printRows } from "../output/output.ts";
 
 const { timeout: _, ...identityFlags } = clusterFlags;
 

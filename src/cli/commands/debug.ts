@@ -5,21 +5,21 @@ import { gzipSync } from "node:zlib";
 import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import { bytesText, parsePath } from "../../runtime/config/quantity.ts";
 import type { Method } from "../../wire/method.ts";
-import { allSegments } from "../../wire/segment-pages.ts";
+import { allSegments } from "../../wire/answers/segment-pages.ts";
 import {
   askFullStatus,
   clusterAccess,
   type ClusterArguments,
   clusterFlags,
-} from "../cluster-client.ts";
-import { askLogs } from "../cluster-logs.ts";
-import { requireReachable } from "../reachability.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+} from "../connection/cluster-client.ts";
+import { askLogs } from "../connection/cluster-logs.ts";
+import { requireReachable } from "../connection/reachability.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { reportOf } from "../failure.ts";
-import { printObject } from "../output.ts";
+import { printObject } from "../output/output.ts";
 import { clusterFilePath, readClusterFile } from "../supervisor/cluster-file.ts";
-import { nodeLogPath } from "../supervisor/node-log.ts";
+import { nodeLogPath } from "../supervisor/node-output.ts";
 import { packageVersion } from "../../server/package-files.ts";
 import { askTraces, traceFile } from "./trace.ts";
 
@@ -141,7 +141,7 @@ async function addLog(
   { endpoints, timeout }: ClusterArguments,
   named: NamedLog | undefined,
 ): Promise<void> {
-  const { callNode } = await import("../../wire/calls.ts");
+  const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   const { Diagnostics, GetSettings, Members, Segments, Snapshots } = adminService();
   // A name may be too long for a path in the archive; `log.json` has it.

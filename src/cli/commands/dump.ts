@@ -11,15 +11,15 @@ import {
 } from "../../storage/recovery/dump.ts";
 import { describedFiles, type SnapshotFile } from "../../storage/recovery/list.ts";
 import type { Checkpoint } from "../../storage/types.ts";
-import { decodeRecordBatch } from "../../wire/record-batch.ts";
+import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
 import { defineCommand, integer } from "../command.ts";
-import { logIdAt, pathOfLog } from "../directory-logs.ts";
+import { logIdAt, pathOfLog } from "../directories/directory-logs.ts";
 import { corruptionFound } from "../failure.ts";
-import { type DumpItem, hexdumpOf } from "../hexdump.ts";
-import { GatheredOutput } from "../gathered-output.ts";
-import { logFlag } from "../log-flag.ts";
-import type { OutputFormat } from "../output.ts";
-import { bytesJson } from "../../wire/record-lines.ts";
+import { type DumpItem, hexdumpOf } from "../directories/hexdump.ts";
+import { GatheredOutput } from "../output/gathered-output.ts";
+import { logFlag } from "../arguments/log-flag.ts";
+import type { OutputFormat } from "../output/output.ts";
+import { bytesJson } from "../../wire/records/record-lines.ts";
 import { printable, printableLines } from "../../common/printable.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 

@@ -2,16 +2,21 @@ import type { Log, LogRecord } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/event-text.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import type { LocateRequest, LocateResponse } from "../../wire/log-messages.ts";
+import type { LocateRequest, LocateResponse } from "../../wire/messages/log-messages.ts";
 import { readFromIn } from "../../wire/read-from.ts";
-import { cannotExplain } from "../../wire/scene-calls.ts";
-import { askStatus, leaderOf } from "../cluster-client.ts";
-import { logAccess, type LogCommandArguments, logFlags, withLog } from "../cluster-logs.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { cannotExplain } from "../../wire/answers/scene-calls.ts";
+import { askStatus, leaderOf } from "../connection/cluster-client.ts";
+import {
+  logAccess,
+  type LogCommandArguments,
+  logFlags,
+  withLog,
+} from "../connection/cluster-logs.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { printObject, write } from "../output.ts";
-import { recordJson } from "../../wire/record-lines.ts";
+import { printObject, write } from "../output/output.ts";
+import { recordJson } from "../../wire/records/record-lines.ts";
 import { printable } from "../../common/printable.ts";
 
 export const get = defineCommand({
@@ -62,7 +67,7 @@ function offsetOrTime(text: string): Target {
 
 /** Asks the leader where it keeps a record. */
 async function locate(args: LogCommandArguments, request: LocateRequest): Promise<LocateResponse> {
-  const { callNode } = await import("../../wire/calls.ts");
+  const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const endpoints = resolveEndpoints(args.endpoints);
   const access = await logAccess(args);

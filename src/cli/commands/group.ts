@@ -1,15 +1,15 @@
 import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
-import { logFlags, withLog } from "../cluster-logs.ts";
+import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { chosenLog } from "../log-flag.ts";
-import { grouped } from "../numbers.ts";
-import { type Column, printObject, printRows } from "../output.ts";
+import { chosenLog } from "../arguments/log-flag.ts";
+import { grouped } from "../output/numbers.ts";
+import { type Column, printObject, printRows } from "../output/output.ts";
 import { namingLog } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
-import { lagText, sourceText } from "../../wire/group-position.ts";
-import { say } from "../terminal.ts";
-import { parseFrom } from "../read-position.ts";
+import { lagText, sourceText } from "../../wire/answers/group-position.ts";
+import { say } from "../output/terminal.ts";
+import { parseFrom } from "../records/read-position.ts";
 
 const groupPositional = { group: { required: true, describe: "Name of the group" } } as const;
 

@@ -1,15 +1,15 @@
 import type { ChangeOptions, Log, View } from "../../client/index.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
-import { type LogCommandArguments, logFlags, withLog } from "../cluster-logs.ts";
+import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { parseInteger } from "../../runtime/config/quantity.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
-import { GatheredOutput } from "../gathered-output.ts";
-import { type OutputFormat, printObject, write } from "../output.ts";
-import { bytesJson } from "../../wire/record-lines.ts";
+import { GatheredOutput } from "../output/gathered-output.ts";
+import { type OutputFormat, printObject, write } from "../output/output.ts";
+import { bytesJson } from "../../wire/records/record-lines.ts";
 import { printable } from "../../common/printable.ts";
-import { TextMarks } from "../../wire/input-encoding.ts";
-import { forStdout, say } from "../terminal.ts";
+import { TextMarks } from "../../wire/records/input-encoding.ts";
+import { forStdout, say } from "../output/terminal.ts";
 
 const key = { required: true, describe: "The key" } as const;
 const changeFlags = {

@@ -1,19 +1,19 @@
 import type { TraceEvent } from "../../common/trace.ts";
-import { askStatus, leaderOf } from "../cluster-client.ts";
+import { askStatus, leaderOf } from "../connection/cluster-client.ts";
 import {
   type LogCommandArguments,
   logAccess,
   logFlags,
   logIdOf,
   withLog,
-} from "../cluster-logs.ts";
-import { localNodeNames, resolveEndpoints } from "../endpoints.ts";
-import { requireReachable } from "../reachability.ts";
+} from "../connection/cluster-logs.ts";
+import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
+import { requireReachable } from "../connection/reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";
-import { elapsedText, grouped } from "../numbers.ts";
-import { printObject, printRows } from "../output.ts";
+import { elapsedText, grouped } from "../output/numbers.ts";
+import { printObject, printRows } from "../output/output.ts";
 import { askTraces } from "./trace.ts";
 
 export const show = defineCommand({

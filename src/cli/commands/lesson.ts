@@ -11,10 +11,10 @@ import { Moment } from "../../view/moment.ts";
 import { headlineOf, storyOf, wordsOf } from "../../view/story.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
-import { printRows, write } from "../output.ts";
+import { printRows, write } from "../output/output.ts";
 import { requireAnswer } from "../supervisor/control.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
-import { ask, say } from "../terminal.ts";
+import { ask, say } from "../output/terminal.ts";
 
 export const lesson = defineCommand({
   details:
@@ -211,7 +211,7 @@ const APPEND_AGAIN_MS = 700;
 
 /** Nodes in a simulation: its time passes as fast as it can be computed. */
 async function simulatedNodes({ scenario, startMs }: Lesson): Promise<LessonNodes> {
-  const { Sandbox } = await import("../../sim/sandbox.ts");
+  const { Sandbox } = await import("../../sim/sandbox/sandbox.ts");
   const history = new SceneHistory();
   const sandbox = new Sandbox(scenario, (record) => history.add(record));
   await sandbox.runTo(startMs);

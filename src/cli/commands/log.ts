@@ -1,22 +1,22 @@
 import type { LogInfo, LogSettings } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import type { WireListedLog } from "../../wire/log-messages.ts";
+import type { WireListedLog } from "../../wire/messages/log-messages.ts";
 import {
   askFullStatus,
   type ClusterArguments,
   clusterFlags,
   leaderOf,
   withClient,
-} from "../cluster-client.ts";
-import { askLogs } from "../cluster-logs.ts";
+} from "../connection/cluster-client.ts";
+import { askLogs } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
-import { resolveEndpoints } from "../endpoints.ts";
-import { logNameIn } from "../log-flag.ts";
-import { counted, grouped } from "../numbers.ts";
-import { type Column, printObject, printRows } from "../output.ts";
-import { assignment, SETTING_NAMES, valueText } from "../settings-text.ts";
-import { confirm, say } from "../terminal.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
+import { logNameIn } from "../arguments/log-flag.ts";
+import { counted, grouped } from "../output/numbers.ts";
+import { type Column, printObject, printRows } from "../output/output.ts";
+import { assignment, SETTING_NAMES, valueText } from "../settings/settings-text.ts";
+import { confirm, say } from "../output/terminal.ts";
 
 const name = {
   required: true,

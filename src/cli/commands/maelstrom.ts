@@ -10,7 +10,7 @@ import { parsePath } from "../../runtime/config/quantity.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT } from "../failure.ts";
 import { exitBecause, exitOnUnexpected } from "../node-exit.ts";
-import { LineSplitter } from "../../wire/line-splitter.ts";
+import { LineSplitter } from "../../wire/records/line-splitter.ts";
 import { logFormatFlag } from "./start.ts";
 
 /** The largest message between nodes, in base64, and more than any client needs. */

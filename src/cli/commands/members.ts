@@ -3,14 +3,14 @@ import type { Admin, ClusterMember, MemberChange } from "../../client/admin.ts";
 import type { Client } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
-import { type ClusterArguments, clusterFlags, withClient } from "../cluster-client.ts";
+import { type ClusterArguments, clusterFlags, withClient } from "../connection/cluster-client.ts";
 import { defineCommand, type OutputArguments } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
-import { elapsedText, grouped } from "../numbers.ts";
-import { asTable, printObject, printRows } from "../output.ts";
+import { elapsedText, grouped } from "../output/numbers.ts";
+import { asTable, printObject, printRows } from "../output/output.ts";
 import { printable } from "../../common/printable.ts";
-import { say, sayWhileWaiting } from "../terminal.ts";
+import { say, sayWhileWaiting } from "../output/terminal.ts";
 
 const nodePositional = {
   node: { required: true, describe: "Name of the node, such as n4" },

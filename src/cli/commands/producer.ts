@@ -1,9 +1,9 @@
 import type { NamedProducer } from "../../client/index.ts";
-import { logFlags, withLog } from "../cluster-logs.ts";
+import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
-import { grouped } from "../numbers.ts";
-import { type Column, printRows } from "../output.ts";
-import { say } from "../terminal.ts";
+import { grouped } from "../output/numbers.ts";
+import { type Column, printRows } from "../output/output.ts";
+import { say } from "../output/terminal.ts";
 
 const COLUMNS: readonly Column<NamedProducer>[] = [
   { header: "PRODUCER", value: ({ name }) => name ?? "(encrypted)" },

@@ -8,9 +8,9 @@ import { storedIdentity } from "../../storage/recovery/stored-logs.ts";
 import { defineCommand } from "../command.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
-import { logsIn, onlyLogFlag } from "../directory-logs.ts";
+import { logsIn, onlyLogFlag } from "../directories/directory-logs.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";
-import { printObject, printRows, writeText } from "../output.ts";
+import { printObject, printRows, writeText } from "../output/output.ts";
 
 export const repair = defineCommand({
   details:

@@ -10,9 +10,9 @@ import type { FaultyEntry } from "../../storage/types.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { counted, elapsedText, grouped } from "../numbers.ts";
-import { asTable, printObject, writeText } from "../output.ts";
-import { ask, say } from "../terminal.ts";
+import { counted, elapsedText, grouped } from "../output/numbers.ts";
+import { asTable, printObject, writeText } from "../output/output.ts";
+import { ask, say } from "../output/terminal.ts";
 import { requireDataDirectory } from "./repair.ts";
 
 /** So much of a cluster's id is enough to confirm it. */

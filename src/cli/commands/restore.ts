@@ -10,11 +10,11 @@ import { join } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";
-import { grouped } from "../numbers.ts";
-import { printObject } from "../output.ts";
-import { say } from "../terminal.ts";
+import { grouped } from "../output/numbers.ts";
+import { printObject } from "../output/output.ts";
+import { say } from "../output/terminal.ts";
 import { folderFlag, noBackup } from "./backup.ts";
-import { parseUntil } from "../read-position.ts";
+import { parseUntil } from "../records/read-position.ts";
 
 export const restore = defineCommand({
   details:

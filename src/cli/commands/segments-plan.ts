@@ -7,10 +7,10 @@ import {
   parseSizeBytes,
 } from "../../runtime/config/quantity.ts";
 import { defineCommand, integer } from "../command.ts";
-import { logFlag, logOption } from "../log-flag.ts";
-import { grouped } from "../numbers.ts";
-import { printObject } from "../output.ts";
-import { say } from "../terminal.ts";
+import { logFlag, logOption } from "../arguments/log-flag.ts";
+import { grouped } from "../output/numbers.ts";
+import { printObject } from "../output/output.ts";
+import { say } from "../output/terminal.ts";
 
 export const plan = defineCommand({
   details: "Asks no node: computes from the flags and from a measured speed of recovery.",

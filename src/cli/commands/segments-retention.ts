@@ -3,15 +3,20 @@ import { type LogIndex, LogIndex as Index, type Offset } from "../../common/bran
 import { parseDurationMs, parseSizeBytes } from "../../runtime/config/quantity.ts";
 import { bytesOf, decideRetention } from "../../runtime/replica/maintenance/retention.ts";
 import type { SegmentStatus } from "../../storage/types.ts";
-import { logFlags, withLog } from "../cluster-logs.ts";
+import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
-import { counted } from "../numbers.ts";
-import { printRows } from "../output.ts";
-import { deletionText, findSegments, isPath, type SegmentView } from "../segment-view.ts";
-import { settingKey, valueText } from "../settings-text.ts";
-import { say } from "../terminal.ts";
+import { counted } from "../output/numbers.ts";
+import { printRows } from "../output/output.ts";
+import {
+  deletionText,
+  findSegments,
+  isPath,
+  type SegmentView,
+} from "../directories/segment-view.ts";
+import { settingKey, valueText } from "../settings/settings-text.ts";
+import { say } from "../output/terminal.ts";
 
 export const retention = defineCommand({
   details:

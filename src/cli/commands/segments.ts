@@ -1,18 +1,18 @@
-import { logFlags, withLog } from "../cluster-logs.ts";
+import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
-import { neededKeys } from "../needed-keys.ts";
-import { counted, grouped } from "../numbers.ts";
-import { type Column, printObject, printRows } from "../output.ts";
+import { neededKeys } from "../directories/needed-keys.ts";
+import { counted, grouped } from "../output/numbers.ts";
+import { type Column, printObject, printRows } from "../output/output.ts";
 import {
   deletionText,
   findSegments,
   type FoundSegments,
   type SegmentView,
   whereFlag,
-} from "../segment-view.ts";
-import { confirm, say } from "../terminal.ts";
+} from "../directories/segment-view.ts";
+import { confirm, say } from "../output/terminal.ts";
 
 export const list = defineCommand({
   details:

@@ -7,8 +7,8 @@ import { MAX_NODES, parseSkip, replayLine, type RunOptions } from "../../sim/opt
 import type { RunResult } from "../../sim/run.ts";
 import { type ArgumentsOf, type Flags, integer } from "../command.ts";
 import { EXIT, Failure, invalidValue, unknownVerdict } from "../failure.ts";
-import { type OutputFormat, write } from "../output.ts";
-import { say } from "../terminal.ts";
+import { type OutputFormat, write } from "../output/output.ts";
+import { say } from "../output/terminal.ts";
 
 /** The flags of commands that begin simulations. */
 export const simulationFlags = {

@@ -5,7 +5,7 @@ import { replayLine } from "../../sim/options.ts";
 import type { RunResult } from "../../sim/run.ts";
 import { defineCommand, integer } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
-import { say } from "../terminal.ts";
+import { say } from "../output/terminal.ts";
 import { loadTrace, printResult, requireKept, runOptions, simulationFlags } from "./sim-verdict.ts";
 
 export const run = defineCommand({
@@ -38,7 +38,7 @@ export const run = defineCommand({
     const object = { ...summaryOf(result), violations, skipped, unchecked, replay };
     await printResult(args.writeOut, object, textOf(result));
     if (args.view) {
-      const { openSimulation } = await import("../recording.ts");
+      const { openSimulation } = await import("../page/recording.ts");
       const { source, shown } = openSimulation(options);
       await (await import("./view.ts")).servePage(source, shown, true);
     }

@@ -5,18 +5,18 @@ import type { Manifest } from "../../storage/compaction/manifest.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
 import type { Checkpoint } from "../../storage/types.ts";
-import { type LogCommandArguments, logFlags, withLog } from "../cluster-logs.ts";
+import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
-import { logsIn, onlyLogFlag, pathOfLog } from "../directory-logs.ts";
+import { logsIn, onlyLogFlag, pathOfLog } from "../directories/directory-logs.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
-import { logFlag } from "../log-flag.ts";
-import { counted, grouped, transferText } from "../numbers.ts";
-import { printObject, printRows, printVerdicts } from "../output.ts";
-import { isPath, whereFlag } from "../segment-view.ts";
-import { SETTING_NAMES, valueText } from "../settings-text.ts";
-import { say } from "../terminal.ts";
+import { logFlag } from "../arguments/log-flag.ts";
+import { counted, grouped, transferText } from "../output/numbers.ts";
+import { printObject, printRows, printVerdicts } from "../output/output.ts";
+import { isPath, whereFlag } from "../directories/segment-view.ts";
+import { SETTING_NAMES, valueText } from "../settings/settings-text.ts";
+import { say } from "../output/terminal.ts";
 
 export const trigger = defineCommand({
   details:

@@ -2,7 +2,7 @@ import { defineCommand } from "../command.ts";
 import { openFileLimit } from "../../server/process-metrics.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { setV8Flags } from "../../server/v8-flags.ts";
-import { configFlags, configFlagsIn } from "../config-flags.ts";
+import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
 import { exitBecause, exitOnUnexpected, stopRequests } from "../node-exit.ts";
 
 export const logFormatFlag = {
@@ -27,7 +27,7 @@ export const start = defineCommand({
   async run(args) {
     setV8Flags();
     // Loaded first: the modules of the node open about a hundred files.
-    const { portLimits } = await import("../../wire/port-limits.ts");
+    const { portLimits } = await import("../../wire/ports/port-limits.ts");
     const limits = portLimits(openFileLimit());
     const { runNode } = await import("../../server/node-process.ts");
     const { openNodeLogger } = await import("../../server/node-logger.ts");

@@ -1,17 +1,22 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
-import type { WireNodeStatus } from "../../wire/log-messages.ts";
-import { askFullStatus, leaderOf } from "../cluster-client.ts";
-import { askLogs, type LogCommandArguments, logFlags, logIdOf } from "../cluster-logs.ts";
-import { requireReachable } from "../reachability.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import { askFullStatus, leaderOf } from "../connection/cluster-client.ts";
+import {
+  askLogs,
+  type LogCommandArguments,
+  logFlags,
+  logIdOf,
+} from "../connection/cluster-logs.ts";
+import { requireReachable } from "../connection/reachability.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
-import { chosenLog } from "../log-flag.ts";
-import { counted, elapsedText, transferText } from "../numbers.ts";
-import { asTable, type Column, printObject, printRows, wrapped, write } from "../output.ts";
-import { Screen } from "../screen.ts";
+import { chosenLog } from "../arguments/log-flag.ts";
+import { counted, elapsedText, transferText } from "../output/numbers.ts";
+import { asTable, type Column, printObject, printRows, wrapped, write } from "../output/output.ts";
+import { Screen } from "../output/screen.ts";
 
 export const status = defineCommand({
   details:

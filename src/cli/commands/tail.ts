@@ -1,16 +1,16 @@
 import type { Log, LogRecord } from "../../client/index.ts";
-import { addressOfNode } from "../cluster-client.ts";
-import { logFlags, withLog } from "../cluster-logs.ts";
-import { localNodeNames } from "../endpoints.ts";
+import { addressOfNode } from "../connection/cluster-client.ts";
+import { logFlags, withLog } from "../connection/cluster-logs.ts";
+import { localNodeNames } from "../connection/endpoints.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
-import { GatheredOutput } from "../gathered-output.ts";
-import { recordJson } from "../../wire/record-lines.ts";
+import { GatheredOutput } from "../output/gathered-output.ts";
+import { recordJson } from "../../wire/records/record-lines.ts";
 import type { ReadFrom } from "../../wire/read-from.ts";
-import { parseTemplate } from "../record-text.ts";
-import { forStdout, leaveForOutput, say } from "../terminal.ts";
-import { printFailure } from "../print-failure.ts";
-import { parseFrom, parseUntil, type ReadUntil } from "../read-position.ts";
+import { parseTemplate } from "../records/record-text.ts";
+import { forStdout, leaveForOutput, say } from "../output/terminal.ts";
+import { printFailure } from "../output/print-failure.ts";
+import { parseFrom, parseUntil, type ReadUntil } from "../records/read-position.ts";
 
 const flags = {
   offset: {

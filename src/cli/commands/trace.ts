@@ -11,19 +11,19 @@ import {
 } from "../../common/trace.ts";
 import { nearest } from "../../common/nearest.ts";
 import { parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
-import type { SimulationEvent } from "../../sim/simulation.ts";
-import type { TraceResponse } from "../../wire/log-messages.ts";
-import type { Access } from "../../wire/identity.ts";
-import { addressOfNode } from "../cluster-client.ts";
-import { logAccess, logFlags } from "../cluster-logs.ts";
-import { requireReachable } from "../reachability.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import type { SimulationEvent } from "../../sim/cluster/simulation.ts";
+import type { TraceResponse } from "../../wire/messages/log-messages.ts";
+import type { Access } from "../../wire/tls/identity.ts";
+import { addressOfNode } from "../connection/cluster-client.ts";
+import { logAccess, logFlags } from "../connection/cluster-logs.ts";
+import { requireReachable } from "../connection/reachability.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { type ArgumentsOf, defineCommand, type OutputArguments } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { BEFORE_MS, findNodes } from "../live-page.ts";
-import { printRows, write } from "../output.ts";
-import { shellWord } from "../shell-path.ts";
-import { say } from "../terminal.ts";
+import { BEFORE_MS, findNodes } from "../page/live-page.ts";
+import { printRows, write } from "../output/output.ts";
+import { shellWord } from "../output/shell-path.ts";
+import { say } from "../output/terminal.ts";
 
 const positionals = {
   source: { read: parsePath, describe: "A node (n1), or a trace file; default: all nodes" },
@@ -104,7 +104,7 @@ async function printFile(file: string, args: Arguments): Promise<void> {
 async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): Promise<void> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  const { SceneRecorder } = await import("../recording.ts");
+  const { SceneRecorder } = await import("../page/recording.ts");
   const nodes = await findNodes(endpoints, args.timeout);
   const recorder = new SceneRecorder(
     file,
@@ -156,7 +156,7 @@ export async function askTraces(
   timeoutMs: number,
   access: Access,
 ): Promise<MergedTrace> {
-  const { callNode } = await import("../../wire/calls.ts");
+  const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const answers: TraceResponse[] = [];
   let failure: LogError | undefined;

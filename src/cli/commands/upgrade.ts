@@ -1,6 +1,6 @@
-import { clusterFlags, withClient } from "../cluster-client.ts";
+import { clusterFlags, withClient } from "../connection/cluster-client.ts";
 import { defineCommand } from "../command.ts";
-import { printObject } from "../output.ts";
+import { printObject } from "../output/output.ts";
 
 export const upgrade = defineCommand({
   details:

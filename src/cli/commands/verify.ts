@@ -24,11 +24,11 @@ import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import { defineCommand } from "../command.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import { parsePath, parseStoreLocation } from "../../runtime/config/quantity.ts";
-import { type LogPlace, logsIn, onlyLogFlag } from "../directory-logs.ts";
-import { stateIn } from "../directory-state.ts";
+import { type LogPlace, logsIn, onlyLogFlag } from "../directories/directory-logs.ts";
+import { stateIn } from "../directories/directory-state.ts";
 import { corruptionFound } from "../failure.ts";
-import { counted } from "../numbers.ts";
-import { printVerdicts } from "../output.ts";
+import { counted } from "../output/numbers.ts";
+import { printVerdicts } from "../output/output.ts";
 
 export const verify = defineCommand({
   details:

@@ -1,7 +1,7 @@
 import yargs from "yargs";
 import { FRAME_VERSION } from "../../common/frame.ts";
 import { defineCommand } from "../command.ts";
-import { printObject } from "../output.ts";
+import { printObject } from "../output/output.ts";
 import { packageVersion } from "../../server/package-files.ts";
 
 export const version = defineCommand({

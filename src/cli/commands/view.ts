@@ -3,17 +3,17 @@ import { once } from "node:events";
 import { isLoopback, portOf } from "../../common/address.ts";
 import { InvalidValue, parseAddress, parsePath } from "../../runtime/config/quantity.ts";
 import { ViewServer, type ViewSource } from "../../view/server.ts";
-import { type ClusterArguments, clusterFlags } from "../cluster-client.ts";
-import { requireReachable } from "../reachability.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { type ClusterArguments, clusterFlags } from "../connection/cluster-client.ts";
+import { requireReachable } from "../connection/reachability.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { LiveLogs } from "../live-logs.ts";
-import { findNodes, PAGE_PORTS, readPageFiles } from "../live-page.ts";
-import { write } from "../output.ts";
+import { LiveLogs } from "../page/live-logs.ts";
+import { findNodes, PAGE_PORTS, readPageFiles } from "../page/live-page.ts";
+import { write } from "../output/output.ts";
 import { askSupervisor, findSupervisor, type PageAddresses } from "../supervisor/control.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
-import { say } from "../terminal.ts";
+import { say } from "../output/terminal.ts";
 
 export const view = defineCommand({
   details:
@@ -46,7 +46,7 @@ export const view = defineCommand({
     if (known !== undefined) return show(known, open);
     if (file === undefined) await servePage(await liveSource(args), "live", open, listen);
     else {
-      const { openRecording } = await import("../recording.ts");
+      const { openRecording } = await import("../page/recording.ts");
       const { source, shown } = await openRecording(file);
       await servePage(source, shown, open, listen);
     }

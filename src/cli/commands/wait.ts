@@ -3,16 +3,16 @@ import type { ClusterMember } from "../../client/admin.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import type { WireNodeStatus } from "../../wire/log-messages.ts";
-import { askStatus, clientIdentity, leaderOf } from "../cluster-client.ts";
-import { type LogCommandArguments, logFlags, logIdOf } from "../cluster-logs.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import { askStatus, clientIdentity, leaderOf } from "../connection/cluster-client.ts";
+import { type LogCommandArguments, logFlags, logIdOf } from "../connection/cluster-logs.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { chosenLog } from "../log-flag.ts";
-import { askLogsOnNodes } from "../node-logs.ts";
-import { printObject } from "../output.ts";
-import { sayWhileWaiting } from "../terminal.ts";
+import { chosenLog } from "../arguments/log-flag.ts";
+import { askLogsOnNodes } from "../connection/log-statuses.ts";
+import { printObject } from "../output/output.ts";
+import { sayWhileWaiting } from "../output/terminal.ts";
 import { noteOn } from "./members.ts";
 
 export const wait = defineCommand({

@@ -2,15 +2,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LiveCluster } from "../../view/live-cluster.ts";
 import { SceneHistory } from "../../view/history.ts";
 import { type Question, why as whyOf } from "../../view/why.ts";
-import type { Access } from "../../wire/identity.ts";
-import { logAccess, logFlags } from "../cluster-logs.ts";
-import { requireReachable } from "../reachability.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import type { Access } from "../../wire/tls/identity.ts";
+import { logAccess, logFlags } from "../connection/cluster-logs.ts";
+import { requireReachable } from "../connection/reachability.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { type ArgumentsOf, defineCommand } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
-import { findNodes } from "../live-page.ts";
-import { printObject } from "../output.ts";
-import { say } from "../terminal.ts";
+import { findNodes } from "../page/live-page.ts";
+import { printObject } from "../output/output.ts";
+import { say } from "../output/terminal.ts";
 
 const QUESTIONS = ["leader", "entry", "segment", "read"] as const;
 

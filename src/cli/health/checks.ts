@@ -6,9 +6,9 @@ import { printable } from "../../common/printable.ts";
 import { ageText, bytesText } from "../../runtime/config/quantity.ts";
 import type { MetricSample } from "../../runtime/metrics/metrics.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
-import type { WireNodeStatus } from "../../wire/log-messages.ts";
-import { type ClusterArguments, leaderOf } from "../cluster-client.ts";
-import { counted, grouped } from "../numbers.ts";
+import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
+import { counted, grouped } from "../output/numbers.ts";
 import {
   type Check,
   critical,

@@ -2,7 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import { listed } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
-import { leaderOf } from "../cluster-client.ts";
+import { leaderOf } from "../connection/cluster-client.ts";
 import { invalidValue } from "../failure.ts";
 import { critical, type Finding } from "./finding.ts";
 import { valueIn } from "./metrics-page.ts";

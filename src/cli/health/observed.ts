@@ -1,12 +1,17 @@
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
-import type { DiagnosticsResponse, WireMember } from "../../wire/admin-messages.ts";
-import type { WireNodeStatus } from "../../wire/log-messages.ts";
-import { askStatus, clusterAccess, type ClusterArguments, leaderOf } from "../cluster-client.ts";
-import { logAccessOf } from "../cluster-logs.ts";
-import { askLogsOnNodes, type LogOnNodes } from "../node-logs.ts";
-import { requireReachable } from "../reachability.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import type { DiagnosticsResponse, WireMember } from "../../wire/messages/admin-messages.ts";
+import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import {
+  askStatus,
+  clusterAccess,
+  type ClusterArguments,
+  leaderOf,
+} from "../connection/cluster-client.ts";
+import { logAccessOf } from "../connection/cluster-logs.ts";
+import { askLogsOnNodes, type LogOnNodes } from "../connection/log-statuses.ts";
+import { requireReachable } from "../connection/reachability.ts";
+import { resolveEndpoints } from "../connection/endpoints.ts";
 import { type MetricsPage, parseMetrics } from "./metrics-page.ts";
 
 /** What the checks look at. */
@@ -79,7 +84,7 @@ async function askMetrics(
   nodes: Observed["nodes"],
   timeoutMs: number,
 ): Promise<Observed["metrics"]> {
-  const { callNode } = await import("../../wire/calls.ts");
+  const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   const access = await clusterAccess();
   const up = nodes.filter((node) => !isDown(node));
@@ -105,7 +110,7 @@ async function askLeader(
   logId: LogId | undefined,
   timeoutMs: number,
 ): Promise<Pick<Observed, "members" | "unconfirmed">> {
-  const { callNode } = await import("../../wire/calls.ts");
+  const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService, logService } = await import("../../wire/protos.ts");
   const access = await logAccessOf(logId);
   const leader = leaderOf(nodes);

@@ -4,14 +4,14 @@ import { dirname, resolve } from "node:path";
 import { hostOf, portOf } from "../../common/address.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
-import type { TlsFiles } from "../../wire/tls.ts";
-import { readArguments } from "../arguments.ts";
+import type { TlsFiles } from "../../wire/tls/tls.ts";
+import { readArguments } from "../arguments/arguments.ts";
 import { start } from "../commands/start.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
-import { configFlagsIn } from "../config-flags.ts";
+import { configFlagsIn } from "../arguments/config-flags.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { packagePath, PROGRAM } from "../../server/package-files.ts";
-import { shellWord } from "../shell-path.ts";
+import { shellWord } from "../output/shell-path.ts";
 import type { NodeStart } from "./shell-line.ts";
 
 const DEFAULT_PROCFILE = "Procfile";

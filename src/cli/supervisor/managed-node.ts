@@ -7,7 +7,7 @@ import { isLeaderReady, type LogLine, parseLogLine } from "../../server/log-line
 import type { ProcessReport, ProcessState } from "./cluster-file.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 import { WriteWatch } from "./messages.ts";
-import { NodeLog, nodeLogPath } from "./node-log.ts";
+import { NodeLog, nodeLogPath } from "./node-output.ts";
 import { signalGroup } from "./processes.ts";
 import { shellEnvironment } from "./shell-line.ts";
 

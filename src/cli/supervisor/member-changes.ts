@@ -1,14 +1,14 @@
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { LogError } from "../../common/errors.ts";
-import type { WireMember } from "../../wire/admin-messages.ts";
-import { askStatus, clusterAccess, leaderOf } from "../cluster-client.ts";
+import type { WireMember } from "../../wire/messages/admin-messages.ts";
+import { askStatus, clusterAccess, leaderOf } from "../connection/cluster-client.ts";
 
 /** What keeps the members from being at rest; absent: no change is under way in any log. */
 export async function whyMembersChange(
   endpoints: readonly string[],
   timeoutMs: number,
 ): Promise<string | undefined> {
-  const { callNode } = await import("../../wire/calls.ts");
+  const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   try {
     const leader = leaderOf(await askStatus(endpoints, timeoutMs));

@@ -1,11 +1,11 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { certificateName } from "../../wire/certificates.ts";
+import { certificateName } from "../../wire/tls/certificates.ts";
 import { LineOutput, missingLines } from "../../server/line-output.ts";
 import { clockTime, type LogLine, describeLine } from "../../server/log-line.ts";
-import { pathCommand, shellWord } from "../shell-path.ts";
-import { paint, wantsColor } from "../terminal.ts";
+import { pathCommand, shellWord } from "../output/shell-path.ts";
+import { paint, wantsColor } from "../output/terminal.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
 
 const COLORS = ["cyan", "yellow", "magenta", "green", "blue"] as const;

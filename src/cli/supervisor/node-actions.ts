@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { askStatus, leaderOf } from "../cluster-client.ts";
-import { connectError } from "../reachability.ts";
+import { askStatus, leaderOf } from "../connection/cluster-client.ts";
+import { connectError } from "../connection/reachability.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
-import { askLogsOnNodes, type LogOnNodes } from "../node-logs.ts";
+import { askLogsOnNodes, type LogOnNodes } from "../connection/log-statuses.ts";
 import type { ProcessReport } from "./cluster-file.ts";
 import type { Requester } from "./control.ts";
 import type { ManagedNode } from "./managed-node.ts";

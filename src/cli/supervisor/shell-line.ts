@@ -3,7 +3,7 @@ import { delimiter, dirname } from "node:path";
 import { promisify } from "node:util";
 import { type Command, forEachChild, parse, type SyntaxNode, type Word } from "unbash";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import { BIN, shellWord } from "../shell-path.ts";
+import { BIN, shellWord } from "../output/shell-path.ts";
 import { checkSyntax, complaintIn } from "./bash-syntax.ts";
 
 /*

@@ -9,7 +9,7 @@ import {
 import { NodeTrace } from "../../chaos/node-trace.ts";
 import { type ControlAnswer, type ControlVerb, requireAnswer } from "./control.ts";
 import type { ProcessReport } from "./cluster-file.ts";
-import { endOfNodeLog, type NodeLogPlace, readNodeLog } from "./node-log.ts";
+import { endOfNodeLog, type NodeLogPlace, readNodeLog } from "./node-output.ts";
 
 /** The cluster of `balsa cluster up`, whose supervisor kills, pauses and starts the nodes. */
 export class SupervisedCluster implements ChaosCluster {

@@ -1,10 +1,10 @@
 import { randomBytes } from "node:crypto";
 import { deferred } from "../../common/promises.ts";
 import { identify } from "../../storage/node-process-identity.ts";
-import { askStatus } from "../cluster-client.ts";
+import { askStatus } from "../connection/cluster-client.ts";
 import { EXIT } from "../failure.ts";
-import { LiveLogs } from "../live-logs.ts";
-import { PAGE_PORTS, readPageFiles } from "../live-page.ts";
+import { LiveLogs } from "../page/live-logs.ts";
+import { PAGE_PORTS, readPageFiles } from "../page/live-page.ts";
 import { isLeaderReady, type LogLine } from "../../server/log-line.ts";
 import type { LiveNode } from "../../view/live-cluster.ts";
 import { RequestError, ViewServer } from "../../view/server.ts";

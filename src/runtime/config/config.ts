@@ -16,7 +16,7 @@ import {
   MIN_SNAPSHOT_INTERVAL_MS,
   MIN_SNAPSHOT_RECORD_BYTES,
 } from "../../statemachine/settings.ts";
-import type { TlsFiles } from "../../wire/tls.ts";
+import type { TlsFiles } from "../../wire/tls/tls.ts";
 import type { NodeOptions } from "../context.ts";
 import type { KeySource } from "./encryption-keys.ts";
 import { CONFIG_KEYS, SETTING_KEYS } from "./keys.ts";

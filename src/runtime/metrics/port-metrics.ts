@@ -1,5 +1,5 @@
-import type { PortCalls } from "../../wire/port-calls.ts";
-import type { Connections } from "../../wire/connections.ts";
+import type { PortCalls } from "../../wire/ports/port-calls.ts";
+import type { Connections } from "../../wire/ports/connections.ts";
 import type { NodeMetrics, Series } from "./metrics.ts";
 
 /** The limits of a port, as far as they are counted; a port for HTTP has no calls. */

@@ -9,7 +9,7 @@ import { configurationIn } from "../../statemachine/members.ts";
 import { followFault, parseBlock } from "../../storage/index.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { FetchRequest, PeerMessage } from "../../transport/peer-transport.ts";
-import { countRecords } from "../../wire/record-batch.ts";
+import { countRecords } from "../../wire/records/record-batch.ts";
 
 /** A message for the core, and its frames, which stay outside. */
 interface ReceivedMessage {

@@ -7,7 +7,7 @@ import {
   type ServerDuplex,
   type ServerListener,
   visibleError,
-} from "../../wire/call-port.ts";
+} from "../../wire/call-network.ts";
 import { concernsLog } from "../../wire/log-routing.ts";
 import type { CarriedCall, Connection } from "./connection.ts";
 

@@ -1,8 +1,8 @@
 import type { CallOptions, ClientPorts } from "../../client/calls.ts";
 import { type Client, type ClientSettings, openClient } from "../../client/log-client.ts";
 import type { Clock, Random } from "../../common/ports.ts";
-import type { CallNetwork } from "../../wire/call-port.ts";
-import { type SimHost, SimProcess } from "../host.ts";
+import type { CallNetwork } from "../../wire/call-network.ts";
+import { type SimHost, SimProcess } from "../cluster/host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
 import type { CallerLink, SimCallNetwork } from "./network.ts";
 

@@ -1,6 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import type { NodeService } from "../../service/handlers.ts";
-import type { SimProcess } from "../host.ts";
+import type { SimProcess } from "../cluster/host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
 
 /** The way between a caller and one address. Faults change it while connections use it. */

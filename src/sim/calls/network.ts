@@ -12,8 +12,8 @@ import type {
   ResponseOf,
   ServerStreamName,
   UnaryName,
-} from "../../wire/call-port.ts";
-import type { SimProcess } from "../host.ts";
+} from "../../wire/call-network.ts";
+import type { SimProcess } from "../cluster/host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
 import { type CallHeaders, SimCall } from "./call.ts";
 import { Connection, type Listener, refused, type Route } from "./connection.ts";

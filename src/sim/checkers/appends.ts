@@ -1,4 +1,9 @@
-import type { AppendOperation, ReadLog, ReadOperation, RunRecord } from "../history.ts";
+import type {
+  AppendOperation,
+  ReadLog,
+  ReadOperation,
+  RunRecord,
+} from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { denseEntries, factOf } from "./cluster-logs.ts";
 import {

@@ -1,5 +1,5 @@
 import type { TraceEventName } from "../../common/trace.ts";
-import type { Bounded, Fault, LogSize, RunRecord, TrimSeen } from "../history.ts";
+import type { Bounded, Fault, LogSize, RunRecord, TrimSeen } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { leaderships } from "./leaders.ts";
 

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
-import type { AppendOperation, ReadOperation, RunRecord } from "../history.ts";
+import type { AppendOperation, ReadOperation, RunRecord } from "../observations/history.ts";
 
 /** A promise that must hold in every run. */
 export interface Check {

@@ -3,7 +3,7 @@ import { LogIndex, type NodeId, Term } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { LogTerms } from "../../raft/types.ts";
 import { parseTermRuns } from "../../runtime/tracer.ts";
-import type { ReadEntry, ReadLog, RunRecord } from "../history.ts";
+import type { ReadEntry, ReadLog, RunRecord } from "../observations/history.ts";
 
 /** A number among an event's facts. */
 export function factOf({ facts }: TraceEvent, name: string): number | undefined {

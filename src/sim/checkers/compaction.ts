@@ -1,5 +1,5 @@
 import { countHolding } from "../../common/binary-search.ts";
-import type { ReadLog, ReadOperation, RunRecord } from "../history.ts";
+import type { ReadLog, ReadOperation, RunRecord } from "../observations/history.ts";
 import { TOMBSTONES_STAY_MS } from "../options.ts";
 import { defineCheck, type Findings, type ViolationFacts } from "./check.ts";
 import { endOfRead, type FinalLog, forEachValue } from "./final-log.ts";

@@ -1,5 +1,5 @@
 import { GROUP_NAME, GROUP_SOURCE, SOURCED_GROUP_NAME } from "../clients/groups.ts";
-import type { AppendOperation, NamedLogRecord, RunRecord } from "../history.ts";
+import type { AppendOperation, NamedLogRecord, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { type FinalLog, finalLog, withoutFinalLog } from "./final-log.ts";
 import { titleOf } from "./named-logs.ts";

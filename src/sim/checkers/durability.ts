@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
-import type { Fault, RunRecord } from "../history.ts";
+import type { Fault, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { ClusterLogs, factOf, type NodeLog, withoutLogTrace } from "./cluster-logs.ts";
 import { isMajority, MemberLogs, type SeenMembers } from "./members.ts";

@@ -1,4 +1,10 @@
-import type { AppendOperation, ReadEntry, ReadLog, RunRecord, SealedFile } from "../history.ts";
+import type {
+  AppendOperation,
+  ReadEntry,
+  ReadLog,
+  RunRecord,
+  SealedFile,
+} from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf, logPairs, withoutLogTrace } from "./cluster-logs.ts";
 import { type FinalLog, finalLog, forEachValue, withoutFinalLog } from "./final-log.ts";

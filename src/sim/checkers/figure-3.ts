@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import type { ReadLog, RunRecord } from "../history.ts";
+import type { ReadLog, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import {
   ClusterLogs,

@@ -1,5 +1,10 @@
 import type { NodeId } from "../../common/brand.ts";
-import type { AppendOperation, ReadLog, ReadOperation, RunRecord } from "../history.ts";
+import type {
+  AppendOperation,
+  ReadLog,
+  ReadOperation,
+  RunRecord,
+} from "../observations/history.ts";
 
 /** Instead of the number of a value or an append, where no client appended the value. */
 export const NOBODY = -1;

@@ -1,4 +1,4 @@
-import type { RunRecord } from "../history.ts";
+import type { RunRecord } from "../observations/history.ts";
 import { aborted, dirtyRead, duplicate, gap, lost, phantom } from "./appends.ts";
 import { bounds, retention } from "./bounds.ts";
 import { type Check, type CheckLabel, defineCheck, type Violation } from "./check.ts";

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
-import type { Fault } from "../history.ts";
+import type { Fault } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
 

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import type { RunRecord } from "../history.ts";
+import type { RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
 import { LEADERSHIP_ENDS } from "./leaders.ts";

@@ -1,6 +1,11 @@
 import type { NodeId } from "../../common/brand.ts";
 import { DEFAULT_LOG_NAME, type LogId, type NamedLog } from "../../common/log-id.ts";
-import type { HeldLogs, NamedLogRecord, NamedLogsRecord, RunRecord } from "../history.ts";
+import type {
+  HeldLogs,
+  NamedLogRecord,
+  NamedLogsRecord,
+  RunRecord,
+} from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
 import { MemberLogs, type SeenMembers } from "./members.ts";

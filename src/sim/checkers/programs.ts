@@ -1,6 +1,6 @@
 import { PRINTING_GROUP } from "../clients/commands.ts";
-import type { RunRecord } from "../history.ts";
-import type { Delivery } from "../programs-record.ts";
+import type { RunRecord } from "../observations/history.ts";
+import type { Delivery } from "../observations/programs-record.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { isOnEveryNode } from "./compaction.ts";
 import { type FinalLog, finalLog, withoutFinalLog } from "./final-log.ts";

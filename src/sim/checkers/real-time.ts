@@ -1,5 +1,10 @@
-import type { AppendOperation, KeyRead, ReadOperation, RunRecord } from "../history.ts";
-import { keyOf } from "../read-log.ts";
+import type {
+  AppendOperation,
+  KeyRead,
+  ReadOperation,
+  RunRecord,
+} from "../observations/history.ts";
+import { keyOf } from "../observations/read-log.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { finalLog, withoutFinalLog } from "./final-log.ts";
 

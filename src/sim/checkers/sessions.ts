@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import type { AppendOperation, ReadOperation, RunRecord } from "../history.ts";
+import type { AppendOperation, ReadOperation, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { appendedValues, type FinalLog, finalLog, NOBODY, withoutFinalLog } from "./final-log.ts";
 

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import type { Fault, Recovery, Refusal, RunRecord } from "../history.ts";
+import type { Fault, Recovery, Refusal, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
 import { leaderships } from "./leaders.ts";

@@ -1,4 +1,4 @@
-import type { ReadLog, RunRecord } from "../history.ts";
+import type { ReadLog, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 
 /** Clocks that agree may differ by a minute, and the log's time by another from them. */

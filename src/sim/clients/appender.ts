@@ -1,8 +1,8 @@
 import { encodeInputs, plainValues } from "../../client/record.ts";
 import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import type { AppendOperation } from "../history.ts";
-import type { SimHost } from "../host.ts";
+import type { AppendOperation } from "../observations/history.ts";
+import type { SimHost } from "../cluster/host.ts";
 import type { ClientEvent } from "../rare-states/list.ts";
 import { drawBatch } from "./batch.ts";
 import type { Operations } from "./operations.ts";

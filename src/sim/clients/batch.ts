@@ -5,7 +5,7 @@ import {
   toBatchRecord,
 } from "../../client/record.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { nameOfRecord } from "../read-log.ts";
+import { nameOfRecord } from "../observations/read-log.ts";
 
 /** Share of records with a key, where records have keys, and share of those that delete it. */
 const KEYED_SHARE = 0.85;

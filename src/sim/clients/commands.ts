@@ -2,7 +2,7 @@ import type { AppendAck } from "../../client/append-buffer.ts";
 import { type Batch, type ImportResult, importRecords } from "../../client/import.ts";
 import { printGroup, type RecordOutput } from "../../client/print-group.ts";
 import { randomInteger } from "../../common/ports.ts";
-import type { AppendOperation } from "../history.ts";
+import type { AppendOperation } from "../observations/history.ts";
 import { type DrawnBatch, drawBatch } from "./batch.ts";
 import type { Operations } from "./operations.ts";
 import { Program, type Run } from "./program.ts";

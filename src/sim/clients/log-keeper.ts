@@ -1,8 +1,8 @@
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { randomInteger } from "../../common/ports.ts";
-import type { CatalogueChange } from "../history.ts";
-import type { Simulation } from "../simulation.ts";
+import type { CatalogueChange } from "../observations/history.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import { Program, type Run } from "./program.ts";
 import { SingleCalls } from "./single-calls.ts";
 

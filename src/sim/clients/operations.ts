@@ -1,10 +1,16 @@
 import { setMaxListeners } from "node:events";
 import type { LogError } from "../../common/errors.ts";
-import type { AppendOperation, KeyRead, ReadOperation, RunRecord, TrimOrder } from "../history.ts";
-import type { ProgramsRecord } from "../programs-record.ts";
+import type {
+  AppendOperation,
+  KeyRead,
+  ReadOperation,
+  RunRecord,
+  TrimOrder,
+} from "../observations/history.ts";
+import type { ProgramsRecord } from "../observations/programs-record.ts";
 import type { ClientEvent } from "../rare-states/list.ts";
-import type { SimLog } from "../sim-log.ts";
-import type { Simulation } from "../simulation.ts";
+import type { SimLog } from "../cluster/sim-log.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import type { DrawnBatch } from "./batch.ts";
 
 /** What the clients of one log have asked for, and what they were answered. */

@@ -1,5 +1,8 @@
 import type { LogError } from "../../common/errors.ts";
-import type { AppendStreamRequest, AppendStreamResponse } from "../../wire/log-messages.ts";
+import type {
+  AppendStreamRequest,
+  AppendStreamResponse,
+} from "../../wire/messages/log-messages.ts";
 import type { CallObserver } from "../calls/network.ts";
 import type { ClientEvent } from "../rare-states/list.ts";
 

@@ -1,9 +1,9 @@
 import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import type { ReadResponse } from "../../wire/log-messages.ts";
-import type { ReadOperation } from "../history.ts";
-import type { SimHost } from "../host.ts";
-import { answerOf, pageOfResponse } from "../read-log.ts";
+import type { ReadResponse } from "../../wire/messages/log-messages.ts";
+import type { ReadOperation } from "../observations/history.ts";
+import type { SimHost } from "../cluster/host.ts";
+import { answerOf, pageOfResponse } from "../observations/read-log.ts";
 import { Session } from "./appender.ts";
 import type { Operations } from "./operations.ts";
 import type { SingleCalls } from "./single-calls.ts";

@@ -1,10 +1,10 @@
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import type { CallNetwork, RequestOf, ResponseOf } from "../../wire/call-port.ts";
+import type { CallNetwork, RequestOf, ResponseOf } from "../../wire/call-network.ts";
 import { ClientProcess } from "../calls/client-process.ts";
-import type { SimHost, SimProcess } from "../host.ts";
-import type { Simulation } from "../simulation.ts";
+import type { SimHost, SimProcess } from "../cluster/host.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 
 const TIMEOUT_MS = 2000;
 

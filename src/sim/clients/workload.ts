@@ -1,8 +1,8 @@
 import { sequenceOf } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import type { SimHost } from "../host.ts";
-import type { SimLog } from "../sim-log.ts";
-import type { Simulation } from "../simulation.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { SimLog } from "../cluster/sim-log.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import { Appender, Session } from "./appender.ts";
 import { Importer, Printer } from "./commands.ts";
 import { GROUP_NAME, GROUP_SOURCE, GroupResults, Processor, SOURCED_GROUP_NAME } from "./groups.ts";

@@ -1,7 +1,7 @@
 import type { AppendAck, ProducerOptions } from "../../client/append-buffer.ts";
 import type { AppendOptions, Producer } from "../../client/producer.ts";
 import { randomInteger } from "../../common/ports.ts";
-import type { AppendOperation } from "../history.ts";
+import type { AppendOperation } from "../observations/history.ts";
 import { type DrawnBatch, drawBatch } from "./batch.ts";
 import { Program, type Run } from "./program.ts";
 

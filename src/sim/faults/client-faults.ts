@@ -5,8 +5,8 @@ import { inflatingFileSystem } from "../../storage/compression/inflating-file-sy
 import type { ClientProcess } from "../calls/client-process.ts";
 import type { Listener } from "../calls/connection.ts";
 import type { SimDisk } from "../disk/index.ts";
-import type { SimHost } from "../host.ts";
-import { Simulation } from "../simulation.ts";
+import type { SimHost } from "../cluster/host.ts";
+import { Simulation } from "../cluster/simulation.ts";
 import { durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /** Faults of programs, of their links, and of the addresses that they know. No node is affected. */

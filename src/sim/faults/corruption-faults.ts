@@ -1,8 +1,8 @@
 import { randomInteger } from "../../common/ports.ts";
 import { IDENTITY_FILE, JOURNAL_FILE, nameOf } from "../../storage/disk/layout.ts";
 import { JOURNAL_COPY_BYTES } from "../../storage/log/journal.ts";
-import type { SimHost } from "../host.ts";
-import type { Simulation } from "../simulation.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import { isNothingChanging } from "./maintenance-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { withBackup } from "./operator-backup.ts";

@@ -2,7 +2,7 @@ import { randomInteger } from "../../common/ports.ts";
 import { JOURNAL_FILE, nameOf } from "../../storage/disk/layout.ts";
 import { JOURNAL_BYTES } from "../../storage/log/journal.ts";
 import type { Fault as DiskFault } from "../disk/index.ts";
-import { isLeader, type SimHost } from "../host.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
 import { lowBytes } from "../options.ts";
 import {
   durationMs,

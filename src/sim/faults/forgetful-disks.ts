@@ -4,8 +4,8 @@ import { HARD_STATE_FORMAT } from "../../storage/disk/hard-state.ts";
 import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
 import { LOG_LIST_FILE, nameOf, pairOf } from "../../storage/disk/layout.ts";
 import { decodeRecord, type RecordFormat } from "../../storage/disk/paired-record.ts";
-import { isLeader, type SimHost } from "../host.ts";
-import { LOGS_PATH, type SimLog } from "../sim-log.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
+import { LOGS_PATH, type SimLog } from "../cluster/sim-log.ts";
 import { canLoseDisk } from "./maintenance-faults.ts";
 import { type FaultFacts, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 

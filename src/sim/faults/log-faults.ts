@@ -1,6 +1,6 @@
 import { randomInteger } from "../../common/ports.ts";
 import { noteChange } from "../clients/log-keeper.ts";
-import { isLeader } from "../host.ts";
+import { isLeader } from "../cluster/host.ts";
 import { FORGOTTEN_LOG_FAULTS, removeLog } from "./forgetful-disks.ts";
 import { canLoseDisk } from "./maintenance-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";

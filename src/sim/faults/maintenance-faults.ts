@@ -1,6 +1,6 @@
 import { randomInteger } from "../../common/ports.ts";
-import type { SimHost } from "../host.ts";
-import type { Simulation } from "../simulation.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import { bothWays, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /** Nodes are away while segments are deleted, and need a snapshot when they come back. */

@@ -7,8 +7,8 @@ import {
   withoutMember,
 } from "../../common/membership.ts";
 import { randomInteger } from "../../common/ports.ts";
-import { isLeader, type SimHost } from "../host.ts";
-import type { Simulation } from "../simulation.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import { isPerhapsLost, mayCorrupt } from "./corruption-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { pauseFor } from "./process-faults.ts";

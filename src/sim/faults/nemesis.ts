@@ -2,10 +2,10 @@ import type { NodeId } from "../../common/brand.ts";
 import { type Random, randomInteger, seededRandom } from "../../common/ports.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import { type BoundarySide, type OperationRecord, randomFates } from "../disk/index.ts";
-import type { Fault, Link } from "../history.ts";
-import { isLeader, type SimHost } from "../host.ts";
-import type { SimLog } from "../sim-log.ts";
-import type { Simulation, Watcher } from "../simulation.ts";
+import type { Fault, Link } from "../observations/history.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
+import type { SimLog } from "../cluster/sim-log.ts";
+import type { Simulation, Watcher } from "../cluster/simulation.ts";
 
 /** One kind of fault. */
 export interface FaultKind {

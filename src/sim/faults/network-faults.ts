@@ -1,6 +1,6 @@
 import { randomInteger } from "../../common/ports.ts";
-import type { Link } from "../history.ts";
-import type { NetworkConditions } from "../network.ts";
+import type { Link } from "../observations/history.ts";
+import type { NetworkConditions } from "../network/network.ts";
 import { bothWays, durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /** Links are cut, and messages are lost, delayed, duplicated or reordered. */

@@ -1,5 +1,5 @@
 import { headLength } from "../../storage/compression/compressed-file.ts";
-import type { SimHost } from "../host.ts";
+import type { SimHost } from "../cluster/host.ts";
 
 /** A file as it was before a fault corrupted it, and as it was right after that. */
 interface Copy {

@@ -1,5 +1,5 @@
 import { randomInteger } from "../../common/ports.ts";
-import { isLeader, type SimHost } from "../host.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
 import { durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /** Processes end, stand still, or see another time of day. */

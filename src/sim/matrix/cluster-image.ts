@@ -5,11 +5,11 @@ import { inflatingFileSystem } from "../../storage/compression/inflating-file-sy
 import type { FileSystem } from "../../storage/disk/file-system.ts";
 import { dumpFrames } from "../../storage/recovery/dump.ts";
 import type { SegmentStatus } from "../../storage/types.ts";
-import { encodeRecordBatch } from "../../wire/record-batch.ts";
+import { encodeRecordBatch } from "../../wire/records/record-batch.ts";
 import type { SimDisk } from "../disk/index.ts";
-import { isLeader, type SimHost } from "../host.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
 import type { SimulationOptions } from "../options.ts";
-import { Simulation } from "../simulation.ts";
+import { Simulation } from "../cluster/simulation.ts";
 import { giveOrder, type ImageKind, RECIPES } from "./image-recipes.ts";
 
 /** An entry, and where it lies: on every node in the same file, at the same position. */

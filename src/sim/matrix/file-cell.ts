@@ -2,7 +2,7 @@ import type { FatalError } from "../../common/errors.ts";
 import { nameOf, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
 import { verifyDataDirectory } from "../../storage/recovery/verify.ts";
 import type { SimDisk } from "../disk/index.ts";
-import type { SimHost } from "../host.ts";
+import type { SimHost } from "../cluster/host.ts";
 import { type ClusterImage, DATA_DIRECTORY, PlainContents } from "./cluster-image.ts";
 import { type ReportedFile, statesOf, whyNotWhole } from "./repair-check.ts";
 import { RestartedCluster } from "./restarted-cluster.ts";

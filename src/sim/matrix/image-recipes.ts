@@ -1,9 +1,9 @@
 import { assert } from "../../common/assert.ts";
 import { Offset } from "../../common/brand.ts";
 import type { NodeApi } from "../../runtime/node-api.ts";
-import { isLeader } from "../host.ts";
+import { isLeader } from "../cluster/host.ts";
 import type { SimulationOptions } from "../options.ts";
-import type { Simulation } from "../simulation.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 
 /** What kind of logs the cluster of an image holds. */
 export const IMAGES = {

@@ -2,9 +2,9 @@ import { type NodeId, Offset } from "../../common/brand.ts";
 import type { NodeApi } from "../../runtime/node-api.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import { verifyDataDirectory } from "../../storage/recovery/verify.ts";
-import type { SimHost } from "../host.ts";
-import { recordsOf } from "../read-log.ts";
-import type { Simulation } from "../simulation.ts";
+import type { SimHost } from "../cluster/host.ts";
+import { recordsOf } from "../observations/read-log.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import { DATA_DIRECTORY, PlainContents, sameEverywhere, stopCleanly } from "./cluster-image.ts";
 import type { RestartedCluster } from "./restarted-cluster.ts";
 

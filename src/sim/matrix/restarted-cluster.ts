@@ -1,6 +1,6 @@
 import { LogError } from "../../common/errors.ts";
-import { isLeader, type SimHost } from "../host.ts";
-import { Simulation } from "../simulation.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
+import { Simulation } from "../cluster/simulation.ts";
 import { type ClusterImage, payloadOf } from "./cluster-image.ts";
 
 const PROBE_EVERY_MS = 50;

@@ -1,8 +1,8 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { BoundarySide, CrashPolicy, Fate } from "../disk/index.ts";
-import type { SimHost } from "../host.ts";
-import type { Ending, Watcher, Simulation } from "../simulation.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { Ending, Watcher, Simulation } from "../cluster/simulation.ts";
 import type { CountRareState, RareState } from "./list.ts";
 
 /** Rare states by the disk operation at which a process ends. */

@@ -1,9 +1,9 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { AppendEntries, AppendEntriesResult, Message } from "../../raft/index.ts";
-import { isLeader, type SimHost } from "../host.ts";
-import type { DeliveredMessage, Delivery } from "../network.ts";
-import type { Watcher, Simulation } from "../simulation.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
+import type { DeliveredMessage, Delivery } from "../network/network.ts";
+import type { Watcher, Simulation } from "../cluster/simulation.ts";
 import type { CountRareState, RareState } from "./list.ts";
 
 /** A pre-vote this soon after the stream closed did not wait for a timeout. */

@@ -2,8 +2,8 @@ import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import { MemberLogs } from "../checkers/members.ts";
 import type { BoundarySide } from "../disk/index.ts";
-import { isLeader, type SimHost } from "../host.ts";
-import type { Watcher } from "../simulation.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
+import type { Watcher } from "../cluster/simulation.ts";
 import type { Handlers } from "./elections.ts";
 import type { CountRareState, RareState } from "./list.ts";
 

@@ -1,8 +1,8 @@
 import type { Operations } from "../clients/operations.ts";
-import type { Fault, ReadLog, RunRecord } from "../history.ts";
-import { isLeader, type SimHost } from "../host.ts";
-import { keyOf } from "../read-log.ts";
-import type { Simulation } from "../simulation.ts";
+import type { Fault, ReadLog, RunRecord } from "../observations/history.ts";
+import { isLeader, type SimHost } from "../cluster/host.ts";
+import { keyOf } from "../observations/read-log.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import { BootStates, countingPolicy, CrashStates } from "./crashes.ts";
 import { ElectionStates, MessageStates } from "./elections.ts";
 import { MaintenanceStates, LogStates, MemberStates } from "./logs.ts";

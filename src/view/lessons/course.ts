@@ -1,4 +1,4 @@
-import type { SandboxAction } from "../../sim/scenario.ts";
+import type { SandboxAction } from "../../sim/sandbox/scenario.ts";
 import type { SceneHistory } from "../history.ts";
 import { EXACTLY_ONCE, READER } from "./clients.ts";
 import { LOOKUP, RECOVERY } from "./files.ts";

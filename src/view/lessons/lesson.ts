@@ -1,4 +1,4 @@
-import type { SandboxVerb, Scenario } from "../../sim/scenario.ts";
+import type { SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import type { Moment } from "../moment.ts";
 
 /** One lesson of the course. Its checks read the scene alone, so they work for every source. */

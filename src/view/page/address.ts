@@ -1,5 +1,10 @@
 import { DEFAULT_RUN, parseSkip, type RunOptions, skipText } from "../../sim/options.ts";
-import { SANDBOX_VERBS, type SandboxAction, type Scenario, VARIANTS } from "../../sim/scenario.ts";
+import {
+  SANDBOX_VERBS,
+  type SandboxAction,
+  type Scenario,
+  VARIANTS,
+} from "../../sim/sandbox/scenario.ts";
 
 /** Where a replay or a recording points to. */
 interface Focus {

@@ -7,9 +7,9 @@ import type {
   SegmentPicture,
   StructurePicture,
 } from "../../common/scene.ts";
-import { messageName } from "../../sim/scenario.ts";
-import { decodeRecordBatch } from "../../wire/record-batch.ts";
-import { bytesText } from "../../wire/scene-calls.ts";
+import { messageName } from "../../sim/sandbox/scenario.ts";
+import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
+import { bytesText } from "../../wire/answers/scene-calls.ts";
 import type { NodeView } from "../history.ts";
 import { Moment } from "../moment.ts";
 import { type Question, why } from "../why.ts";

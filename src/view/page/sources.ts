@@ -1,5 +1,5 @@
 import type { LogSummary, SceneHead, SceneRecord } from "../../common/scene.ts";
-import { SANDBOX_VERBS, type SandboxAction, type Scenario } from "../../sim/scenario.ts";
+import { SANDBOX_VERBS, type SandboxAction, type Scenario } from "../../sim/sandbox/scenario.ts";
 import type { SceneHistory } from "../history.ts";
 import type { BrokenRule, FromWorker, Request, ToWorker } from "../sandbox/messages.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";

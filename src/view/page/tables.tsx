@@ -1,8 +1,8 @@
 import { megabytes, timeText } from "../../common/event-text.ts";
 import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/scene.ts";
-import { GROUP } from "../../sim/scenario.ts";
-import { lagText, sourceText } from "../../wire/group-position.ts";
-import { PAGE_ROWS } from "../../wire/scene-calls.ts";
+import { GROUP } from "../../sim/sandbox/scenario.ts";
+import { lagText, sourceText } from "../../wire/answers/group-position.ts";
+import { PAGE_ROWS } from "../../wire/answers/scene-calls.ts";
 import { FieldForm, Pending, type ToolProps, UnderWay } from "./panel.tsx";
 import type { Viewer } from "./viewer.ts";
 

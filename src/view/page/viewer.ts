@@ -1,5 +1,5 @@
 import type { Query, SceneHead, StructurePicture, Subject, Tables } from "../../common/scene.ts";
-import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/scenario.ts";
+import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import { SceneHistory } from "../history.ts";
 import type { LessonRun } from "../lessons/course.ts";
 import type { Lesson } from "../lessons/lesson.ts";

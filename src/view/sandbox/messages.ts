@@ -1,6 +1,6 @@
 import type { Query, SceneRecord, Subject } from "../../common/scene.ts";
 import type { RunOptions } from "../../sim/options.ts";
-import type { Scenario } from "../../sim/scenario.ts";
+import type { Scenario } from "../../sim/sandbox/scenario.ts";
 
 /** What the page asks about a moment: bytes, or a table. */
 export type Request = Subject | Query;

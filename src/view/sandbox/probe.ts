@@ -1,8 +1,8 @@
 import type { RunOptions } from "../../sim/options.ts";
-import { Sandbox } from "../../sim/sandbox.ts";
-import type { Scenario } from "../../sim/scenario.ts";
-import { askNode, inspectDisk } from "../../sim/scene-probe.ts";
-import type { Simulation } from "../../sim/simulation.ts";
+import { Sandbox } from "../../sim/sandbox/sandbox.ts";
+import type { Scenario } from "../../sim/sandbox/scenario.ts";
+import { askNode, inspectDisk } from "../../sim/sandbox/scene-probe.ts";
+import type { Simulation } from "../../sim/cluster/simulation.ts";
 import type { Request } from "./messages.ts";
 
 /**

@@ -1,9 +1,9 @@
 import type { SceneRecord } from "../../common/scene.ts";
 import type { Violation } from "../../sim/checkers/index.ts";
 import type { RunOptions } from "../../sim/options.ts";
-import { Sandbox } from "../../sim/sandbox.ts";
-import { SceneObserver } from "../../sim/scene-observer.ts";
-import type { Simulation } from "../../sim/simulation.ts";
+import { Sandbox } from "../../sim/sandbox/sandbox.ts";
+import { SceneObserver } from "../../sim/sandbox/scene-observer.ts";
+import type { Simulation } from "../../sim/cluster/simulation.ts";
 import type { BrokenRule, FromWorker, ToWorker } from "./messages.ts";
 import { Probe } from "./probe.ts";
 import { Spares } from "./spares.ts";

@@ -2,8 +2,8 @@
  * Codecs for the two messages that replicate every entry. They write the same bytes as protobufjs,
  * much faster. Where they return undefined, protobufjs does the work.
  */
-import { ProtoReader, varintSize, writeVarint } from "../protobuf.ts";
-import type { AppendEntriesRequest, AppendEntriesResponse } from "../raft-messages.ts";
+import { ProtoReader, varintSize, writeVarint } from "./protobuf.ts";
+import type { AppendEntriesRequest, AppendEntriesResponse } from "../messages/raft-messages.ts";
 import { attempt, counted, isPlain, NO_BYTES, uint32 } from "./fields.ts";
 
 /** Tags of `AppendEntriesRequest`: field number << 3 | wire type. */

@@ -9,8 +9,8 @@ import type {
   AppendStreamRequest,
   AppendStreamResponse,
   StreamedAppend,
-} from "../log-messages.ts";
-import { ProtoReader, varintSize, writeBytes, writeVarint } from "../protobuf.ts";
+} from "../messages/log-messages.ts";
+import { ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
 import { attempt, counted, isPlain, MAX_UINT32, NO_BYTES, uint32 } from "./fields.ts";
 
 const APPENDS = 0x12;

@@ -1,6 +1,6 @@
 /** What the hand-written codecs share. They accept only what protobufjs reads in the same way. */
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
-import type { ProtoReader } from "../protobuf.ts";
+import type { ProtoReader } from "./protobuf.ts";
 
 export const MAX_UINT32 = 0xffff_ffff;
 

@@ -14,7 +14,7 @@ import {
 } from "../../../src/chaos/cluster.ts";
 import { NodeTrace } from "../../../src/chaos/node-trace.ts";
 import { freePorts } from "../../../src/chaos/free-ports.ts";
-import { askStatus } from "../../../src/cli/cluster-client.ts";
+import { askStatus } from "../../../src/cli/connection/cluster-client.ts";
 import type { NodeId } from "../../../src/common/brand.ts";
 import type { TraceEvent } from "../../../src/common/trace.ts";
 import { logLines } from "./container-logs.ts";

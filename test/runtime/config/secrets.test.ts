@@ -5,7 +5,7 @@ import { inspect } from "node:util";
 import { afterAll, describe, expect, it } from "vitest";
 import { parseScenario } from "../../../src/chaos/scenario.ts";
 import { reportOf } from "../../../src/cli/failure.ts";
-import { parseToken } from "../../../src/cli/token-file.ts";
+import { parseToken } from "../../../src/cli/connection/token-file.ts";
 import { randomInteger, seededRandom } from "../../../src/common/ports.ts";
 import { readTextFile } from "../../../src/common/system-text-file.ts";
 import { parseAccess } from "../../../src/runtime/config/access-file.ts";
@@ -14,7 +14,7 @@ import {
   parseEncryptionKeys,
   readEncryptionKeys,
 } from "../../../src/runtime/config/encryption-keys.ts";
-import { accessOf } from "../../../src/wire/identity.ts";
+import { accessOf } from "../../../src/wire/tls/identity.ts";
 import { mutateBytes, pick } from "../../support/mutate.ts";
 import { rounds, SEED } from "../../support/seed.ts";
 

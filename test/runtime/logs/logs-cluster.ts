@@ -2,10 +2,10 @@ import { LogError } from "../../../src/common/errors.ts";
 import { type Membership, membersOf } from "../../../src/common/membership.ts";
 import type { NodeLogApi } from "../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
-import type { SimHost } from "../../../src/sim/host.ts";
+import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
-import { encodeRecordBatch } from "../../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
 
 export const logOn = (node: LogNode | undefined, id: string): NodeLogApi | undefined =>

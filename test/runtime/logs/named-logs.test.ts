@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { MAX_LOGS } from "../../../src/common/limits.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
-import type { SimHost } from "../../../src/sim/host.ts";
+import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { lowBytes } from "../../../src/sim/options.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";

@@ -3,7 +3,7 @@ import type { NamedLog } from "../../../src/common/log-id.ts";
 import { LATE_UPLOAD_MS } from "../../../src/runtime/logs/remote-eraser.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import type { Replica } from "../../../src/runtime/replica/replica.ts";
-import { SimRemoteStore } from "../../../src/sim/remote-store.ts";
+import { SimRemoteStore } from "../../../src/sim/cluster/remote-store.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { dumpFrames } from "../../../src/storage/recovery/dump.ts";
 import { repairDataDirectory } from "../../../src/storage/recovery/repair.ts";

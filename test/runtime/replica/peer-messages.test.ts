@@ -17,7 +17,7 @@ import type {
   FetchRequest,
   Handshake,
 } from "../../../src/transport/peer-transport.ts";
-import { encodeRecordBatch } from "../../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../support/node-context.ts";
 import { ManualScheduler } from "../../transport/manual-scheduler.ts";
 import { emptyTail, nextTail } from "../../support/log-frames.ts";

@@ -6,7 +6,7 @@ import type { AppendAck } from "../../../src/runtime/replica/appends/append-api.
 import type { LogNode } from "../../../src/runtime/node.ts";
 import { stopCleanly } from "../../../src/sim/matrix/cluster-image.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
-import { encodeRecordBatch } from "../../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "./maintenance/small-cluster.ts";
 
 const SIZES = [1, 2, 3];

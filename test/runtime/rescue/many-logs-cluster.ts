@@ -5,7 +5,7 @@ import type { Membership } from "../../../src/common/membership.ts";
 import type { NodeLogApi } from "../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
-import type { SimHost } from "../../../src/sim/host.ts";
+import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
 

@@ -5,7 +5,7 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import { ALL_LOST, everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
-import type { SimHost } from "../../../src/sim/host.ts";
+import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { openDataDirectory } from "../../../src/storage/data-directory.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { IDENTITY_FORMAT } from "../../../src/storage/disk/identity.ts";

@@ -1,7 +1,7 @@
 import { Client, credentials } from "@grpc/grpc-js";
 import type { LogError } from "../../../src/common/errors.ts";
 import { adminService } from "../../../src/wire/protos.ts";
-import type { AdminService } from "../../../src/wire/admin-messages.ts";
+import type { AdminService } from "../../../src/wire/messages/admin-messages.ts";
 import type { Method } from "../../../src/wire/method.ts";
 import { fromStatus } from "../../../src/wire/status.ts";
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Scope } from "../../../src/client/scope.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
 import { ALL_LOST } from "../../../src/sim/disk/index.ts";
-import { Simulation } from "../../../src/sim/simulation.ts";
+import { Simulation } from "../../../src/sim/cluster/simulation.ts";
 
 describe("a simulated connection", () => {
   it("is given up after a power loss of its node, even if no call lasts until a ping", async () => {

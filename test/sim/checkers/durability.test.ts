@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { durability } from "../../../src/sim/checkers/durability.ts";
-import type { Fault, RunRecord } from "../../../src/sim/history.ts";
+import type { Fault, RunRecord } from "../../../src/sim/observations/history.ts";
 import { TraceBuilder } from "./support/trace-builder.ts";
 
 const NODES = ["n1", "n2", "n3"] as const;

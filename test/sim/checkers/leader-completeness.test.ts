@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { leaderCompleteness } from "../../../src/sim/checkers/figure-3.ts";
-import type { RunRecord } from "../../../src/sim/history.ts";
+import type { RunRecord } from "../../../src/sim/observations/history.ts";
 import { TraceBuilder } from "./support/trace-builder.ts";
 
 const NODES = ["n1", "n2", "n3"] as const;

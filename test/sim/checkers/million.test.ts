@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
-import type { AppendOperation } from "../../../src/sim/history.ts";
+import type { AppendOperation } from "../../../src/sim/observations/history.ts";
 import { longHistory } from "./support/long-history.ts";
 import { rounds } from "../../support/seed.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { ALL_CHECKS, judge, outcomeOf, uncheckedIn } from "../../../src/sim/checkers/index.ts";
-import type { RunRecord } from "../../../src/sim/history.ts";
+import type { RunRecord } from "../../../src/sim/observations/history.ts";
 import { goodRun } from "./support/good-run.ts";
 import { PLANTED } from "./support/planted.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { stability } from "../../../src/sim/checkers/stability.ts";
-import type { Fault, RunRecord } from "../../../src/sim/history.ts";
+import type { Fault, RunRecord } from "../../../src/sim/observations/history.ts";
 import { goodRun } from "./support/good-run.ts";
 import { TraceBuilder } from "./support/trace-builder.ts";
 

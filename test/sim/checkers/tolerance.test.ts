@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { judge } from "../../../src/sim/checkers/index.ts";
-import type { ReadOperation, RunRecord } from "../../../src/sim/history.ts";
+import type { ReadOperation, RunRecord } from "../../../src/sim/observations/history.ts";
 import { type BreakableRun, goodRun } from "./support/good-run.ts";
 import { TraceBuilder } from "./support/trace-builder.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { createSimulation } from "../../../src/sim/create-simulation.ts";
+import { createSimulation } from "../../../src/sim/cluster/create-simulation.ts";
 import { FAULT_KINDS, parseMix } from "../../../src/sim/faults/mixes.ts";
 import { DEFAULT_RUN } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";

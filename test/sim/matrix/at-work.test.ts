@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import { isLeader } from "../../../src/sim/host.ts";
+import { isLeader } from "../../../src/sim/cluster/host.ts";
 import { type ClusterImage, prepareImage } from "../../../src/sim/matrix/cluster-image.ts";
 import { entriesOf } from "../../../src/sim/matrix/entry-cell.ts";
 import { whyNotWhole } from "../../../src/sim/matrix/repair-check.ts";

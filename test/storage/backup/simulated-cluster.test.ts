@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
 import type { NodeApi } from "../../../src/runtime/node-api.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
-import { isLeader } from "../../../src/sim/host.ts";
+import { isLeader } from "../../../src/sim/cluster/host.ts";
 import {
   DATA_DIRECTORY,
   prepareImage,
@@ -11,7 +11,7 @@ import {
 import { IMAGES, type ImageKind } from "../../../src/sim/matrix/image-recipes.ts";
 import { servedBy } from "../../../src/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
-import type { Simulation } from "../../../src/sim/simulation.ts";
+import type { Simulation } from "../../../src/sim/cluster/simulation.ts";
 import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
 import { createBackup } from "../../../src/storage/backup/create-backup.ts";
 import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";

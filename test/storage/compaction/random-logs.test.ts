@@ -9,7 +9,7 @@ import {
   type CompactionRules,
   inlineWorkers,
 } from "../../../src/storage/compaction/index.ts";
-import { batchCodec } from "../../../src/wire/record-batch.ts";
+import { batchCodec } from "../../../src/wire/records/record-batch.ts";
 import { KeyModel, mustBeThere } from "./support/compaction-model.ts";
 import {
   FakeHardState,

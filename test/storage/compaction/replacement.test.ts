@@ -7,7 +7,7 @@ import {
   type StagedFile,
 } from "../../../src/storage/compaction/index.ts";
 import type { FileSystem } from "../../../src/storage/index.ts";
-import { batchCodec } from "../../../src/wire/record-batch.ts";
+import { batchCodec } from "../../../src/wire/records/record-batch.ts";
 import {
   compactAll,
   FakeHardState,

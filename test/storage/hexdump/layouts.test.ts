@@ -7,7 +7,7 @@ import {
   readFields,
   indexEntryFields,
 } from "../../../src/storage/hexdump/fields.ts";
-import { byteLines, fieldLine } from "../../../src/cli/hexdump.ts";
+import { byteLines, fieldLine } from "../../../src/cli/directories/hexdump.ts";
 import { segmentStructuresIn, type Structure } from "../../../src/storage/hexdump/structures.ts";
 import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { encodeFrameInto, FRAME_HEADER_BYTES, viewOf } from "../../../src/common/frame.ts";

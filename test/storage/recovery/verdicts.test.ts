@@ -19,7 +19,7 @@ import {
   verifyDataDirectory,
   type VerifyFinding,
 } from "../../../src/storage/recovery/verify.ts";
-import { batchCodec } from "../../../src/wire/record-batch.ts";
+import { batchCodec } from "../../../src/wire/records/record-batch.ts";
 import { killedDisk } from "../support/written-disk.ts";
 import { scrubRound } from "../log/support/corruption-bench.ts";
 import { Heard } from "../log/support/log-bench.ts";

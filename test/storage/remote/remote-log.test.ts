@@ -25,7 +25,7 @@ import { footerOf, upload } from "../../../src/storage/remote/remote-object.ts";
 import { FolderStore, type RemoteStore } from "../../../src/storage/remote/remote-store.ts";
 import { encodeCheckpoint } from "../../../src/storage/snapshots/checkpoint-file.ts";
 import type { SegmentStatus } from "../../../src/storage/types.ts";
-import { recordsOf } from "../../../src/sim/read-log.ts";
+import { recordsOf } from "../../../src/sim/observations/read-log.ts";
 import { LOG, SourceLog } from "../compaction/support/source-log.ts";
 
 const CHECKPOINT = encodeCheckpoint({

@@ -44,7 +44,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
 
 /** Files that touch the simulation; the simulator brings its own in their place. */
 const NODE_ADAPTER =
-  /^src\/(storage\/node-|transport\/grpc-|common\/system-|server\/|wire\/(grpc-|calls|port-calls)|service\/(server|grpc-|http)|client\/(client|index))/;
+  /^src\/(storage\/node-|transport\/grpc-|common\/system-|server\/|wire\/(grpc\/(grpc-|calls)|ports\/port-calls)|service\/(server|grpc-|http)|client\/(client|index))/;
 
 /** First path segment below `src/`: the folder, or the file itself at the top. */
 export function folderOf(path: string): string {

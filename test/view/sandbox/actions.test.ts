@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { LookupRecord, RecordsPicture } from "../../../src/common/scene.ts";
-import { Sandbox } from "../../../src/sim/sandbox.ts";
-import type { SandboxAction, Variant } from "../../../src/sim/scenario.ts";
-import { askNode, inspectDisk } from "../../../src/sim/scene-probe.ts";
+import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
+import type { SandboxAction, Variant } from "../../../src/sim/sandbox/scenario.ts";
+import { askNode, inspectDisk } from "../../../src/sim/sandbox/scene-probe.ts";
 import { SceneHistory } from "../../../src/view/history.ts";
 import { Moment } from "../../../src/view/moment.ts";
 import { storyOf } from "../../../src/view/story.ts";

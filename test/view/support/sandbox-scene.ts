@@ -1,6 +1,6 @@
 import type { SceneRecord } from "../../../src/common/scene.ts";
-import { Sandbox } from "../../../src/sim/sandbox.ts";
-import type { Scenario } from "../../../src/sim/scenario.ts";
+import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
+import type { Scenario } from "../../../src/sim/sandbox/scenario.ts";
 
 /** All that the sandbox shows of a scenario until `endMs`. */
 export async function sceneOf(scenario: Scenario, endMs: number): Promise<readonly SceneRecord[]> {

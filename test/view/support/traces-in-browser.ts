@@ -3,7 +3,7 @@
 import { traceFileOf, writeTrace } from "../../../src/sim/campaign/trace-file.ts";
 import type { RunOptions } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
-import type { Scenario } from "../../../src/sim/scenario.ts";
+import type { Scenario } from "../../../src/sim/sandbox/scenario.ts";
 import { createHash } from "../../../src/view/sandbox/node/crypto.ts";
 import { sceneOf } from "./sandbox-scene.ts";
 

@@ -8,7 +8,7 @@ import {
   nextAfter,
 } from "../../../statemachine/cursors.ts";
 import { checkControl } from "../../../statemachine/log-state.ts";
-import { splitBatch } from "../../../wire/record-batch.ts";
+import { splitBatch } from "../../../wire/records/record-batch.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import type { AppendAck, Expectation } from "./append-api.ts";

@@ -1,6 +1,6 @@
 import type { Offset } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
-import { splitBatch } from "../../../wire/record-batch.ts";
+import { splitBatch } from "../../../wire/records/record-batch.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
 import { keyName } from "../reads/ordered-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";

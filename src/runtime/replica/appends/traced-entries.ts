@@ -1,5 +1,5 @@
 import type { LogIndex } from "../../../common/brand.ts";
-import type { TracedEntry } from "../../../wire/raft-messages.ts";
+import type { TracedEntry } from "../../../wire/messages/raft-messages.ts";
 import type { AppendSpan } from "../../../wire/tracing.ts";
 
 /** The spans of entries that this leader has stamped and that are not committed; mostly none. */

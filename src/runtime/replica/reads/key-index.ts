@@ -10,7 +10,7 @@ import {
 } from "../../../common/frame.ts";
 import { compacts } from "../../../statemachine/settings.ts";
 import type { FrameRun } from "../../../storage/types.ts";
-import { splitBatch } from "../../../wire/record-batch.ts";
+import { splitBatch } from "../../../wire/records/record-batch.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { HighWatermarkWaiters, reachBound } from "./high-watermark-waiters.ts";
 import type { KeyBudgets } from "./key-budgets.ts";

@@ -1,5 +1,5 @@
 import { countHolding } from "../../../common/binary-search.ts";
-import { ProtoReader, varintSize, writeBytes, writeVarint } from "../../../wire/protobuf.ts";
+import { ProtoReader, varintSize, writeBytes, writeVarint } from "../../../wire/codecs/protobuf.ts";
 
 /** A page is split when its keys would take more. */
 const PAGE_BYTES = 4096;

@@ -3,7 +3,7 @@ import { LogError } from "../../../common/errors.ts";
 import type { Frame } from "../../../common/frame.ts";
 import type { Scheduler } from "../../../common/ports.ts";
 import { Semaphore } from "../../../common/semaphore.ts";
-import { selectOffset } from "../../../wire/frame-records.ts";
+import { selectOffset } from "../../../wire/records/frame-records.ts";
 import type { CallOptions, Consistency, KeyIndexApi, ReadApi, ReadOptions } from "./read-api.ts";
 import { bytesOfRun } from "./record-source.ts";
 

@@ -5,7 +5,7 @@ import { type Frame, payloadOf } from "../../../../src/common/frame.ts";
 import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
-import { decodeRecordBatch, encodeRecordBatch } from "../../../../src/wire/record-batch.ts";
+import { decodeRecordBatch, encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../maintenance/small-cluster.ts";
 
 type Outcome = AppendAck | LogError;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { SimHost } from "../../../../src/sim/host.ts";
+import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { SmallCluster } from "./small-cluster.ts";
 
 function prevOf(host: SimHost): number {

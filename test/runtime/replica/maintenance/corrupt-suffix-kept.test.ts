@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { TraceEvent } from "../../../../src/common/trace.ts";
-import type { SimHost } from "../../../../src/sim/host.ts";
+import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { SmallCluster } from "./small-cluster.ts";
 

@@ -3,7 +3,7 @@ import { Offset } from "../../../../src/common/brand.ts";
 import type { LogError } from "../../../../src/common/errors.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
-import { encodeRecordBatch } from "../../../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "./small-cluster.ts";
 
 describe("an operator", () => {

@@ -1,5 +1,5 @@
 import type { LogNode } from "../../../../src/runtime/node.ts";
-import { SimRemoteStore } from "../../../../src/sim/remote-store.ts";
+import { SimRemoteStore } from "../../../../src/sim/cluster/remote-store.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { SmallCluster } from "./small-cluster.ts";
 

@@ -3,7 +3,7 @@ import { seededRandom } from "../../../../src/common/ports.ts";
 import type * as api from "../../../../src/runtime/replica/maintenance/maintenance-api.ts";
 import { Rescue } from "../../../../src/runtime/rescue/rescue.ts";
 import { SimDisk } from "../../../../src/sim/disk/index.ts";
-import type { SimHost } from "../../../../src/sim/host.ts";
+import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { createBackup } from "../../../../src/storage/backup/create-backup.ts";
 import { restoreBackup } from "../../../../src/runtime/restore/restore-backup.ts";
 import { RemoteCluster } from "./remote-cluster.ts";

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { remoteStorageProblem } from "../../../../src/runtime/replica/maintenance/remote-tier.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
-import { SimRemoteStore } from "../../../../src/sim/remote-store.ts";
+import { SimRemoteStore } from "../../../../src/sim/cluster/remote-store.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../../../src/statemachine/settings.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { REMOTE, RemoteCluster } from "./remote-cluster.ts";

@@ -3,7 +3,7 @@ import { LogError } from "../../../../src/common/errors.ts";
 import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";
 import type { Member } from "../../../../src/raft/types.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
-import type { SimHost } from "../../../../src/sim/host.ts";
+import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { SmallCluster } from "../maintenance/small-cluster.ts";
 import { rounds, SEED } from "../../../support/seed.ts";
 

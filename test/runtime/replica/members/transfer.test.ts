@@ -7,7 +7,7 @@ import {
   LeadershipTransfer,
   SlowDiskWatch,
 } from "../../../../src/runtime/replica/members/transfer.ts";
-import { encodeRecordBatch } from "../../../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { SmallCluster } from "../maintenance/small-cluster.ts";
 

@@ -9,7 +9,7 @@ import { KeyIndex } from "../../../../src/runtime/replica/reads/key-index.ts";
 import { KeyHash, NewestRecords } from "../../../../src/runtime/replica/reads/newest-records.ts";
 import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../../src/statemachine/settings.ts";
-import { encodeRecordBatch } from "../../../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { turns, until } from "../../../support/until.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import type { TraceEvent } from "../../../../src/common/trace.ts";
-import type { SimHost } from "../../../../src/sim/host.ts";
+import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import type { SimulationOptions } from "../../../../src/sim/options.ts";
 import { aesCipher } from "../../../../src/storage/encryption/aes-gcm.ts";
 import { delegating } from "../../../support/delegating-transport.ts";

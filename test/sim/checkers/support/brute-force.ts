@@ -1,4 +1,8 @@
-import type { AppendOperation, ReadOperation, RunRecord } from "../../../../src/sim/history.ts";
+import type {
+  AppendOperation,
+  ReadOperation,
+  RunRecord,
+} from "../../../../src/sim/observations/history.ts";
 
 /** One log and the operations on it, for a search that knows nothing of keys or offsets. */
 interface Search {

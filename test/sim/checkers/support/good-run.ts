@@ -8,7 +8,7 @@ import type {
   ReadEntry,
   ReadOperation,
   RunRecord,
-} from "../../../../src/sim/history.ts";
+} from "../../../../src/sim/observations/history.ts";
 import { TraceBuilder } from "./trace-builder.ts";
 
 /** A record whose lists a test may break. */

@@ -4,7 +4,7 @@ import type {
   ReadEntry,
   ReadOperation,
   RunRecord,
-} from "../../../../src/sim/history.ts";
+} from "../../../../src/sim/observations/history.ts";
 
 const CLIENTS = 64;
 const NODES = ["n1", "n2", "n3"] as const;

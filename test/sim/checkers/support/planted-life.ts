@@ -1,4 +1,9 @@
-import type { KeyRead, KnownNames, RunRecord, StampSeen } from "../../../../src/sim/history.ts";
+import type {
+  KeyRead,
+  KnownNames,
+  RunRecord,
+  StampSeen,
+} from "../../../../src/sim/observations/history.ts";
 import { type BreakableRun, goodRun } from "./good-run.ts";
 import { broken, change, END, type Planted, withTrace } from "./planting.ts";
 import { TraceBuilder } from "./trace-builder.ts";

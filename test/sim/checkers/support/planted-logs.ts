@@ -1,4 +1,8 @@
-import type { HeldLogs, NamedLogsRecord, RunRecord } from "../../../../src/sim/history.ts";
+import type {
+  HeldLogs,
+  NamedLogsRecord,
+  RunRecord,
+} from "../../../../src/sim/observations/history.ts";
 import { goodRun, LIVE_LOG, OLD_LOG } from "./good-run.ts";
 import { END, type Planted, withTrace } from "./planting.ts";
 import { TraceBuilder } from "./trace-builder.ts";

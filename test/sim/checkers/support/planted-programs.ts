@@ -1,5 +1,5 @@
-import type { RunRecord } from "../../../../src/sim/history.ts";
-import type { Delivery, ProgramsRecord } from "../../../../src/sim/programs-record.ts";
+import type { RunRecord } from "../../../../src/sim/observations/history.ts";
+import type { Delivery, ProgramsRecord } from "../../../../src/sim/observations/programs-record.ts";
 import { goodRun, PROGRAMS } from "./good-run.ts";
 
 const seen = (programs: Partial<ProgramsRecord>) => (): RunRecord => ({

@@ -1,4 +1,4 @@
-import type { RunRecord } from "../../../../src/sim/history.ts";
+import type { RunRecord } from "../../../../src/sim/observations/history.ts";
 import { type BreakableRun, goodRun } from "./good-run.ts";
 import { TraceBuilder } from "./trace-builder.ts";
 

@@ -4,7 +4,7 @@ import type {
   ReadEntry,
   ReadOperation,
   RunRecord,
-} from "../../../../src/sim/history.ts";
+} from "../../../../src/sim/observations/history.ts";
 
 /** What is drawn for one operation of a run that goes well. */
 interface Drawn {

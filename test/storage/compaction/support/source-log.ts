@@ -4,7 +4,7 @@ import type { SimDisk } from "../../../../src/sim/disk/index.ts";
 import type { SegmentStatus } from "../../../../src/storage/index.ts";
 import { encodeFooter } from "../../../../src/storage/log/sealed-segment.ts";
 import { SegmentDigest } from "../../../../src/storage/log/segment.ts";
-import { encodeRecordBatch } from "../../../../src/wire/record-batch.ts";
+import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 
 export const LOG = "data/log";
 const TERM = 3 as Term;

@@ -1,0 +1,275 @@
+import yargs, { type Argv, type Options } from "yargs";
+import { assert } from "../../common/assert.ts";
+import { nearest } from "../../common/nearest.ts";
+import { InvalidValue, parseSwitch } from "../../runtime/config/quantity.ts";
+import {
+  argumentName,
+  badUsage,
+  type Command,
+  type Flag,
+  type Flags,
+  helpHint,
+} from "../command.ts";
+import { invalidValue } from "../failure.ts";
+import { OUTPUT_FORMATS } from "../output/output.ts";
+import { say } from "../output/terminal.ts";
+
+/** The flags of every command. */
+export const commonFlags = {
+  "write-out": {
+    alias: "w",
+    choices: OUTPUT_FORMATS,
+    default: "table",
+    group: "Output:",
+    describe: "How to print, errors included",
+  },
+  json: { type: "boolean", group: "Output:", describe: "The same as -w json" },
+  verbose: { type: "boolean", group: "Output:", describe: "Show where an error comes from" },
+} as const satisfies Flags;
+
+/** A parser that knows the flags of every command. Text stays text: `007`, `1e3`. */
+export function newParser(): Argv {
+  return yargs()
+    .locale("en")
+    .parserConfiguration({
+      "parse-numbers": false,
+      "parse-positional-numbers": false,
+      "camel-case-expansion": false,
+      "dot-notation": false,
+      "strip-aliased": true,
+    })
+    .options(optionsOf(commonFlags));
+}
+
+/** The arguments that the command `name` would get from the words behind it. It does not run. */
+export function readArguments(name: string, command: Command, words: readonly string[]): object {
+  const parser = newParser().help(false).version(false).fail(false);
+  const line = [name, ...words];
+  let args = {};
+  parser
+    .command(name, false, (inner) =>
+      declareFlags(inner, command).middleware(() => {
+        args = argumentsOf(parser, [name], command, line, () => {});
+      }, true),
+    )
+    .parseSync(line);
+  return args;
+}
+
+function optionsOf(flags: Flags): Record<string, Options> {
+  return Object.fromEntries(Object.entries(flags).map(([name, flag]) => [name, optionOf(flag)]));
+}
+
+function optionOf(flag: Flag): Options {
+  return {
+    describe: flag.describe,
+    alias: flag.alias,
+    group: flag.group ?? "Options:",
+    type: flag.type ?? "string",
+    choices: flag.choices,
+    demandOption: flag.required,
+    requiresArg: flag.type === undefined && flag.bare === undefined,
+    ...(flag.default === undefined ? {} : { default: flag.default }),
+    // yargs would also refuse a wrong choice that a later one replaces.
+    ...(flag.choices === undefined || flag.many ? {} : { coerce: lastOf }),
+  };
+}
+
+function lastOf(typed: unknown): unknown {
+  return [typed].flat().at(-1);
+}
+
+/**
+ * Positionals are declared for the help alone, and read from `argv._`. Those in the name of a
+ * yargs command are parsed again as flags, which loses `-` and all that follows `--`.
+ */
+export function declareFlags(parser: Argv, { positionals, flags }: Command): Argv {
+  for (const [name, { describe, choices }] of Object.entries(positionals))
+    parser.positional(name, { describe, choices, type: "string" });
+  return parser.options(optionsOf(flags));
+}
+
+/**
+ * The words with the command first, if a value stands before it. yargs takes `--yes x` for a flag
+ * with a value while it looks for the command, and then has the command's name in its place.
+ */
+export function withCommandFirst(
+  { parsed }: Argv,
+  path: readonly string[],
+  words: readonly string[],
+): readonly string[] | undefined {
+  assert(parsed !== false, "the words are parsed");
+  const typed = parsed.argv._.slice(0, path.length).map(String);
+  const times = (list: readonly unknown[]) => list.filter((word) => word === typed.at(-1)).length;
+  if (times(parsed.argv._) <= times(words)) return undefined;
+  const rest = [...words];
+  for (const name of typed) rest.splice(rest.indexOf(name), 1);
+  return [...typed, ...rest];
+}
+
+/**
+ * Makes the arguments of the command at `path` of what yargs has parsed.
+ * @param warn gets what the line says and the command does not follow
+ * @throws Failure with exit code 128, or 3 where only a value is wrong
+ */
+export function argumentsOf(
+  { parsed }: Argv,
+  path: readonly string[],
+  command: Command,
+  words: readonly string[],
+  warn = (text: string): void => say(`warning: ${text}`),
+): Record<string, unknown> {
+  assert(parsed !== false, "the words are parsed");
+  const hint = helpHint(path);
+  const flags: Flags = { ...command.flags, ...commonFlags };
+  const { _: values, "--": afterDashes = [], $0: _program, help: _help, ...given } = parsed.argv;
+  if (parsed.error !== null) {
+    const typed = parsed.error.message.replace(/^.*: /, "");
+    const flag = Object.entries(flags).find(([long, { alias }]) => [long, alias].includes(typed));
+    throw badUsage(flag?.[1].missing ?? `${dashed(typed)} needs a value`, hint);
+  }
+  const unknown = Object.keys(given).find((flag) => !Object.hasOwn(flags, flag));
+  if (unknown === "log")
+    throw badUsage(
+      "unknown flag --log",
+      "name" in command.positionals && path[0] === "log"
+        ? `give the name as in \`balsa ${path.join(" ")} orders\``
+        : `this command is not about one log; ${hint}`,
+    );
+  if (unknown !== undefined) {
+    const guess = nearest(unknown, [...Object.keys(flags), "help"]);
+    const meant = guess === undefined ? "" : `, did you mean --${guess}?`;
+    throw badUsage(`unknown flag ${dashed(unknown)}${meant}`, hint);
+  }
+  const args: Record<string, unknown> = {};
+  const warnings: string[] = [];
+  for (const [long, flag] of Object.entries(flags)) {
+    const shown = asTyped(long, flag, words);
+    const key = argumentName(long);
+    if (flag.type === "boolean") {
+      args[key] = switchOf(long, flag, words) ?? given[long] === true;
+      continue;
+    }
+    const texts = textsOf(long, flag, given[long], hint);
+    const [last, ...earlier] = texts.toReversed();
+    if (last === undefined && flag.required) throw badUsage(`${shown} is missing`, hint);
+    if (flag.many) args[key] = texts.map((text) => flagValueOf(flag, shown, text));
+    else if (last !== undefined) args[key] = flagValueOf(flag, shown, last);
+    // The last one counts, as in other programs.
+    if (!flag.many && earlier.some((text) => text !== last))
+      warnings.push(`${shown} is given ${texts.length} times: only the last value counts`);
+  }
+  const left = [...values.slice(path.length), ...afterDashes].map(String);
+  for (const [positional, flag] of Object.entries(command.positionals)) {
+    const shown = flag.many ? `<${positional}..>` : `<${positional}>`;
+    const taken = left.splice(0, flag.many ? left.length : 1);
+    if (taken.length === 0 && flag.required) throw badUsage(`${shown} is missing`, hint);
+    const values = taken.map((text) => valueOf(flag, shown, text));
+    args[positional] = flag.many ? values : values[0];
+  }
+  if (left[0] !== undefined) throw badUsage(`unknown command or value "${left[0]}"`, hint);
+  const defaulted = (parsed as { readonly defaulted?: object }).defaulted ?? {};
+  warnings.push(...ignoredIn(command, args, defaulted), ...takenAsSwitches(command, args, words));
+  for (const warning of warnings) warn(warning);
+  return { ...args, writeOut: args["json"] === true ? "json" : args["writeOut"] };
+}
+
+/** The words in which flags may stand. */
+function beforeDashes(words: readonly string[]): readonly string[] {
+  return words.includes("--") ? words.slice(0, words.indexOf("--")) : words;
+}
+
+function spellingsOf(long: string, { alias }: Flag): readonly string[] {
+  return alias === undefined ? [`--${long}`] : [`--${long}`, `-${alias}`];
+}
+
+/** The value of `--dry-run=yes`, if the flag has one. yargs takes all but `true` for false. */
+function switchOf(long: string, flag: Flag, words: readonly string[]): boolean | undefined {
+  const spellings = [...spellingsOf(long, flag), `--no-${long}`];
+  const last = beforeDashes(words).findLast((word) =>
+    spellings.includes(word.split("=", 1)[0] ?? ""),
+  );
+  const [, shown, text] = /^(.*?)=(.*)$/s.exec(last ?? "") ?? [];
+  if (shown === undefined || text === undefined) return undefined;
+  // Scripts write `--quiet=$QUIET`, with a variable that may be unset.
+  if (text === "") return false;
+  return valueOf({ ...flag, read: parseSwitch }, shown, text) as boolean;
+}
+
+/**
+ * The texts of a flag that takes a value. yargs gives `false` for `--no-producer`, which cancels
+ * the flag. @throws Failure where the command would have a value all the same
+ */
+function textsOf(long: string, flag: Flag, typed: unknown, hint: string): readonly string[] {
+  const all: readonly unknown[] = [typed ?? []].flat();
+  if (flag.bare === "true") return all.map((text) => String(text) || "true");
+  // Those of the cluster and of a node may also come from a variable, a context or a file.
+  const hasOtherSource = flag.group !== undefined || long === "log" || long === "config";
+  if (all.at(-1) === false && (hasOtherSource || flag.default !== undefined))
+    throw badUsage(`--${long} takes a value, and cannot be switched off with --no-${long}`, hint);
+  return all.slice(all.lastIndexOf(false) + 1).map((text) => String(text) || (flag.bare ?? ""));
+}
+
+function flagValueOf(flag: Flag, shown: string, text: string): unknown {
+  const value = valueOf(flag, shown, text);
+  const isCheckedLater = flag.group !== undefined;
+  if (value !== "" || flag.mayBeEmpty || flag.default === "" || isCheckedLater) return value;
+  throw invalidValue(shown, "the value is empty", "give one, or leave the flag out");
+}
+
+/** Warnings of flags that have no effect in their combination. */
+function ignoredIn(
+  { ignores = [], positionals }: Command,
+  args: Readonly<Record<string, unknown>>,
+  defaulted: object,
+): readonly string[] {
+  const isGiven = (name: string): boolean => {
+    const value = [args[argumentName(name)] ?? []].flat();
+    return !(name in defaulted) && value.length > 0 && value[0] !== false;
+  };
+  const shown = (name: string) => (name in positionals ? `<${name}>` : `--${name}`);
+  const overridden = args["writeOut"] === "json" ? [] : [["write-out", "with", "json"] as const];
+  return [...ignores, ...overridden]
+    .filter(([name, when, other]) => isGiven(name) && isGiven(other) === (when === "with"))
+    .map(([name, when, other]) => `${shown(name)} has no effect ${when} ${shown(other)}`);
+}
+
+/** yargs takes the `true` of `append -q true` for the value of the flag: no record is left. */
+function takenAsSwitches(
+  { flags, positionals }: Command,
+  args: Readonly<Record<string, unknown>>,
+  words: readonly string[],
+): readonly string[] {
+  const hasRoom = Object.entries(positionals).some(
+    ([name, { many }]) => many || args[name] === undefined,
+  );
+  const switches = Object.entries<Flag>({ ...flags, ...commonFlags })
+    .filter(([, { type }]) => type === "boolean")
+    .flatMap(([long, flag]) => spellingsOf(long, flag));
+  return beforeDashes(words).flatMap((word, at) => {
+    const flag = words[at - 1] ?? "";
+    if (!hasRoom || !switches.includes(flag) || (word !== "true" && word !== "false")) return [];
+    const ways = `write ${flag}=${word} for that, or -- before a value`;
+    return `"${word}" is taken as the setting of ${flag}, not as a value of the command; ${ways}`;
+  });
+}
+
+function valueOf({ choiceHint, choices, read }: Flag, shown: string, text: string): unknown {
+  if (choices?.includes(text) === false)
+    throw invalidValue(shown, `"${text}" is none of ${choices.join(", ")}`, choiceHint);
+  try {
+    return read === undefined ? text : read(text);
+  } catch (error) {
+    throw error instanceof InvalidValue ? invalidValue(shown, error.message) : error;
+  }
+}
+
+/** `-n` or `--count`, as it stands on the command line. */
+function asTyped(name: string, { alias }: Flag, words: readonly string[]): string {
+  const isLong = words.some((word) => word.split("=", 1)[0] === `--${name}`);
+  return isLong || alias === undefined ? `--${name}` : `-${alias}`;
+}
+
+function dashed(name: string): string {
+  return name.length === 1 ? `-${name}` : `--${name}`;
+}

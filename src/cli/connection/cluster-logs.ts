@@ -1,0 +1,181 @@
+import type { Client, Log } from "../../client/index.ts";
+import { LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import type { CatalogueConsistency } from "../../runtime/node-api.ts";
+import type { Access } from "../../wire/tls/identity.ts";
+import type { ListLogsResponse, WireConsistency } from "../../wire/messages/log-messages.ts";
+import { ONE_LOG } from "../../wire/log-routing.ts";
+import type { Method } from "../../wire/method.ts";
+import {
+  clusterAccess,
+  type ClusterArguments,
+  clusterFlags,
+  withClient,
+} from "./cluster-client.ts";
+import type { Flags } from "../command.ts";
+import { resolveEndpoints } from "./endpoints.ts";
+import { chosenLog, type LogArguments, logFlag } from "../arguments/log-flag.ts";
+import { requireReachable } from "./reachability.ts";
+
+/** The flags of every command that talks to one log of a cluster. */
+export const logFlags = { ...logFlag, ...clusterFlags } as const satisfies Flags;
+
+export type LogCommandArguments = ClusterArguments & LogArguments;
+
+/** Where the nodes are, and how long to wait for them. */
+type Reach = Pick<ClusterArguments, "endpoints" | "timeout">;
+
+/** A command resolves a name once, so that all its calls mean the same log. */
+const resolved = new Map<string, LogId>();
+
+/** As {@link withClient}, with the log that the command line names. */
+export function withLog<T>(
+  args: LogCommandArguments,
+  use: (log: Log, client: Client) => Promise<T>,
+): Promise<T> {
+  const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
+  let log: Log | undefined;
+  const useLog = async (client: Client): Promise<T> => {
+    log = client.log(name, { id: resolved.get(name) });
+    const result = await use(log, client);
+    if (log.id !== undefined) resolved.set(name, log.id);
+    return result;
+  };
+  return withClient(args, useLog, () => log?.id);
+}
+
+/**
+ * The id of the log that the command line names; absent for the default log.
+ * @throws LogError LOG_NOT_FOUND
+ */
+export async function logIdOf(args: LogCommandArguments): Promise<LogId | undefined> {
+  const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
+  if (name === DEFAULT_LOG_NAME || resolved.has(name)) return resolved.get(name);
+  const id = await askLogId(args, name);
+  resolved.set(name, id);
+  return id;
+}
+
+/** @throws LogError LOG_NOT_FOUND only if a majority confirms it */
+export async function askLogId(args: Reach, name: string): Promise<LogId> {
+  const { logService } = await import("../../wire/protos.ts");
+  const ask = (wanted?: CatalogueConsistency) =>
+    askCatalogue(args, logService().ResolveLog, { name }, wanted);
+  const { answer } = await ask().catch((thrown: unknown) => {
+    // A node of an earlier release denies every log that it does not know.
+    if (LogError.from(thrown).code === "LOG_NOT_FOUND") return ask("linearizable");
+    throw thrown;
+  });
+  return answer.id;
+}
+
+/** As {@link clusterAccess}, for calls that concern the log that the command line names. */
+export async function logAccess(args: LogCommandArguments): Promise<Access> {
+  return logAccessOf(await logIdOf(args));
+}
+
+/** The same for the log with this id; absent: the default log. */
+export async function logAccessOf(logId: LogId | undefined): Promise<Access> {
+  const access = await clusterAccess();
+  return {
+    ...access,
+    logId,
+    get clusterId(): string | undefined {
+      return access.clusterId;
+    },
+  };
+}
+
+/**
+ * The logs as one node has them, the default log first. `local`: it asks no majority.
+ * `linearizable`: it fails without one.
+ */
+export async function askLogs(
+  args: ClusterArguments,
+  consistency?: CatalogueConsistency,
+): Promise<ListLogsResponse> {
+  const { logService } = await import("../../wire/protos.ts");
+  try {
+    const method = logService().ListLogs;
+    const { answer, isLocal } = await askCatalogue(args, method, { brief: false }, consistency);
+    // A node of an earlier release does not mark its answer.
+    const marked = answer.logs.map((log) => ({ ...log, unconfirmed: true }));
+    return isLocal ? { ...answer, logs: marked } : answer;
+  } catch (thrown) {
+    if (!isOfOldNode(thrown)) throw thrown;
+    return { logs: [{ id: "", name: DEFAULT_LOG_NAME, status: null, bytes: 0 }], hidden: 0 };
+  }
+}
+
+/**
+ * For a command that may skip no log.
+ * @throws LogError PERMISSION_DENIED when the caller does not see all
+ */
+export async function askEveryLog(
+  args: ClusterArguments,
+  consistency: CatalogueConsistency = "linearizable",
+): Promise<ListLogsResponse["logs"]> {
+  const { hidden, logs } = await askLogs(args, consistency);
+  if (hidden === 0) return logs;
+  throw new LogError("PERMISSION_DENIED", `you have no right to ${hidden} of the logs`, {
+    hint: "this command concerns all of them: it needs the right `read:*`",
+  });
+}
+
+/** Commands that show what is wrong must work without a majority, too. */
+const MAJORITY_PATIENCE_MS = 1500;
+
+/** The first answer that a majority confirms; without one, the first of any node. */
+async function askCatalogue<Request extends { readonly consistency: WireConsistency }, Response>(
+  { endpoints: flag, timeout }: Reach,
+  method: Method<Request, Response>,
+  request: Omit<Request, "consistency">,
+  wanted?: CatalogueConsistency,
+): Promise<{ readonly answer: Response; readonly isLocal: boolean }> {
+  const endpoints = resolveEndpoints(flag);
+  await requireReachable(endpoints);
+  const { callNode } = await import("../../wire/grpc/calls.ts");
+  const access = await clusterAccess();
+  const askAll = async (consistency: WireConsistency, timeoutMs: number) => {
+    const asked = { ...request, consistency } as Request;
+    const calls = endpoints.map((one) => callNode(one, method, asked, timeoutMs, access));
+    return { answer: await firstOf(calls), isLocal: consistency === "CONSISTENCY_LOCAL" };
+  };
+  if (wanted === "local") return askAll("CONSISTENCY_LOCAL", timeout);
+  if (wanted === "linearizable") return askAll("CONSISTENCY_LINEARIZABLE", timeout);
+  try {
+    return await askAll("CONSISTENCY_LINEARIZABLE", Math.min(timeout, MAJORITY_PATIENCE_MS));
+  } catch (thrown) {
+    if (isAnswer(thrown)) throw thrown;
+    return askAll("CONSISTENCY_LOCAL", timeout);
+  }
+}
+
+/** An error that every node would give. */
+function isAnswer(thrown: unknown): boolean {
+  const { code } = LogError.from(thrown);
+  return code === "LOG_NOT_FOUND" || code === "INVALID_ARGUMENT" || code === "PERMISSION_DENIED";
+}
+
+function isOfOldNode(thrown: unknown): boolean {
+  return LogError.from(thrown).message.includes(ONE_LOG);
+}
+
+/**
+ * The first answer, which may be an error; without one, the reason of a node that is up. That a
+ * node knows only one log counts when no other answers: it may not be a member of the cluster.
+ */
+function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    let open = calls.length;
+    let ofOldNode: unknown;
+    let noQuorum: unknown;
+    for (const call of calls)
+      call.then(resolve, (thrown: unknown) => {
+        if (isOfOldNode(thrown)) ofOldNode = thrown;
+        else if (isAnswer(thrown)) reject(LogError.from(thrown));
+        else if (LogError.from(thrown).code === "NO_QUORUM") noQuorum = thrown;
+        if (--open === 0) reject(LogError.from(ofOldNode ?? noQuorum ?? thrown));
+      });
+  });
+}

@@ -1,0 +1,71 @@
+import { LogError } from "../../common/errors.ts";
+import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import { clusterAccess } from "./cluster-client.ts";
+
+/** A named log, and what each node says of it. */
+export interface LogOnNodes extends NamedLog {
+  readonly nodes: readonly WireNodeStatus[];
+}
+
+export interface LogsOnNodes {
+  /** Those that any node knows, in the order of their creation. */
+  readonly logs: readonly LogOnNodes[];
+  /** Why there may be more. */
+  readonly unseen: string | undefined;
+  /** Set if a node has not answered, which another attempt may change. */
+  readonly failure: string | undefined;
+}
+
+/**
+ * Asks each node that is up for all its named logs, in one call.
+ * @param nodes the status of the default log on all nodes
+ */
+export async function askLogsOnNodes(
+  nodes: readonly WireNodeStatus[],
+  timeoutMs: number,
+): Promise<LogsOnNodes> {
+  const { callNode } = await import("../../wire/grpc/calls.ts");
+  const { logService } = await import("../../wire/protos.ts");
+  const { ONE_LOG } = await import("../../wire/log-routing.ts");
+  const access = await clusterAccess();
+  const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
+  let hidden: string | undefined;
+  let failure: string | undefined;
+  const answers = await Promise.all(
+    nodes.map(async ({ clientAddress, nodeId, role }) => {
+      if (role === "down" || role === "waiting") return [];
+      try {
+        const answer = await callNode(
+          clientAddress,
+          logService().ListLogs,
+          request,
+          timeoutMs,
+          access,
+        );
+        if (answer.hidden > 0) hidden = `this client has no right to ${answer.hidden} of them`;
+        return answer.logs.filter(({ id }) => id !== "");
+      } catch (thrown) {
+        const { message } = LogError.from(thrown);
+        if (!message.includes(ONE_LOG)) failure = `${nodeId} does not list them: ${message}`;
+        return [];
+      }
+    }),
+  );
+  const names = new Map(answers.flat().map(({ id, name }) => [id, name]));
+  const inOrder = [...names].sort(([a], [b]) => sequenceOf(a) - sequenceOf(b));
+  const logs = inOrder.map(([id, name]) => ({
+    id,
+    name,
+    nodes: nodes.map(
+      (node, at) => answers[at]?.find((log) => log.id === id)?.status ?? withoutLog(node),
+    ),
+  }));
+  return { logs, unseen: failure ?? hidden, failure };
+}
+
+function withoutLog(node: WireNodeStatus): WireNodeStatus {
+  if (node.role === "down" || node.role === "waiting") return node;
+  const waiting = "it has not opened this log";
+  return { ...node, role: "waiting", waiting, leaderId: "", peers: [], corruption: null };
+}

@@ -1,0 +1,100 @@
+import { createConnection } from "node:net";
+import { hostOf, portOf } from "../../common/address.ts";
+import { LogError } from "../../common/errors.ts";
+import { EXIT, Failure } from "../failure.ts";
+import { localNodeNames } from "./endpoints.ts";
+
+const CONNECT_TIMEOUT_MS = 2_000;
+
+/**
+ * Checks that a node listens. Without this check a wrong port is reported only after all retries of
+ * the client.
+ * @throws Failure when nothing listens at any endpoint
+ */
+export async function requireReachable(endpoints: readonly string[]): Promise<void> {
+  const attempts = endpoints.map(async (endpoint) => {
+    const reason = await connectError(endpoint);
+    if (reason !== undefined) throw new Error(`${endpoint}: ${reason}`);
+  });
+  try {
+    await Promise.any(attempts);
+  } catch (thrown) {
+    const reasons = (thrown as AggregateError).errors.map((error) => (error as Error).message);
+    throw new Failure(
+      EXIT.cannotConnect,
+      "UNAVAILABLE",
+      `cannot connect to ${reasons.join("; ")}`,
+      localNodeNames().length > 0
+        ? "`balsa cluster restart` starts nodes that are down; --endpoints names another cluster"
+        : "`balsa cluster up` starts a cluster; --endpoints names another one",
+    );
+  }
+}
+
+/** Why nothing can be asked at an address; undefined: something listens there. */
+export function connectError(endpoint: string): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const socket = createConnection({ host: hostOf(endpoint), port: portOf(endpoint) });
+    const settle = (reason: string | undefined) => {
+      socket.destroy();
+      resolve(reason);
+    };
+    socket.setTimeout(CONNECT_TIMEOUT_MS, () => settle("no answer"));
+    socket.once("connect", () => settle(undefined));
+    socket.once("error", (error: NodeJS.ErrnoException) => settle(reasonOf(error)));
+  });
+}
+
+function reasonOf({ code, message }: NodeJS.ErrnoException): string {
+  if (code === "ECONNREFUSED") return "connection refused";
+  if (code === "ENOTFOUND") return "no such host";
+  return code ?? message;
+}
+
+/** Names the address, and says in plain words what grpc-js reports about a connection. */
+export async function inPlainWords(
+  endpoint: string,
+  error: LogError,
+  withTls: boolean,
+): Promise<LogError> {
+  const { message, cause } = error;
+  if (/ECONNREFUSED/.test(message))
+    return new LogError("UNAVAILABLE", `${endpoint}: connection refused`, { cause });
+  const closed = /^(Failed to connect|read ECONNRESET)|closed the connection/.test(message);
+  if (closed && !withTls && (await usesTls(endpoint)))
+    return new LogError("UNAVAILABLE", `${endpoint} uses TLS`, {
+      hint: "name the authority of the cluster with --tls-ca or BALSA_TLS_CA",
+      cause,
+    });
+  if (closed && withTls)
+    return new LogError("UNAVAILABLE", `${endpoint} closes the connection`, {
+      hint: "is this the port for clients? The one for nodes refuses them",
+      cause,
+    });
+  if (closed)
+    return new LogError("UNAVAILABLE", `${endpoint} closes the connection`, {
+      hint: "a forwarded port or a balancer does that when the node behind it is down",
+      cause,
+    });
+  if (!/Protocol error|does not implement|Received HTTP status|Parse Error/i.test(message))
+    return error;
+  return new LogError("UNAVAILABLE", `${endpoint} is not the client port of a Balsa node`, {
+    hint: "the client ports of a local cluster are 7101 to 7103: `balsa cluster status`",
+    cause,
+  });
+}
+
+async function usesTls(endpoint: string): Promise<boolean> {
+  const { connect: connectTls } = await import("node:tls");
+  return new Promise((resolve) => {
+    const [host, port] = [hostOf(endpoint), portOf(endpoint)];
+    // Nothing is sent: the answer only explains an error.
+    const socket = connectTls({ host, port, rejectUnauthorized: false, ALPNProtocols: ["h2"] });
+    const settle = (answer: boolean) => {
+      socket.destroy();
+      resolve(answer);
+    };
+    socket.setTimeout(CONNECT_TIMEOUT_MS, () => settle(false));
+    socket.once("secureConnect", () => settle(true)).once("error", () => settle(false));
+  });
+}

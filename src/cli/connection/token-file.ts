@@ -1,0 +1,49 @@
+import { statSync } from "node:fs";
+import { readTextFileSync, withHome } from "../../common/system-text-file.ts";
+import { invalidValue } from "../failure.ts";
+
+/** A token is sent in a header, and headers are limited. */
+const MAX_TOKEN_LENGTH = 8192;
+const HINT = "it needs one line with the token; `balsa certs token` makes one";
+
+/** The tokens that were read last, by path: a pipe can be read only once. */
+const tokens = new Map<string, string>();
+
+/** Returns how to get the newest token. @throws LogError or Failure when there is none now */
+export function tokenIn(path: string): () => string {
+  const read = () => parseToken(path, readTextFileSync(path, { source: "--token-file:" }));
+  let token = tokens.get(path) ?? read();
+  tokens.set(path, token);
+  return () => {
+    try {
+      if (statSync(withHome(path)).isFile()) token = read();
+    } catch {
+      // It is being replaced.
+    }
+    return token;
+  };
+}
+
+/**
+ * The one line that is neither empty nor a comment.
+ * @throws Failure, without any of the text
+ */
+export function parseToken(path: string, text: string): string {
+  const refusal = (place: string, reason: string) =>
+    invalidValue("--token-file", `${place}: ${reason}`, HINT);
+  // A token that somebody chose may begin with #.
+  const isAlone = !/\s/.test(text.trim());
+  let token: string | undefined;
+  for (const [at, line] of text.split("\n").entries()) {
+    const found = (isAlone ? line : line.replace(/(^|\s)#.*/s, "")).trim();
+    if (found === "") continue;
+    const place = `${path}:${at + 1}`;
+    if (token !== undefined) throw refusal(place, "a second line that is no comment");
+    if (/[^ -~]/.test(found)) throw refusal(place, "a token has only printable ASCII characters");
+    if (found.length > MAX_TOKEN_LENGTH)
+      throw refusal(place, `a token has at most ${MAX_TOKEN_LENGTH} characters`);
+    token = found.replace(/^Bearer +/i, "");
+  }
+  if (token === undefined) throw refusal(path, "there is no token in it");
+  return token;
+}

@@ -1,0 +1,60 @@
+import { dirname } from "node:path";
+import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import { nameOf } from "../../storage/disk/layout.ts";
+import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
+import { invalidValue } from "../failure.ts";
+import { chosenLog, type LogArguments } from "../arguments/log-flag.ts";
+import { say } from "../output/terminal.ts";
+
+/** One log of a data directory. */
+export interface LogPlace {
+  /** Its id where the files do not say the name. */
+  readonly name: string;
+  readonly path: string;
+}
+
+/** The flag of commands that go through all logs. `BALSA_LOG` does not make them skip any. */
+export const onlyLogFlag = {
+  log: { describe: "Only the log of this name (default: all)" },
+} as const;
+
+/**
+ * The logs of a data directory, the default log first; any other path stands for itself.
+ * @param only the name of the one that is wanted
+ * @throws Failure when there is none of that name
+ */
+export async function logsIn(path: string, only?: string): Promise<readonly LogPlace[]> {
+  const { ready } = await storedLogs(nodeFileSystem, path);
+  const own = (await storedIdentity(nodeFileSystem, path))?.log?.name ?? DEFAULT_LOG_NAME;
+  const all = [{ name: own, path }];
+  for (const log of ready)
+    all.push({ name: log.identity?.log?.name ?? nameOf(log.path), path: log.path });
+  const wanted = all.filter(({ name }) => name === (only ?? name));
+  if (wanted.length > 0) return wanted;
+  const hint = `it has ${all.map(({ name }) => name).join(", ")}`;
+  throw invalidValue("--log", `${path} has no log ${only}`, hint);
+}
+
+/** The path of the log that a command shows. Without a choice it names the others. */
+export async function pathOfLog(path: string, args: LogArguments): Promise<string> {
+  const identity = await storedIdentity(nodeFileSystem, path);
+  const isDataDirectory = identity !== undefined && identity.log === undefined;
+  // `BALSA_LOG` says nothing about a file, or about the directory of a log.
+  const name = isDataDirectory ? chosenLog(args) : args.log;
+  const [first, ...others] = await logsIn(path, name);
+  if (name === undefined && others.length > 0) {
+    const names = others.map((log) => log.name).join(", ");
+    say(`${path}: this is the default log; --log chooses another: ${names}`);
+  }
+  return first?.path ?? path;
+}
+
+/** The id of the named log whose directory is `path`, or has it in one of its folders. */
+export async function logIdAt(path: string): Promise<LogId | undefined> {
+  for (const directory of [path, dirname(path), dirname(dirname(path))]) {
+    const identity = await storedIdentity(nodeFileSystem, directory);
+    if (identity !== undefined) return identity.log?.id;
+  }
+  return undefined;
+}

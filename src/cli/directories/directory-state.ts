@@ -1,0 +1,38 @@
+import { LogIndex } from "../../common/brand.ts";
+import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
+import { isAbsent } from "../../storage/disk/file-system.ts";
+import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { holdsSnapshots, nonDataFrames } from "../../storage/recovery/dump.ts";
+import { describedFiles } from "../../storage/recovery/list.ts";
+
+/**
+ * The state of the log in a directory: that of the newest checkpoint, and the entries after it.
+ * Absent: there is no checkpoint, and the log does not begin with entry 1.
+ */
+export async function stateIn(path: string): Promise<LogState | undefined> {
+  try {
+    return await readState(path);
+  } catch (thrown) {
+    if (!isAbsent(thrown)) throw thrown;
+    // A running node has deleted a file meanwhile.
+    return readState(path);
+  }
+}
+
+async function readState(path: string): Promise<LogState | undefined> {
+  const hasCheckpoints = await holdsSnapshots(nodeFileSystem, path);
+  const files = hasCheckpoints ? await describedFiles(nodeFileSystem, path) : [];
+  const checkpoint = files.findLast((file) => file.checkpoint !== undefined)?.checkpoint;
+  let state: LogState | undefined;
+  if (checkpoint !== undefined) {
+    const { last, nextOffset } = checkpoint.start;
+    state = LogState.restore(decodeStateImage(checkpoint.state), { index: last.index, nextOffset });
+  }
+  const after = state?.appliedIndex ?? LogIndex(0);
+  for await (const frame of nonDataFrames(nodeFileSystem, path, after)) {
+    // A leader begins with an entry that is not data.
+    if (frame.header.index === 1) state ??= new LogState();
+    state?.apply(frame);
+  }
+  return state;
+}

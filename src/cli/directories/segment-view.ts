@@ -1,0 +1,88 @@
+import { existsSync } from "node:fs";
+import { parsePath } from "../../runtime/config/quantity.ts";
+import { keysOf } from "../../runtime/replica/encryption.ts";
+import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { listCompacted, listSegments } from "../../storage/recovery/list.ts";
+import type { WireSegmentOutlook } from "../../wire/messages/admin-messages.ts";
+import { type LogCommandArguments, withLog } from "../connection/cluster-logs.ts";
+import { pathOfLog } from "./directory-logs.ts";
+import { stateIn } from "./directory-state.ts";
+import { untilText } from "../output/numbers.ts";
+
+/** The positional of commands that read a node or a data directory. */
+export const whereFlag = {
+  read: parsePath,
+  describe: "Node (n1) or data directory; default: the leader",
+} as const;
+
+/** A segment of a node, or of a data directory, which does not know the last five fields. */
+export interface SegmentView
+  extends Omit<WireSegmentOutlook, "reason" | "explanation" | "goesAt" | "keyIds" | "object"> {
+  /** Unknown for a compacted segment of a node. */
+  readonly records?: number | undefined;
+  readonly reason?: string | undefined;
+  readonly explanation?: string | undefined;
+  /** Milliseconds since 1970. */
+  readonly goesAt?: number | undefined;
+  readonly keyIds?: readonly string[] | undefined;
+  readonly object?: string | undefined;
+}
+
+export interface FoundSegments {
+  /** The node that answered, or the path. */
+  readonly where: string;
+  readonly segments: readonly SegmentView[];
+  /** Absent for a directory. */
+  readonly live: { readonly logStartOffset: number; readonly highWatermark: number } | undefined;
+}
+
+/** The compacted segments, then those of the log, oldest first. */
+export async function findSegments(
+  args: LogCommandArguments & { readonly where: string | undefined },
+): Promise<FoundSegments> {
+  const { where } = args;
+  if (where !== undefined && isPath(where)) {
+    const path = await pathOfLog(where, args);
+    return { where: path, segments: await segmentsIn(path), live: undefined };
+  }
+  return withLog(args, async ({ admin }) => {
+    const { nodeId, segments, ...live } = await admin.segments({ member: where });
+    return { where: nodeId, segments: segments.map(withRecords), live };
+  });
+}
+
+export async function segmentsIn(path: string): Promise<readonly SegmentView[]> {
+  const compacted = await listCompacted(nodeFileSystem, path);
+  const segments = await listSegments(nodeFileSystem, path);
+  const views = compacted.map((segment) => ({ ...segment, state: "compacted" }));
+  return withKeys(path, [...views, ...segments.map(withRecords)]);
+}
+
+/** Adds the keys of each segment. */
+async function withKeys(
+  path: string,
+  segments: readonly (SegmentView & { readonly keyId?: string | undefined })[],
+): Promise<readonly SegmentView[]> {
+  const state = await stateIn(path);
+  if (state === undefined) return segments;
+  return segments.map(({ keyId, ...one }) => ({
+    ...one,
+    keyIds: keysOf(state.encryptionKeys, { ...one, keyId }),
+  }));
+}
+
+/** The name of a node has no slash; anything that exists is a path. */
+export function isPath(where: string): boolean {
+  return where.includes("/") || existsSync(where);
+}
+
+function withRecords(segment: Omit<SegmentView, "records">): SegmentView {
+  if (segment.state === "compacted") return segment;
+  return { ...segment, records: segment.nextOffset - segment.baseOffset };
+}
+
+/** When the segment will be deleted: `next`, `in 3h`, or `-`. */
+export function deletionText({ reason, goesAt }: Pick<SegmentView, "reason" | "goesAt">): string {
+  if (reason === "goes next") return "next";
+  return goesAt === undefined ? "-" : untilText(goesAt);
+}

@@ -1,0 +1,142 @@
+import { once } from "node:events";
+import { printable, printableLines } from "../../common/printable.ts";
+
+export const OUTPUT_FORMATS = ["table", "json", "ndjson", "simple"] as const;
+export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
+
+/** One column of a table. */
+export interface Column<Row> {
+  readonly header: string;
+  readonly align?: "right";
+  readonly value: (row: Row) => string | number;
+}
+
+/**
+ * Prints rows as a table, as a JSON array, as one JSON value a line, or as values between tabs.
+ * JSON has the rows themselves, not the cells of the table.
+ */
+export async function printRows<Row>(
+  format: OutputFormat,
+  rows: readonly Row[],
+  columns: readonly Column<Row>[],
+): Promise<void> {
+  if (format === "json") return write(`${JSON.stringify(rows, undefined, 2)}\n`);
+  if (format === "ndjson") return write(rows.map((row) => `${JSON.stringify(row)}\n`).join(""));
+  if (format === "table") return write(asTable(rows, columns));
+  return write(rows.map((row) => `${cellsOf(row, columns).join("\t")}\n`).join(""));
+}
+
+/** Columns of the terminal; unlimited where the output goes elsewhere. */
+function terminalWidth(): number {
+  // The size is 0 where it is unknown.
+  return process.stdout.isTTY ? process.stdout.columns || 80 : Number.POSITIVE_INFINITY;
+}
+
+/** Parts of a headline, in as many lines as the terminal needs. */
+export function wrapped(parts: readonly string[], maxWidth = terminalWidth()): string {
+  const lines: string[] = [];
+  for (const part of parts.map(printable)) {
+    const longer = `${lines.at(-1)}  ${part}`;
+    if (lines.length > 0 && width(longer) <= maxWidth) lines[lines.length - 1] = longer;
+    else lines.push(part);
+  }
+  return lines.map((line) => `${line}\n`).join("");
+}
+
+/**
+ * Rows as the table that {@link printRows} prints. Columns that do not fit into the terminal follow
+ * in further tables, which begin with the first column again.
+ */
+export function asTable<Row>(
+  rows: readonly Row[],
+  columns: readonly Column<Row>[],
+  maxWidth = terminalWidth(),
+): string {
+  const cells = rows.map((row) => cellsOf(row, columns).map(printable));
+  const lines = [columns.map(({ header }) => header), ...cells];
+  const widths = columns.map((_, at) =>
+    lines.reduce((widest, line) => Math.max(widest, width(line[at] ?? "")), 0),
+  );
+  const tables: number[][] = [[]];
+  let used = -2;
+  for (const [at, { align }] of columns.entries()) {
+    // A text in the last column may continue in the next line of the terminal.
+    const isText = at === columns.length - 1 && align !== "right";
+    const needed = 2 + (isText ? width(columns[at]?.header ?? "") : (widths[at] ?? 0));
+    if (used + needed > maxWidth && (tables.at(-1)?.length ?? 0) > 1) {
+      tables.push([0]);
+      used = widths[0] ?? 0;
+    }
+    tables.at(-1)?.push(at);
+    used += needed;
+  }
+  return tables.map((chosen) => drawTable(lines, columns, widths, chosen)).join("\n");
+}
+
+/** One table of the chosen columns. */
+function drawTable(
+  lines: readonly (readonly string[])[],
+  columns: readonly Column<never>[],
+  widths: readonly number[],
+  chosen: readonly number[],
+): string {
+  return lines
+    .map((line) => {
+      const padded = chosen.map((at) => {
+        const cell = line[at] ?? "";
+        const room = " ".repeat((widths[at] ?? 0) - width(cell));
+        return columns[at]?.align === "right" ? room + cell : cell + room;
+      });
+      return `${padded.join("  ").trimEnd()}\n`;
+    })
+    .join("");
+}
+
+function cellsOf<Row>(row: Row, columns: readonly Column<Row>[]): readonly string[] {
+  return columns.map(({ value }) => String(value(row)));
+}
+
+/** Checks each path, and prints its verdict before the next one is checked. */
+export async function printVerdicts<Verdict>(
+  format: OutputFormat,
+  paths: readonly string[],
+  check: (path: string) => Promise<Verdict>,
+  textOf: (verdict: Verdict) => string,
+): Promise<readonly Verdict[]> {
+  const verdicts: Verdict[] = [];
+  for (const path of paths) {
+    const verdict = await check(path);
+    verdicts.push(verdict);
+    if (format === "ndjson") await write(`${JSON.stringify(verdict)}\n`);
+    else if (format !== "json") await writeText(textOf(verdict));
+  }
+  if (format === "json") await write(`${JSON.stringify({ paths: verdicts }, undefined, 2)}\n`);
+  return verdicts;
+}
+
+/** Prints one object as JSON, or `text` where the format is for people. */
+export async function printObject(
+  format: OutputFormat,
+  object: object,
+  text: string,
+): Promise<void> {
+  if (format === "json") return write(`${JSON.stringify(object, undefined, 2)}\n`);
+  if (format === "ndjson") return write(`${JSON.stringify(object)}\n`);
+  return writeText(text.endsWith("\n") ? text : `${text}\n`);
+}
+
+/** Prints lines for people. */
+export function writeText(text: string): Promise<void> {
+  return write(printableLines(text));
+}
+
+/** Writes and, where the reader is slow, waits for it. */
+export async function write(data: string | Uint8Array): Promise<void> {
+  if (data.length === 0) return;
+  if (!process.stdout.write(data)) await once(process.stdout, "drain");
+}
+
+/** In columns: every character that tables use has one. */
+function width(text: string): number {
+  return [...text].length;
+}

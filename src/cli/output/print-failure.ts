@@ -1,0 +1,45 @@
+import { type FailureReport, reportOf } from "../failure.ts";
+import { withLogOption, withOriginOfLog } from "../arguments/log-flag.ts";
+import { printableLines } from "../../common/printable.ts";
+import { paint, say, wantsColor } from "./terminal.ts";
+
+/** Prints an error in the format of the command's output; returns the exit code. */
+export function printFailure(thrown: unknown, words: readonly string[]): number {
+  const report = withOriginOfLog(reportOf(thrown));
+  if (wantsJson(words)) say(asJson(report));
+  else for (const line of asText(report)) process.stderr.write(`${line}\n`);
+  if (wantsStack(words) && thrown instanceof Error) say(stackOf(thrown));
+  return report.exitCode;
+}
+
+function asJson({ code, message, hint, retryable, outcome, details }: FailureReport): string {
+  const texts = { message: withLogOption(message), hint: hint && withLogOption(hint) };
+  return JSON.stringify({ error: { code, ...texts, retryable, outcome, ...details } });
+}
+
+function asText({ message, hint }: FailureReport): readonly string[] {
+  const color = wantsColor(process.stderr);
+  const linesOf = (text: string) => printableLines(withLogOption(text)).split("\n");
+  const lines = linesOf(message).map((line) => `${paint(color, "red", "balsa:")} ${line}`);
+  if (hint === undefined) return lines;
+  return [...lines, ...linesOf(hint).map((line) => `  ${paint(color, "dim", line)}`)];
+}
+
+/** Looks at the words themselves: a command line that cannot be parsed has no parsed flags. */
+function wantsJson(words: readonly string[]): boolean {
+  return words.some((word, at) => {
+    if (word === "--json") return true;
+    const value = /^(?:-w=?|--write-out=)(.+)$/.exec(word)?.[1];
+    const format = value ?? (word === "-w" || word === "--write-out" ? words[at + 1] : undefined);
+    return format === "json" || format === "ndjson";
+  });
+}
+
+function wantsStack(words: readonly string[]): boolean {
+  return words.includes("--verbose") || (process.env["BALSA_DEBUG"] ?? "") !== "";
+}
+
+function stackOf(error: Error): string {
+  const cause = error.cause instanceof Error ? `\ncaused by ${stackOf(error.cause)}` : "";
+  return `${error.stack ?? error.message}${cause}`;
+}

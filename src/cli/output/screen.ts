@@ -1,0 +1,45 @@
+import { write } from "./output.ts";
+import { printableLines } from "../../common/printable.ts";
+
+const CLEAR_LINE_END = "\u001B[K";
+const CLEAR_BELOW = "\u001B[J";
+const CLEAR_ALL = "\u001B[H\u001B[2J";
+
+/** A text that is redrawn in place on a terminal; elsewhere each version follows the last one. */
+export class Screen {
+  readonly #stream: NodeJS.WriteStream;
+  #lines = 0;
+  /** Columns and rows of the last drawing. */
+  #size = "";
+
+  constructor(stream: NodeJS.WriteStream) {
+    this.#stream = stream;
+  }
+
+  async draw(page: string): Promise<void> {
+    const text = printableLines(page);
+    if (this.#stream.isTTY !== true) return write(`${this.#lines++ === 0 ? "" : "\n"}${text}`);
+    // The size is 0 where it is unknown.
+    const columns = this.#stream.columns || 80;
+    const rows = this.#stream.rows || 24;
+    // A wrapped line, or a text higher than the terminal, could not be redrawn in place.
+    const lines = text
+      .trimEnd()
+      .split("\n")
+      .slice(0, Math.max(1, rows - 1))
+      .map((line) => cut(line, columns));
+    const size = `${columns}x${rows}`;
+    // A terminal of another size may have wrapped the old lines, so their number is unknown.
+    let begin = this.#lines === 0 ? "" : `\u001B[${this.#lines}A\r`;
+    if (this.#lines > 0 && size !== this.#size) begin = CLEAR_ALL;
+    this.#size = size;
+    this.#lines = lines.length;
+    // Clearing comes first: after a full line it would delete the last character.
+    const drawn = lines.map((line) => `${CLEAR_LINE_END}${line}\n`).join("");
+    await write(`${begin}${drawn}${CLEAR_BELOW}`);
+  }
+}
+
+function cut(line: string, columns: number): string {
+  return [...line].slice(0, columns).join("");
+}

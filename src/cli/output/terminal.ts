@@ -1,0 +1,94 @@
+import { createInterface } from "node:readline/promises";
+import { styleText } from "node:util";
+import { EXIT, Failure } from "../failure.ts";
+import { withLogOption } from "../arguments/log-flag.ts";
+import { printableLines } from "../../common/printable.ts";
+
+type Style = Parameters<typeof styleText>[0];
+
+/** Whether to print colours: on a terminal, unless `NO_COLOR` or `FORCE_COLOR` is set. */
+export function wantsColor(stream: { readonly isTTY?: boolean }): boolean {
+  const { NO_COLOR, FORCE_COLOR } = process.env;
+  if (NO_COLOR !== undefined && NO_COLOR !== "") return false;
+  if (FORCE_COLOR !== undefined && FORCE_COLOR !== "") return FORCE_COLOR !== "0";
+  return stream.isTTY === true;
+}
+
+/** Adds colour to `text` if it is wanted. */
+export function paint(wanted: boolean, style: Style, text: string): string {
+  return wanted ? styleText(style, text) : text;
+}
+
+/** Prints a message to stderr. */
+export function say(line: string): void {
+  process.stderr.write(`${printableLines(withLogOption(line))}\n`);
+}
+
+const WAITING_EVERY_MS = 5000;
+
+/** Says on a terminal every few seconds why a command still waits, until it is disposed. */
+export function sayWhileWaiting(why: () => string): Disposable {
+  const tell = (): void => {
+    if (process.stderr.isTTY) say(`still waiting: ${why()}`);
+  };
+  const timer = setInterval(tell, WAITING_EVERY_MS).unref();
+  return { [Symbol.dispose]: () => clearInterval(timer) };
+}
+
+/** Ends the process when its output cannot be written. */
+export function leaveWhenOutputFails(): void {
+  process.stdout.on("error", leaveForOutput);
+  // Messages that cannot be printed are lost.
+  process.stderr.on("error", () => {});
+}
+
+/**
+ * Ends the process: without an error when the reader has gone away (`| head`), else with a message,
+ * for example when the disk is full.
+ */
+export function leaveForOutput(error: NodeJS.ErrnoException): never {
+  if (error.code === "EPIPE") process.exit(0);
+  say(`balsa: the output cannot be written: ${error.message}`);
+  process.exit(EXIT.io);
+}
+
+/**
+ * Makes writes to a terminal asynchronous, so that a stopped one (Ctrl-S) does not block the event
+ * loop. Node.js has no public API for it.
+ */
+export function neverWaitForTerminal(): void {
+  for (const stream of [process.stdout, process.stderr]) {
+    const { _handle: handle } = stream as {
+      readonly _handle?: { setBlocking?(blocking: boolean): unknown };
+    };
+    if (stream.isTTY) handle?.setBlocking?.(false);
+  }
+}
+
+/**
+ * Asks a question on the terminal.
+ * @throws Failure with the message `refused` when the answer is not yes, or there is no terminal
+ */
+export async function confirm(question: string, refused: string, flagHint: string): Promise<void> {
+  const refusal = new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", refused, flagHint);
+  if (process.stdin.isTTY !== true) throw refusal;
+  const terminal = createInterface({ input: process.stdin, output: process.stderr });
+  const answer = await terminal.question(`${printableLines(question)} [y/N] `);
+  terminal.close();
+  if (!/^y(es)?$/i.test(answer.trim())) throw refusal;
+}
+
+/** Asks for a line on the terminal. Without a terminal the answer is empty. */
+export async function ask(question: string): Promise<string> {
+  if (process.stdin.isTTY !== true) return "";
+  const terminal = createInterface({ input: process.stdin, output: process.stderr });
+  terminal.once("SIGINT", () => process.exit(EXIT.interrupted));
+  const answer = await terminal.question(question);
+  terminal.close();
+  return answer.trim();
+}
+
+/** Data for stdout: byte for byte, unless a terminal would interpret it. */
+export function forStdout(data: string | Uint8Array): string | Uint8Array {
+  return process.stdout.isTTY === true ? printableLines(data) : data;
+}

@@ -1,0 +1,87 @@
+import type { Readable } from "node:stream";
+import { type ErrorCode, LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import type { LogSummary } from "../../common/scene.ts";
+import type { LiveNode } from "../../view/live-cluster.ts";
+import { RequestError, type ViewSource } from "../../view/server.ts";
+import { askStatus, leaderOf } from "../connection/cluster-client.ts";
+import { askLogId } from "../connection/cluster-logs.ts";
+import { LiveSource, type LocalProcesses } from "./live-page.ts";
+import { askLogsOnNodes } from "../connection/log-statuses.ts";
+
+/** A node that is paused must not hold up the list. */
+const ASK_TIMEOUT_MS = 1000;
+
+const STATUS_OF_CODE: Partial<Record<ErrorCode, number>> = {
+  INVALID_ARGUMENT: 400,
+  PERMISSION_DENIED: 403,
+  LOG_NOT_FOUND: 404,
+};
+
+/** The running nodes as the source of a page that can show any of their logs. */
+export class LiveLogs implements ViewSource {
+  readonly #findNodes: () => Promise<readonly LiveNode[]>;
+  readonly #processes: LocalProcesses | undefined;
+  readonly #default: LiveSource;
+  /** The named logs that a page has asked for. */
+  readonly #named = new Map<LogId, LiveSource>();
+  /** By name, as the nodes last listed them. */
+  #ids: ReadonlyMap<string, LogId> = new Map();
+
+  constructor(findNodes: () => Promise<readonly LiveNode[]>, processes?: LocalProcesses) {
+    this.#findNodes = findNodes;
+    this.#processes = processes;
+    this.#default = new LiveSource(findNodes, processes);
+  }
+
+  scene(): Promise<Readable> {
+    return this.#default.scene();
+  }
+
+  async logs(): Promise<readonly LogSummary[]> {
+    const endpoints = (await this.#findNodes()).map(({ address }) => address);
+    const nodes = await askStatus(endpoints, ASK_TIMEOUT_MS);
+    const { logs, unseen } = await askLogsOnNodes(nodes, ASK_TIMEOUT_MS);
+    // A node that is behind may still have the predecessor of a log, which comes first.
+    const byName = new Map(logs.map((log) => [log.name, log]));
+    this.#ids = new Map([...byName].map(([name, { id }]) => [name, id]));
+    if (unseen === undefined && leaderOf(nodes) !== undefined) await this.#closeDeleted();
+    return [{ name: DEFAULT_LOG_NAME, nodes }, ...byName.values()].map((log) => ({
+      name: log.name,
+      leader: leaderOf(log.nodes)?.nodeId,
+    }));
+  }
+
+  async ofLog(name: string): Promise<ViewSource> {
+    if (name === DEFAULT_LOG_NAME) return this.#default;
+    const id = this.#ids.get(name) ?? (await this.#lookUp(name));
+    const source =
+      this.#named.get(id) ?? new LiveSource(this.#findNodes, this.#processes, { id, name });
+    this.#named.set(id, source);
+    return source;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#default, ...this.#named.values()].map((source) => source.close()));
+  }
+
+  /** After a 404 the page drops its picture, so only a majority may deny a log. */
+  async #lookUp(name: string): Promise<LogId> {
+    try {
+      const endpoints = (await this.#findNodes()).map(({ address }) => address).join(",");
+      return await askLogId({ endpoints, timeout: ASK_TIMEOUT_MS }, name);
+    } catch (thrown) {
+      const { code, message } = LogError.from(thrown);
+      throw new RequestError(STATUS_OF_CODE[code] ?? 503, message);
+    }
+  }
+
+  async #closeDeleted(): Promise<void> {
+    const ids = new Set(this.#ids.values());
+    for (const [id, source] of this.#named) {
+      if (ids.has(id)) continue;
+      this.#named.delete(id);
+      await source.close();
+    }
+  }
+}

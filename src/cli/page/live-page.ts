@@ -1,0 +1,255 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Readable } from "node:stream";
+import type { Client, Producer } from "../../client/index.ts";
+import { LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
+import type { AppendRecord, Query, StructurePicture, Subject } from "../../common/scene.ts";
+import { askStatus, clientIdentity, clusterAccess } from "../connection/cluster-client.ts";
+import { logAccessOf } from "../connection/cluster-logs.ts";
+import { packagePath } from "../../server/package-files.ts";
+import { namedLogPath } from "../../storage/disk/layout.ts";
+import type { Channel } from "../../wire/call-network.ts";
+import { askTable, changeSize, findRecord } from "../../wire/answers/scene-calls.ts";
+import type { LiveCluster, LiveNode } from "../../view/live-cluster.ts";
+
+import { type Action, RequestError, SceneStream, type ViewSource } from "../../view/server.ts";
+
+const PAGE_FOLDER = packagePath("dist/page/");
+
+/** The files of the page. @throws Error when `npm run build` did not make them */
+export function readPageFiles(): ReadonlyMap<string, Uint8Array> {
+  return new Map(
+    readdirSync(PAGE_FOLDER).map((name) => [name, readFileSync(join(PAGE_FOLDER, name))]),
+  );
+}
+
+/** The page of a cluster has the first of these ports that is free. */
+export const PAGE_PORTS: readonly number[] = Array.from({ length: 20 }, (_, at) => 7400 + at);
+
+/** A scene begins so long before somebody watches, as far as the nodes remember. */
+export const BEFORE_MS = 600_000;
+
+/** Records that the page appends at once: enough to see. */
+const APPENDS_AT_ONCE = 3;
+const APPEND_TIMEOUT_MS = 10_000;
+const FETCH_TIMEOUT_MS = 5000;
+
+/** The processes of a cluster on this machine, and what can be done to them. */
+export interface LocalProcesses {
+  readonly verbs: readonly string[];
+  run(verb: string, nodeId: string): Promise<void>;
+  dataDirectoryOf(nodeId: string): string | undefined;
+  /** Who appends from the page; absent: whoever runs the command. */
+  readonly client?: Parameters<typeof clientIdentity>[0];
+}
+
+/** One log of running nodes as the source of a page. Nothing is asked before a page is open. */
+export class LiveSource implements ViewSource {
+  readonly #findNodes: () => Promise<readonly LiveNode[]>;
+  /** Absent: the page can only look. */
+  readonly #processes: LocalProcesses | undefined;
+  /** Absent: the default log. */
+  readonly #log: NamedLog | undefined;
+  #opened: Promise<OpenedScene> | undefined;
+  #client: Promise<PageClient> | undefined;
+  #leader = "";
+  #appends = 0;
+
+  constructor(
+    findNodes: () => Promise<readonly LiveNode[]>,
+    processes?: LocalProcesses,
+    log?: NamedLog,
+  ) {
+    this.#log = log;
+    this.#findNodes = findNodes;
+    this.#processes = processes;
+  }
+
+  async scene(): Promise<Readable> {
+    this.#opened ??= this.#open();
+    try {
+      return (await this.#opened).stream.read();
+    } catch (thrown) {
+      this.#opened = undefined;
+      throw thrown;
+    }
+  }
+
+  async act({ verb, node, value = "" }: Action): Promise<void> {
+    if (verb === "find") return this.#find(node ?? "", value);
+    const { verbs = [] } = this.#processes ?? {};
+    if (verb === "append" && verbs.length > 0) return this.#append();
+    if (!verbs.includes(verb))
+      throw new RequestError(
+        403,
+        `"${verb}" is not possible here: ${verbs.join(", ") || "only look"}`,
+      );
+    if (verb === "set") return this.#set(value);
+    if (node === undefined) throw new RequestError(400, `${verb} needs the name of a node`);
+    await this.#processes?.run(verb, node);
+  }
+
+  async inspect(subject: Subject): Promise<readonly StructurePicture[]> {
+    const { node, file } = subject;
+    const root = this.#processes?.dataDirectoryOf(node);
+    const directory = root && this.#log ? namedLogPath(root, this.#log.id) : root;
+    if (directory === undefined && "index" in subject) return this.#fetchEntry(node, subject.index);
+    if (directory === undefined)
+      throw new RequestError(404, `the files of ${node} are not on this machine`);
+    if (!/^[\w-]+\.(log|compacted)$/.test(file))
+      throw new RequestError(400, `"${file}" is no segment`);
+    const { inspectSubject } = await import("../../storage/hexdump/structures.ts");
+    const { nodeFileSystem } = await import("../../storage/node-file-system.ts");
+    try {
+      return await inspectSubject(nodeFileSystem, directory, subject);
+    } catch (thrown) {
+      // The segment may have been deleted meanwhile.
+      throw new RequestError(404, (thrown as Error).message);
+    }
+  }
+
+  async table(query: Query): Promise<object> {
+    return askTable(
+      await this.#channelTo(query.node),
+      query,
+      AbortSignal.timeout(FETCH_TIMEOUT_MS),
+    );
+  }
+
+  async #find(node: string, target: string): Promise<void> {
+    const channel = await this.#channelTo(node);
+    const found = await findRecord(channel, target, AbortSignal.timeout(FETCH_TIMEOUT_MS));
+    const { stream, originMs } = await this.#watched();
+    stream.add({ kind: "lookup", timeMs: Date.now() - originMs, node, ...found });
+  }
+
+  async #set(change: string): Promise<void> {
+    const { leader } = (await this.#watched()).cluster;
+    if (leader === undefined) throw new RequestError(409, "no node leads: try again when one does");
+    await changeSize(await this.#channelTo(leader), change, AbortSignal.timeout(FETCH_TIMEOUT_MS));
+  }
+
+  async #watched(): Promise<OpenedScene> {
+    if (this.#opened === undefined) throw new RequestError(409, "the page has no scene yet");
+    return this.#opened;
+  }
+
+  async #channelTo(node: string): Promise<Channel> {
+    const channel = (await this.#watched()).cluster.channelTo(node);
+    if (channel === undefined) throw new RequestError(404, `there is no node "${node}"`);
+    return channel;
+  }
+
+  /** Of a node elsewhere: only what is committed, and without the index of its segment. */
+  async #fetchEntry(node: string, index: number): Promise<readonly StructurePicture[]> {
+    const channel = await this.#channelTo(node);
+    const { pictureOfFrame } = await import("../../storage/hexdump/structures.ts");
+    try {
+      const found = await channel.unary("Entry", { index }, AbortSignal.timeout(FETCH_TIMEOUT_MS));
+      return [pictureOfFrame(found.file, found.position, index, found.frame)];
+    } catch (thrown) {
+      throw new RequestError(404, LogError.from(thrown).message);
+    }
+  }
+
+  async close(): Promise<void> {
+    const opened = await this.#opened?.catch(() => undefined);
+    opened?.cluster.close();
+    opened?.stream.end();
+    await (await this.#client)?.client.close();
+  }
+
+  async #open(): Promise<OpenedScene> {
+    const { LiveCluster } = await import("../../view/live-cluster.ts");
+    const nodes = await this.#findNodes();
+    const access = await logAccessOf(this.#log?.id);
+    // A whole second, so that the marks of the time axis are round.
+    const originMs = Math.floor((Date.now() - BEFORE_MS) / 1000) * 1000;
+    // To find a record changes nothing, so every page may.
+    const verbs = [...(this.#processes?.verbs ?? []), "find"];
+    const stream: SceneStream = new SceneStream(
+      { balsaScene: 1, originMs, verbs, isLive: true, title: "running nodes" },
+      { start: () => cluster.start(), stop: () => cluster.stop() },
+    );
+    const find = () => this.#findNodes();
+    const cluster = new LiveCluster(nodes, originMs, (record) => stream.add(record), find, access);
+    return { stream, cluster, originMs, nodes };
+  }
+
+  /** What becomes of the appends is part of the scene, as it is with simulated clients. */
+  async #append(): Promise<void> {
+    const opened = await this.#watched();
+    this.#client ??= this.#connect(opened.nodes).catch((thrown: unknown) => {
+      this.#client = undefined;
+      throw thrown;
+    });
+    const { producer } = await this.#client;
+    for (let i = 0; i < APPENDS_AT_ONCE; i++) void this.#appendOne(producer, opened);
+  }
+
+  async #connect(nodes: readonly LiveNode[]): Promise<PageClient> {
+    const { connect } = await import("../../client/index.ts");
+    const endpoints = nodes.map(({ address }) => address);
+    const client = await connect(
+      { endpoints, ...clientIdentity(this.#processes?.client) },
+      { timeoutMs: APPEND_TIMEOUT_MS },
+    );
+    const log = client.log(this.#log?.name ?? DEFAULT_LOG_NAME, { id: this.#log?.id });
+    log.on("leader", ({ id }) => (this.#leader = id));
+    // An entry for each record: one can see them come.
+    return { client, producer: log.producer({ batchRecords: 1 }) };
+  }
+
+  async #appendOne(producer: Producer, { stream, originMs }: OpenedScene): Promise<void> {
+    const number = ++this.#appends;
+    const nowMs = () => Date.now() - originMs;
+    const sentMs = nowMs();
+    const tell = (result: Pick<AppendRecord, "outcome" | "index" | "offset" | "code">) => {
+      const to = this.#leader;
+      stream.add({ kind: "append", timeMs: nowMs(), sentMs, number, to, ...result });
+    };
+    try {
+      const record = { value: `from the page: ${number}` };
+      const { offset, index } = await producer.append(record, { timeoutMs: APPEND_TIMEOUT_MS });
+      tell({ outcome: "acknowledged", offset, index });
+    } catch (thrown) {
+      const { outcome, code } = LogError.from(thrown);
+      tell({ outcome, code });
+    }
+  }
+}
+
+interface PageClient {
+  readonly client: Client;
+  readonly producer: Producer;
+}
+
+interface OpenedScene {
+  readonly stream: SceneStream;
+  readonly cluster: LiveCluster;
+  readonly originMs: number;
+  readonly nodes: readonly LiveNode[];
+}
+
+/** All nodes of the cluster. Those that were named are asked at the address that was given. */
+export async function findNodes(
+  endpoints: readonly string[],
+  timeoutMs: number,
+): Promise<readonly LiveNode[]> {
+  const { callNode } = await import("../../wire/grpc/calls.ts");
+  const { logService } = await import("../../wire/protos.ts");
+  const access = await clusterAccess();
+  const given = new Map<string, string>();
+  await Promise.allSettled(
+    endpoints.map(async (address) => {
+      const request = { cluster: false, brief: true };
+      const { nodes } = await callNode(address, logService().Status, request, timeoutMs, access);
+      if (nodes[0] !== undefined) given.set(nodes[0].nodeId, address);
+    }),
+  );
+  const members = await askStatus(endpoints, timeoutMs);
+  return members.map(({ nodeId, clientAddress }) => {
+    return { nodeId, address: given.get(nodeId) ?? clientAddress };
+  });
+}

@@ -1,0 +1,168 @@
+import type { Readable } from "node:stream";
+import type { Batch } from "../../client/import.ts";
+import type { AppendInput } from "../../client/index.ts";
+import { MAX_RECORD_BYTES } from "../../common/limits.ts";
+import type { JsonRecords } from "../../wire/records/json-records.ts";
+import { asUtf8, TextMarks } from "../../wire/records/input-encoding.ts";
+import { recordSize } from "../../wire/records/record-batch.ts";
+import { batchRecordOf, type RecordInput as Input } from "../../wire/records/record-lines.ts";
+import { LineSplitter } from "../../wire/records/line-splitter.ts";
+import { EXIT, Failure } from "../failure.ts";
+import { counted } from "../output/numbers.ts";
+
+/** Batches are large enough for speed and far below the limits. */
+const BATCH_RECORDS = 2_000;
+const BATCH_BYTES = 512 << 10;
+
+interface InputOptions {
+  /** Present: lines are records as `tail -w ndjson` prints them. */
+  readonly json?: JsonRecords | undefined;
+  /** Key of every record. */
+  readonly key?: string | undefined;
+  readonly keyDelimiter?: string | undefined;
+  readonly headers?: readonly (readonly [name: string, value: string])[];
+  /** An empty value becomes a tombstone if the record has a key. */
+  readonly tombstone?: boolean;
+  /** At most so many records in one batch. */
+  readonly maxRecords?: number | undefined;
+  readonly notes?: InputNotes | undefined;
+}
+
+/** Collects what is stored as it came, but probably not as the user meant it. */
+export class InputNotes {
+  readonly marks: TextMarks;
+  #withoutKey = 0;
+  #firstWithoutKey = "";
+
+  constructor(delimiter: number | "none") {
+    this.marks = new TextMarks(delimiter === "none" ? "whole" : "lines");
+  }
+
+  get warnings(): readonly string[] {
+    const withoutKey =
+      `${counted(this.#withoutKey, "record")} got no key, first ${this.#firstWithoutKey}: ` +
+      String.raw`the --key-delimiter is not in it (a tab is written $'\t')`;
+    return [this.marks.warning ?? [], this.#withoutKey === 0 ? [] : withoutKey].flat();
+  }
+
+  /** @param name `line 3` */
+  lacksKeyDelimiter(name: string): void {
+    if (this.#withoutKey++ === 0) this.#firstWithoutKey = name;
+  }
+}
+
+/** The given values as batches. */
+export function* batchesOfValues(
+  values: readonly string[],
+  options: InputOptions,
+): Generator<Batch> {
+  const gather = new Gatherer(options);
+  for (const [at, value] of values.entries())
+    yield* gather.add(Buffer.from(value), `value ${at + 1}`);
+  yield* gather.rest();
+}
+
+/**
+ * The lines of a stream as batches. Lines that have arrived do not wait for later ones. `delimiter`
+ * is the byte that ends a line; without one the whole stream is a line.
+ */
+export async function* batchesOfLines(
+  stream: Readable,
+  options: InputOptions,
+  delimiter: number | "none",
+): AsyncGenerator<Batch> {
+  const gather = new Gatherer(options);
+  // The delimiter of the key is not stored.
+  const maxTextBytes = MAX_RECORD_BYTES + Buffer.byteLength(options.keyDelimiter ?? "");
+  // In JSON a byte has up to six characters: \u0000.
+  const maxBytes = options.json === undefined ? maxTextBytes : 7 * MAX_RECORD_BYTES;
+  const refuse = (lineNumber: number) => {
+    throw tooLarge(`line ${lineNumber}`);
+  };
+  const splitter = new LineSplitter(maxBytes, refuse, delimiter);
+  const marks = options.json === undefined ? options.notes?.marks : undefined;
+  let lines = 0;
+  const add = (line: Buffer): Generator<Batch> => {
+    marks?.note(line);
+    return gather.add(line, `line ${++lines}`);
+  };
+  try {
+    for await (const chunk of options.json === undefined ? stream : asUtf8(stream)) {
+      for (const line of splitter.split(chunk as Buffer)) yield* add(line);
+      yield* gather.rest();
+    }
+    const last = splitter.rest();
+    if (last !== undefined) yield* add(last);
+  } catch (error) {
+    yield* gather.rest();
+    throw error;
+  }
+  yield* gather.rest();
+}
+
+class Gatherer {
+  readonly #json: JsonRecords | undefined;
+  readonly #key: Buffer | undefined;
+  readonly #delimiter: Buffer | undefined;
+  readonly #headers: Input["headers"];
+  readonly #tombstone: boolean;
+  readonly #maxRecords: number;
+  readonly #notes: InputNotes | undefined;
+  #batch: AppendInput[] = [];
+  #bytes = 0;
+
+  constructor(options: InputOptions) {
+    const { key, keyDelimiter, headers = [], tombstone = false } = options;
+    const { maxRecords = BATCH_RECORDS, json } = options;
+    this.#json = json;
+    this.#notes = options.notes;
+    this.#key = key === undefined ? undefined : Buffer.from(key);
+    this.#headers = headers.length === 0 ? undefined : new Map(headers);
+    this.#tombstone = tombstone;
+    this.#delimiter = keyDelimiter === undefined ? undefined : Buffer.from(keyDelimiter);
+    this.#maxRecords = Math.min(maxRecords, BATCH_RECORDS);
+  }
+
+  /** `name` is for the error: `line 3`. @throws Failure when the record is too large */
+  *add(line: Buffer, name: string): Generator<Batch> {
+    const input = this.#json === undefined ? this.#split(line) : this.#json.read(line, name);
+    if (input === undefined) return;
+    const { key, value, headers } = input;
+    if (key === undefined && this.#delimiter !== undefined) this.#notes?.lacksKeyDelimiter(name);
+    const size = recordSize(batchRecordOf({ key, value, headers }));
+    if (size > MAX_RECORD_BYTES) {
+      yield* this.rest();
+      throw tooLarge(name, size);
+    }
+    if (this.#bytes + size > BATCH_BYTES) yield* this.rest();
+    this.#batch.push({ key, value: value ?? null, headers });
+    this.#bytes += size;
+    if (this.#batch.length >= this.#maxRecords) yield* this.rest();
+  }
+
+  *rest(): Generator<Batch> {
+    if (this.#batch.length === 0) return;
+    const batch = this.#batch;
+    this.#batch = [];
+    this.#bytes = 0;
+    yield batch;
+  }
+
+  #split(line: Buffer): Input {
+    const at = this.#delimiter === undefined ? -1 : line.indexOf(this.#delimiter);
+    const key = at === -1 ? this.#key : line.subarray(0, at);
+    const value = at === -1 ? line : line.subarray(at + (this.#delimiter?.length ?? 0));
+    const deletes = this.#tombstone && key !== undefined && value.length === 0;
+    return { key, value: deletes ? undefined : value, headers: this.#headers };
+  }
+}
+
+function tooLarge(what: string, bytes?: number): Failure {
+  return new Failure(
+    EXIT.invalidValue,
+    "RECORD_TOO_LARGE",
+    `${what} ${bytes === undefined ? "is too large" : `makes a record of ${bytes} bytes`}; ` +
+      `the limit is ${MAX_RECORD_BYTES}, with key, headers and a few bytes of encoding`,
+    "store the large value elsewhere and append its name",
+  );
+}

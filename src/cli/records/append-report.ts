@@ -1,0 +1,83 @@
+import type { ImportResult } from "../../client/import.ts";
+import { EXIT, type FailureCode, ReportedFailure, reportOf } from "../failure.ts";
+import { counted, grouped } from "../output/numbers.ts";
+
+/** The flags of `balsa append` that decide how it can be continued. */
+interface Numbering {
+  readonly producer: string | undefined;
+  readonly sequence: number | undefined;
+}
+
+/**
+ * The error of an import that ended early, with the place to continue at.
+ * @param lastOffset of the last record that was acknowledged
+ */
+export function importFailure(
+  thrown: unknown,
+  result: ImportResult,
+  numbering: Numbering,
+  lastOffset: number | null,
+): ReportedFailure {
+  const report = reportOf(thrown);
+  const { unknown, firstSequence } = result;
+  const written = result.skipped + result.acknowledged;
+  const next = nextStep(report.code, result, numbering, lastOffset);
+  // The library's hint for an unknown outcome is about one append.
+  const own =
+    report.outcome === "unknown" && !LOG_CHANGED.has(report.code) ? undefined : report.hint;
+  const isUnknown = unknown > 0 && result.end === "failed";
+  const isRepeatable = numbering.sequence !== undefined || written + unknown === 0;
+  return new ReportedFailure(
+    {
+      ...report,
+      exitCode: isUnknown ? EXIT.outcomeUnknown : report.exitCode,
+      outcome: unknown > 0 ? "unknown" : report.outcome,
+      retryable: report.retryable && unknown === 0 && isRepeatable,
+      hint: own === undefined ? next : `${own}\n${next}`,
+      details: { resume: { written, unknown, lastOffset, sequence: firstSequence } },
+    },
+    thrown,
+  );
+}
+
+/** After these errors the log does not know, or does not have, what was acknowledged. */
+const LOG_CHANGED: ReadonlySet<FailureCode> = new Set(["CLUSTER_MISMATCH", "SEQUENCE_CONFLICT"]);
+
+function nextStep(
+  code: FailureCode,
+  { skipped, acknowledged, unknown, firstSequence }: ImportResult,
+  { producer, sequence }: Numbering,
+  lastOffset: number | null,
+): string {
+  const written = skipped + acknowledged;
+  if (written + unknown === 0) return "nothing was appended";
+  const verb = code === "CLUSTER_MISMATCH" ? "had" : "has";
+  const perhaps = unknown === 0 ? "" : `, and perhaps some of the next ${grouped(unknown)}`;
+  const state = `the log ${verb} the first ${counted(written, "record")} of the input${perhaps}`;
+  // A name that was deleted would make a repetition write everything again.
+  if (producer !== undefined && code !== "SEQUENCE_CONFLICT") {
+    const flag = sequence === undefined ? ` and --sequence ${firstSequence}` : "";
+    return `${state}: to continue, repeat the command with the same input${flag}`;
+  }
+  if (code === "CLUSTER_MISMATCH")
+    return `${state}: continue after the last one that \`balsa tail -e\` shows now`;
+  if (unknown === 0) return `${state}: continue with record ${grouped(written + 1)}`;
+  const from = lastOffset === null ? "" : ` -o ${lastOffset}`;
+  return `${state}: continue after the last one that \`balsa tail${from} -e\` shows`;
+}
+
+/** What is suspicious about the numbers of a named import, if anything. */
+export function importWarning(
+  { beyondInput, knownEnd = 0, skipped, acknowledged }: ImportResult,
+  { producer, sequence = knownEnd }: Numbering,
+): string | undefined {
+  const known = `the log knows "${producer}" up to sequence ${knownEnd - 1}`;
+  if (beyondInput > 0)
+    return (
+      `the input has only ${counted(skipped, "record")}, but ${known}, so nothing was appended; ` +
+      "if this is another input, give it another --producer"
+    );
+  if (knownEnd > 0 && sequence > knownEnd && acknowledged > 0)
+    return `${known}, and the input began at ${sequence}: the numbers between are left out`;
+  return undefined;
+}

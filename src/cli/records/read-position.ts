@@ -1,0 +1,30 @@
+import { invalidValue } from "../failure.ts";
+import { type ReadFrom, readFromIn } from "../../wire/read-from.ts";
+
+/** At least one of them. */
+export interface ReadUntil {
+  readonly offset?: number;
+  readonly timestamp?: number;
+}
+
+/** Reads an offset or `@time`. @throws Failure */
+export function parseUntil(flag: string, text: string): ReadUntil {
+  const until = parseFrom(flag, text);
+  if (typeof until === "object" && !("last" in until)) return until;
+  throw invalidValue(
+    flag,
+    `"${text}" is neither an offset nor a time`,
+    "such as 1000, or @2026-01-31",
+  );
+}
+
+/** Reads `start`, `end`, `N`, `-N`, `@time`. @throws Failure */
+export function parseFrom(flag: string, text: string): ReadFrom {
+  const from = readFromIn(text);
+  if (from !== undefined) return from;
+  throw invalidValue(
+    flag,
+    `"${text}" is no position`,
+    "start, end, an offset, -N for the last N, or @time: @2026-01-31T12:00:00Z",
+  );
+}

@@ -1,0 +1,246 @@
+import { createHash } from "node:crypto";
+import type { Offset } from "../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { LogError } from "../../../common/errors.ts";
+import { FIRST_NAMED_ID } from "../../../common/frame.ts";
+import { MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
+import {
+  type Cursor,
+  type CursorKind,
+  type CursorTable,
+  hasExpired,
+  MAX_NAME_BYTES,
+  MAX_NAMES,
+  type OpenedCursor,
+  type SourceId,
+} from "../../../statemachine/cursors.ts";
+import type { ReadGate } from "../reads/read-gate.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { commitBeyondEnd } from "../appends/admission.ts";
+import type {
+  CursorOpened,
+  CursorOpening,
+  CursorsApi,
+  CursorStatus,
+  GroupMember,
+  GroupPlace,
+} from "../appends/append-api.ts";
+import { GroupCoordinator } from "./group-coordinator.ts";
+import type { ProposalQueue } from "../appends/proposals.ts";
+
+/** An epoch is a u32 in the header of a frame. */
+const MAX_EPOCH = 0xffff_ffff;
+
+/**
+ * Changes cursors: named producers and groups. Every change is an entry of the log, so it holds
+ * for all later leaders.
+ */
+export class Cursors implements CursorsApi {
+  readonly #context: ReplicaContext;
+  readonly #proposals: ProposalQueue;
+  readonly #gate: ReadGate;
+  readonly #groups = new Map<string, GroupCoordinator>();
+  #ledSinceMs = 0;
+  /** The first epoch that this node has given out since then. */
+  #firstOwnEpoch = Number.POSITIVE_INFINITY;
+
+  /** @param gate confirms that this node still leads */
+  constructor(context: ReplicaContext, proposals: ProposalQueue, gate: ReadGate) {
+    this.#context = context;
+    this.#proposals = proposals;
+    this.#gate = gate;
+  }
+
+  async open(kind: CursorKind, name: string, opening: CursorOpening = {}): Promise<CursorOpened> {
+    this.#checkName(kind, name);
+    const hash = hashOf(kind, name);
+    const isCounted = [opening.first, opening.next].every((at = 0) => at <= MAX_RECEIVED_NUMBER);
+    if (!isCounted) throw new LogError("INVALID_ARGUMENT", "the position is too large");
+    let opened: OpenedCursor | undefined;
+    const { offset, term } = await this.#proposals.changeCursors((cursors) => {
+      const known = cursors.find(kind, hash);
+      const { first = 0, holder = 0, resumes = false, source } = opening;
+      checkSource(name, known, source);
+      if (known?.stopped === true && opening.next === undefined) throw stopped(name, known.next);
+      if (resumes && known !== undefined && known.holder !== holder) throw taken(name);
+      const forgets = known === undefined ? this.#makeRoom(cursors, kind) : [];
+      if (cursors.lastEpoch >= MAX_EPOCH)
+        throw new LogError("BACKPRESSURE", "names were opened too often in this log");
+      const epoch = cursors.lastEpoch + 1;
+      const id = known?.id ?? FIRST_NAMED_ID + epoch;
+      const text = this.#textOf(name, hash);
+      const next = opening.next ?? known?.next ?? first;
+      opened = { kind, id, epoch, hash, holder, ...text, next, source };
+      return { control: "open", opened, ...(this.#namesLast && { forgets }) };
+    });
+    const { id, epoch, next: continues } = opened as OpenedCursor;
+    this.#firstOwnEpoch = Math.min(this.#firstOwnEpoch, epoch);
+    return { id, epoch, next: continues, term, barrier: offset };
+  }
+
+  async move(id: number, epoch: number, next: Offset, mayGoBack = false): Promise<void> {
+    const { log } = this.#context;
+    // The offsets of a source say nothing about this log.
+    const isBounded = !mayGoBack && this.#context.state.cursors.get(id)?.source === undefined;
+    // A leader that was replaced and does not know it may lack records that the member has read.
+    if (isBounded && next > log.tail.nextOffset) await this.#gate.pass();
+    await this.#proposals.changeCursors((cursors) => {
+      const name = cursors.get(id);
+      if (name?.epoch !== epoch) throw replaced();
+      // A seek may have put the group beyond the end.
+      if (isBounded && next > Math.max(name.next, log.tail.nextOffset))
+        throw commitBeyondEnd(next, log.tail.nextOffset);
+      // A commit may be late: results that were appended since have moved the group further.
+      const position = mayGoBack ? next : Math.max(next, name.next);
+      return { control: "position", id, epoch, next: position };
+    });
+  }
+
+  async forget(kind: CursorKind, name: string): Promise<void> {
+    await this.#proposals.changeCursors((cursors) => {
+      const known = cursors.find(kind, hashOf(kind, name));
+      if (known === undefined) throw unknownName(kind, name);
+      return { control: "forget", id: known.id };
+    });
+    if (kind === "group") this.#endGroup(name, `the group ${name} was deleted`);
+  }
+
+  join(name: string, member: GroupMember): GroupPlace {
+    if (!this.#proposals.open) throw this.#context.leader.refusal();
+    this.#checkName("group", name);
+    const known = this.find("group", name);
+    checkSource(name, known ?? this.#groups.get(name)?.firstMember, member.source);
+    if (known?.stopped === true) throw stopped(name, known.next);
+    const { epoch = 0 } = known ?? {};
+    if (member.epoch !== 0 && member.epoch !== epoch) throw replaced();
+    const inheritedMs = epoch < this.#firstOwnEpoch ? this.#ledSinceMs : undefined;
+    const group =
+      this.#groups.get(name) ?? new GroupCoordinator(this.#context, this, name, inheritedMs);
+    this.#groups.set(name, group);
+    const place = group.join(member);
+    const leave = () => {
+      place.leave();
+      if (group.empty && this.#groups.get(name) === group) this.#groups.delete(name);
+    };
+    return { ...place, leave };
+  }
+
+  async seek(group: string, next: Offset, source?: SourceId): Promise<void> {
+    await this.open("group", group, { next, source });
+    this.#endGroup(group, `the position of the group ${group} was set to ${next}`);
+  }
+
+  /** Called at every change of role, term or leader. */
+  leaderChanged(led: boolean): void {
+    if (this.#context.leader.role === "leader") {
+      if (led) return;
+      this.#ledSinceMs = this.#context.clock.nowMs();
+      this.#firstOwnEpoch = Number.POSITIVE_INFINITY;
+      return;
+    }
+    for (const group of this.#groups.values()) group.end(this.#context.leader.refusal());
+    this.#groups.clear();
+  }
+
+  all(): readonly CursorStatus[] {
+    return this.#context.state.cursors.all().map((name) => this.#statusOf(name));
+  }
+
+  find(kind: CursorKind, name: string): CursorStatus | undefined {
+    const found = this.#context.state.cursors.find(kind, hashOf(kind, name));
+    return found && this.#statusOf(found);
+  }
+
+  #endGroup(name: string, why: string): void {
+    const hint = "join again";
+    this.#groups.get(name)?.end(new LogError("PRODUCER_FENCED", why, { hint }));
+    this.#groups.delete(name);
+  }
+
+  #statusOf({ encrypted, hash, holder: _, name, ...status }: Cursor): CursorStatus {
+    const { encryption } = this.#context;
+    return { ...status, name: encrypted ? encryption?.openName(name, hash) : name };
+  }
+
+  /** The name as the log has it: encrypted, if the records are. */
+  #textOf(name: string, hash: string): Pick<OpenedCursor, "encrypted" | "name"> {
+    const { encryption, random, state } = this.#context;
+    const keyId = state.encryptionKeys.at(-1)?.keyId;
+    if (keyId === undefined || encryption === undefined) return { name, encrypted: false };
+    return { name: encryption.sealName(keyId, random, name, hash), encrypted: true };
+  }
+
+  #checkName(kind: CursorKind, name: string): void {
+    const bytes = Buffer.byteLength(name);
+    if (bytes === 0 || bytes > MAX_NAME_BYTES)
+      throw new LogError(
+        "INVALID_ARGUMENT",
+        `the name of a ${kind} has 1 to ${MAX_NAME_BYTES} bytes, not ${bytes}`,
+      );
+    if (this.#context.state.clusterVersion < SINCE_VERSION.names)
+      throw new LogError("INVALID_ARGUMENT", `this cluster does not know named ${kind}s yet`, {
+        hint: "start the new program on all nodes, and then run: balsa upgrade",
+      });
+  }
+
+  get #namesLast(): boolean {
+    return this.#context.state.clusterVersion >= SINCE_VERSION.lastingNames;
+  }
+
+  /**
+   * The ids that give way to a new name: none while there is room, and never a group that lasts.
+   * @throws LogError when the table is full
+   */
+  #makeRoom(cursors: CursorTable, kind: CursorKind): readonly number[] {
+    const others = cursors.all().filter((name) => name.kind === kind);
+    if (others.length < MAX_NAMES) return [];
+    const oldest = others.reduce((one, other) => (other.usedMs < one.usedMs ? other : one));
+    const lasts = kind === "group" && this.#namesLast;
+    if (!lasts && hasExpired(oldest, this.#context.log.tail.timestamp)) return [oldest.id];
+    // Waiting does not help, so the error is one that clients do not retry.
+    throw new LogError("INVALID_ARGUMENT", `the log knows ${MAX_NAMES} ${kind}s already`, {
+      hint: `find an unused one with \`balsa ${kind} list\`, then: balsa ${kind} delete NAME`,
+    });
+  }
+}
+
+function hashOf(kind: CursorKind, name: string): string {
+  return createHash("sha256").update(`${kind} ${name}`).digest("hex").slice(0, 32);
+}
+
+/** Its position would be taken for an offset of another log. */
+function checkSource(
+  name: string,
+  known: Pick<Cursor, "source"> | undefined,
+  source: SourceId | undefined,
+): void {
+  if (known === undefined || known.source === source) return;
+  throw new LogError("INVALID_ARGUMENT", `the group ${name} has another source`, {
+    hint: "`balsa group list` shows it: give that source, or choose another name for the group",
+  });
+}
+
+function stopped(name: string, next: number): LogError {
+  const message = `the group ${name} is stopped: its source lost records before offset ${next}`;
+  return new LogError("OFFSET_BEYOND_END", message, {
+    hint: "a restore or a rescue did that: say where it continues, with `balsa group seek`",
+  });
+}
+
+function unknownName(kind: CursorKind, name: string): LogError {
+  return new LogError("INVALID_ARGUMENT", `the log knows no ${kind} "${name}"`, {
+    hint: `balsa ${kind} list shows the ${kind}s`,
+  });
+}
+
+function taken(name: string): LogError {
+  return new LogError("PRODUCER_FENCED", `another program appends as "${name}" now`, {
+    hint: "give each program a name of its own, or stop this one",
+  });
+}
+
+function replaced(): LogError {
+  return new LogError("PRODUCER_FENCED", "another member has taken over the group", {
+    hint: "its records may be processed there already: join the group again",
+  });
+}

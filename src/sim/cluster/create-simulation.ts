@@ -1,0 +1,52 @@
+import { type Random, seededRandom } from "../../common/ports.ts";
+import { type Feature, parseMix } from "../faults/mixes.ts";
+import {
+  drawMaintenance,
+  drawRemoteStorage,
+  drawSimulationOptions,
+  type Planted,
+  type RunOptions,
+} from "../options.ts";
+import { Simulation } from "./simulation.ts";
+
+/** Hosts for new nodes: enough for each founder to be replaced. */
+const SPARE_HOSTS = 4;
+/** Share of the simulations that have as many features as a cluster can have at once. */
+const ALL_FEATURES_SHARE = 1 / 3;
+/** Share of the others that have named logs, which cost the most: half of all runs have them. */
+const LOGS_SHARE = 1 / 4;
+
+/** The cluster of a run, with the features of its mix and the sizes of its seed. No node runs. */
+export function createSimulation(
+  { seed, nodes, faults }: RunOptions,
+  planted: Planted = {},
+): Simulation {
+  const { kinds, features = [], drawn: some = [] } = parseMix(faults);
+  const chosen = [...features, ...drawFeatures(seededRandom(seed ^ 0x0fea_7e5), some)];
+  const has = (feature: Feature): boolean => chosen.includes(feature);
+  const sizes = drawSimulationOptions(seededRandom(seed ^ 0x0512_e5), nodes);
+  const random = seededRandom(seed ^ 0x11fe_5eed);
+  const drawn = has("remote storage")
+    ? drawRemoteStorage(random, sizes)
+    : drawMaintenance(random, sizes, {
+        always: kinds[0]?.maintenance === true,
+        compacted: has("compaction"),
+      });
+  return new Simulation(seed, {
+    ...drawn,
+    ...(has("members") && { nodes: nodes + SPARE_HOSTS, founders: nodes }),
+    compression: has("compression"),
+    encryption: has("encryption"),
+    names: has("names"),
+    logs: has("logs"),
+    ...planted,
+  });
+}
+
+function drawFeatures(random: Random, from: readonly Feature[]): readonly Feature[] {
+  const all = random.next() < ALL_FEATURES_SHARE;
+  // A log that is compacted by key stays on the nodes.
+  const excluded: Feature = random.next() < 0.5 ? "compaction" : "remote storage";
+  const isDrawn = (feature: Feature) => random.next() < (feature === "logs" ? LOGS_SHARE : 0.6);
+  return from.filter((feature) => feature !== excluded && (all || isDrawn(feature)));
+}

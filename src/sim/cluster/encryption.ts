@@ -1,0 +1,97 @@
+import type { NodeId } from "../../common/brand.ts";
+import { crc32At } from "../../common/crc32.ts";
+import { readU64, viewOf } from "../../common/frame.ts";
+import { seededRandom } from "../../common/ports.ts";
+import {
+  type CipherFunctions,
+  type CipherParameters,
+  KEY_BYTES,
+  PayloadCipher,
+  TAG_BYTES,
+} from "../../storage/encryption/payload-cipher.ts";
+import type { RepeatedNonce } from "../observations/history.ts";
+
+/** Each node knows a key if it starts after the key was made, so that logs change their keys. */
+const KEYS: readonly { readonly key: Uint8Array; readonly madeMs: number }[] = [
+  { key: new Uint8Array(KEY_BYTES).fill(1), madeMs: 0 },
+  { key: new Uint8Array(KEY_BYTES).fill(2), madeMs: 15_000 },
+];
+
+/**
+ * The keys of a simulated cluster. The nodes choose nonces as in production; the cipher is a simple
+ * one, which is fast and needs no library, and notes every nonce that it gets.
+ */
+export class SimulatedEncryption {
+  readonly repeated: RepeatedNonce[] = [];
+  readonly #used = new Set<string>();
+  /** Nodes that get every key, whenever they start. */
+  readonly #provided = new Set<NodeId>();
+  /** Nodes whose newest process lacks a key. */
+  readonly #lacking = new Set<NodeId>();
+
+  /**
+   * Gives a node every key from its next start on. The cluster changes its key once all members
+   * have the new one, and does not wait for a node that is about to be added.
+   * @returns whether its newest process lacks one
+   */
+  provide(nodeId: NodeId): boolean {
+    this.#provided.add(nodeId);
+    return this.#lacking.has(nodeId);
+  }
+
+  /** What a node gets that starts now. */
+  cipherOf(nodeId: NodeId, nowMs: number): PayloadCipher {
+    const known = KEYS.filter(({ madeMs }) => madeMs <= nowMs || this.#provided.has(nodeId));
+    if (known.length < KEYS.length) this.#lacking.add(nodeId);
+    else this.#lacking.delete(nodeId);
+    return new PayloadCipher(
+      known.map(({ key }) => key),
+      {
+        ...SIMPLE_CIPHER,
+        encrypt: (into, parameters, plain) => {
+          this.#note(nodeId, parameters);
+          SIMPLE_CIPHER.encrypt(into, parameters, plain);
+        },
+      },
+    );
+  }
+
+  #note(nodeId: NodeId, { key, nonce }: CipherParameters): void {
+    const use = Buffer.concat([key, nonce]).toString("latin1");
+    if (this.#used.has(use)) this.repeated.push({ nodeId, offset: readU64(viewOf(nonce), 0) });
+    this.#used.add(use);
+  }
+}
+
+const SIMPLE_CIPHER: CipherFunctions = {
+  /** Different salts give different keys: that is all that the simulation needs. */
+  derive: (key, salt, _purpose, length) => Buffer.concat([salt, key]).subarray(0, length),
+
+  encrypt(into, parameters, plain) {
+    into.set(crypted(plain, parameters));
+    into.set(tagOf(plain, parameters), plain.length);
+  },
+
+  decrypt(encrypted, parameters) {
+    const end = encrypted.length - TAG_BYTES;
+    const plain = crypted(encrypted.subarray(0, end), parameters);
+    return tagOf(plain, parameters).equals(encrypted.subarray(end)) ? plain : undefined;
+  },
+};
+
+/** Applied twice, it gives the same bytes again. */
+function crypted(bytes: Uint8Array, { key, nonce }: CipherParameters): Uint8Array {
+  const random = seededRandom(crcOf(key, nonce));
+  return bytes.map((byte) => byte ^ Math.floor(random.next() * 256));
+}
+
+function tagOf(plain: Uint8Array, { key, nonce, header }: CipherParameters): Buffer {
+  const tag = Buffer.alloc(TAG_BYTES);
+  tag.writeUInt32LE(crcOf(key, nonce, header, plain));
+  return tag;
+}
+
+function crcOf(...parts: readonly Uint8Array[]): number {
+  const bytes = Buffer.concat(parts);
+  return crc32At(viewOf(bytes), 0, bytes.length);
+}

@@ -1,0 +1,106 @@
+import type { NodeId } from "../../common/brand.ts";
+import type { FatalError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import type { Scheduler } from "../../common/ports.ts";
+import type { LogNode } from "../../runtime/node.ts";
+import type { NodeService } from "../../service/handlers.ts";
+import type { SimDisk } from "../disk/index.ts";
+import type { VirtualTime } from "../virtual-time.ts";
+
+/** A machine for one node: its disk stays while processes start and end on it. */
+export interface SimHost {
+  readonly nodeId: NodeId;
+  readonly disk: SimDisk;
+  /** Absent while the process is down or starting. */
+  node: LogNode | undefined;
+  /** Serves the calls of clients; absent as `node` is. */
+  service: NodeService | undefined;
+  process: SimProcess;
+  /** The logs in which the node won an election and has not stepped down since. */
+  readonly leads: Set<LogId | undefined>;
+  /** The error that made the process end itself. */
+  halted: FatalError | undefined;
+  /** The disk has lost its data: the node is not a voter any more. */
+  wiped: boolean;
+  /** Nobody starts a process here until the node is added: it is new, or it was removed. */
+  retired: boolean;
+  /** The node has a disk that did not found the cluster: it asks the members for their cluster. */
+  joins: boolean;
+  /** Difference between the host's wall clock and the simulation's. */
+  wallSkewMs: number;
+}
+
+/** Whether the node leads the default log by its trace, which costs less than its status. */
+export function isLeader(host: SimHost): boolean {
+  return host.leads.has(undefined);
+}
+
+/**
+ * One process of a node or a client. Everything that calls into it goes through `run`. While the
+ * process is paused (SIGSTOP, a long garbage collection), calls wait; later they run in order.
+ */
+export class SimProcess {
+  alive: boolean;
+  /** It ended with its machine, which closed no connection. */
+  lostPower = false;
+  readonly startedMs: number;
+  /** Its timers. They stop when it ends. */
+  readonly scheduler: Scheduler;
+  /** Called when the process ends. Clients and peers that wait for an answer register here. */
+  readonly onEnd = new Set<() => void>();
+  readonly #time: VirtualTime;
+  #waiting: (() => void)[] = [];
+  #pauses = 0;
+  #busyUntilMs = 0;
+
+  constructor(time: VirtualTime, alive = true) {
+    this.#time = time;
+    this.startedMs = time.nowMs;
+    this.alive = alive;
+    const timers = time.schedulerOf(this);
+    const after: Scheduler["after"] = (delayMs, run) =>
+      timers.after(delayMs + (this.nowMs - time.nowMs), run);
+    this.scheduler = { after, defer: (run) => void after(0, run) };
+  }
+
+  /** The time as the process sees it: during `work` it is ahead of the simulation. */
+  get nowMs(): number {
+    return Math.max(this.#time.nowMs, this.#busyUntilMs);
+  }
+
+  /** Synchronous work: the clock of the process moves on, and its timers and messages wait. */
+  work(ms: number): void {
+    this.#busyUntilMs = this.nowMs + ms;
+    this.pause();
+    this.#time.plan(this.#busyUntilMs - this.#time.nowMs, () => this.resume());
+  }
+
+  end(): void {
+    this.alive = false;
+    for (const ended of [...this.onEnd]) ended();
+    this.onEnd.clear();
+  }
+
+  get paused(): boolean {
+    return this.#pauses > 0;
+  }
+
+  run(call: () => void): void {
+    if (this.#pauses > 0) this.#waiting.push(call);
+    else call();
+  }
+
+  /** Pauses may overlap: the process goes on when `resume` has been called for each. */
+  pause(): void {
+    this.#pauses++;
+  }
+
+  /** Waiting calls run one after the other, each as an event of its own. */
+  resume(): void {
+    if (this.#pauses > 0) this.#pauses--;
+    if (this.#pauses > 0) return;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const call of waiting) this.#time.plan(0, () => this.run(call));
+  }
+}

@@ -1,0 +1,146 @@
+import { type Random, randomInteger } from "../../common/ports.ts";
+import { deferred } from "../../common/promises.ts";
+import { directoryOf } from "../../storage/disk/layout.ts";
+import type { RemoteStore } from "../../storage/remote/remote-store.ts";
+import type { BoundarySide, OperationRecord } from "../disk/index.ts";
+import type { SimProcess } from "./host.ts";
+import type { VirtualTime } from "../virtual-time.ts";
+
+/** How a call may go wrong. */
+export const STORE_FAULTS = [
+  "slow",
+  "fails",
+  "loses the answer",
+  "never answers",
+  "gives an old object",
+  "gives corrupt bytes",
+] as const;
+type StoreFault = (typeof STORE_FAULTS)[number];
+
+/** Longer than a node waits. */
+const SLOW_MS = 15_000;
+
+type Process = Pick<SimProcess, "alive">;
+
+/** A process ends at its next call. */
+interface Stop {
+  readonly side: BoundarySide;
+  readonly reached: (operation: OperationRecord) => void;
+}
+
+/** The remote store that all simulated nodes share. It keeps what it has confirmed. */
+export class SimRemoteStore {
+  readonly objects = new Map<string, Uint8Array>();
+  /** The share of calls that go wrong. */
+  faultRate = 0;
+  /** How often each fault happened. */
+  readonly faults = new Map<StoreFault, number>();
+  /** Called when a node begins to delete an object. */
+  deleting: (nodeId: string, object: string) => void = () => undefined;
+  readonly #time: VirtualTime;
+  readonly #random: Random;
+  readonly #stops = new Map<Process, Stop>();
+  /** Resolved when all faults end: calls that are slow or hang wait for it. */
+  #cleared = deferred<void>();
+  #calls = 0;
+
+  constructor(time: VirtualTime, random: Random) {
+    this.#time = time;
+    this.#random = random;
+  }
+
+  /**
+   * The store as `nodeId` uses it. A process that has ended gets no answer, and goes no further.
+   */
+  of(nodeId: string, process: Process = { alive: true }): RemoteStore {
+    const call = async <T>(label: string, run: () => T, fault = this.#draw()): Promise<T> => {
+      const answered = this.#call(process, label, run, fault);
+      await answered.catch(() => undefined);
+      if (!process.alive) await new Promise(() => undefined);
+      return answered;
+    };
+    return {
+      place: "simulated",
+      put: async (name, content) => {
+        const chunks: Uint8Array[] = [];
+        for await (const chunk of content) chunks.push(chunk);
+        await call("put", () => this.objects.set(name, Buffer.concat(chunks)));
+      },
+      get: async (name, position, length) => {
+        const fault = this.#draw();
+        const [oldest = name] = this.objects.keys();
+        const given = fault === "gives an old object" ? oldest : name;
+        const read = () => this.objects.get(given)?.subarray(position, position + length);
+        const answered = await call("get", read, fault);
+        const found = answered && Uint8Array.from(answered);
+        if (fault === "gives corrupt bytes" && found !== undefined && found.length > 0) {
+          const at = randomInteger(this.#random, 0, found.length - 1);
+          found[at] = (found[at] ?? 0) ^ 1;
+        }
+        return found;
+      },
+      delete: async (name) => {
+        // Its process may have ended when the call arrives, and the next one knows less at first.
+        this.deleting(nodeId, name);
+        await call("delete", () => this.objects.delete(name));
+      },
+      list: (folder) =>
+        call("list", () => [...this.objects.keys()].filter((name) => directoryOf(name) === folder)),
+    };
+  }
+
+  /** Resolves just before or after the next call of a process, which gets no answer. */
+  stopAtCall(process: Process, side: BoundarySide): Promise<OperationRecord> {
+    return new Promise((reached) => this.#stops.set(process, { side, reached }));
+  }
+
+  /** No later call goes wrong or ends its process. Slow calls go on, and hanging ones fail. */
+  clearFaults(): void {
+    this.faultRate = 0;
+    this.#stops.clear();
+    this.#cleared.resolve();
+    this.#cleared = deferred();
+  }
+
+  #draw(): StoreFault | undefined {
+    if (this.faultRate === 0 || this.#random.next() >= this.faultRate) return undefined;
+    const fault = STORE_FAULTS[randomInteger(this.#random, 0, STORE_FAULTS.length - 1)];
+    if (fault !== undefined) this.faults.set(fault, (this.faults.get(fault) ?? 0) + 1);
+    return fault;
+  }
+
+  /** Carries out `run` after a while, and answers after another. */
+  async #call<T>(
+    process: Process,
+    label: string,
+    run: () => T,
+    fault: StoreFault | undefined,
+  ): Promise<T> {
+    const cleared = this.#cleared.promise;
+    if (fault === "slow") await Promise.race([this.#pass(SLOW_MS), cleared]);
+    else await this.#pass(randomInteger(this.#random, 1, 50));
+    if (fault === "fails") throw new Error("503 Slow Down");
+    await this.#boundary(process, label, "before");
+    const answer = run();
+    await this.#boundary(process, label, "after");
+    await this.#pass(randomInteger(this.#random, 1, 50));
+    if (fault === "never answers") await cleared;
+    if (fault === "loses the answer" || fault === "never answers")
+      throw new Error("socket hang up");
+    return answer;
+  }
+
+  async #boundary(process: Process, label: string, side: BoundarySide): Promise<void> {
+    const stop = this.#stops.get(process);
+    if (stop?.side !== side) return;
+    this.#stops.delete(process);
+    stop.reached({ number: ++this.#calls, label: `${label} in the remote store` });
+    await new Promise(() => undefined);
+  }
+
+  #pass(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#time.plan(ms, resolve);
+    });
+  }
+}

@@ -1,0 +1,105 @@
+import { LogIndex, type NodeId } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import type { NamedLog } from "../../common/log-id.ts";
+import type { TraceEvent } from "../../common/trace.ts";
+import type { Effect, RaftStatus } from "../../raft/index.ts";
+import type { Configuration } from "../../raft/types.ts";
+import type { NodeLogApi } from "../../runtime/node-api.ts";
+import { join, LOGS_DIRECTORY, namedLogPath } from "../../storage/disk/layout.ts";
+import type { SimHost } from "./host.ts";
+
+export const DATA_DIRECTORY = "data";
+/** Has a directory for each named log. */
+export const LOGS_PATH = join(DATA_DIRECTORY, LOGS_DIRECTORY);
+
+/** An observer of one log. It must not change anything. */
+export interface LogWatcher {
+  traced?(event: TraceEvent, host: SimHost): void;
+  /** The core of a node has made a step. */
+  stepped?(host: SimHost, effects: readonly Effect[], after: RaftStatus): void;
+}
+
+/** One log of a simulated cluster, as its events and the steps of its cores show it. */
+export class SimLog {
+  /** Absent: the default log. */
+  readonly named: NamedLog | undefined;
+  /** Where each host keeps it. */
+  readonly directory: string;
+  readonly watchers: LogWatcher[];
+  /** The nodes that have ever won an election. */
+  readonly leaders = new Set<NodeId>();
+  /** When the first node deleted it. */
+  deletedMs: number | undefined;
+  #founders: readonly NodeId[] = [];
+  #configuration: Configuration = { index: LogIndex(0), membership: { voters: [] } };
+
+  constructor(named: NamedLog | undefined, watchers: LogWatcher[] = []) {
+    this.named = named;
+    this.directory = named === undefined ? DATA_DIRECTORY : namedLogPath(DATA_DIRECTORY, named.id);
+    this.watchers = watchers;
+  }
+
+  get founders(): readonly NodeId[] {
+    return this.#founders;
+  }
+
+  /** The newest members that any node knows to be committed. */
+  get configuration(): Configuration {
+    return this.#configuration;
+  }
+
+  /** Only the first voters count: a node that begins with others is wrong. */
+  foundedBy(voters: readonly NodeId[]): void {
+    if (this.#founders.length > 0) return;
+    this.#founders = voters;
+    this.#configuration = { index: LogIndex(0), membership: { voters } };
+  }
+
+  /** The log in the host's process; absent: it is not open there. */
+  on({ node }: SimHost): NodeLogApi | undefined {
+    const { named } = this;
+    return named === undefined ? node : node?.logs().find((log) => log.named?.id === named.id);
+  }
+
+  /** As `isLeader`, for this log. */
+  isLedBy(host: SimHost): boolean {
+    return host.leads.has(this.named?.id);
+  }
+
+  /** The files of this log on the host's disk. Those of the node count for the default log. */
+  filesOn({ disk }: SimHost): readonly string[] {
+    return disk.files().filter((path) => this.owns(path));
+  }
+
+  owns(path: string): boolean {
+    if (this.named === undefined) return !path.startsWith(`${LOGS_PATH}/`);
+    return path.startsWith(`${this.directory}/`);
+  }
+
+  traced(event: TraceEvent, host: SimHost): void {
+    if (event.event === "election.won") {
+      host.leads.add(event.logId);
+      this.leaders.add(host.nodeId);
+    } else if (event.event === "leader.steppedDown") host.leads.delete(event.logId);
+    else if (event.event === "log.created")
+      this.foundedBy(String(event.facts["founders"]).split(", "));
+    else if (event.event === "log.deleted") this.deletedMs ??= event.time;
+    for (const watcher of this.watchers) watcher.traced?.(event, host);
+  }
+
+  /** Asks a node, because one that deletes the log while it starts traces nothing. */
+  noteIfDeleted(host: SimHost, timeMs: number): void {
+    if (this.on(host) !== undefined) return;
+    try {
+      host.node?.of(this.named?.id);
+    } catch (thrown) {
+      if (LogError.from(thrown).code === "LOG_NOT_FOUND") this.deletedMs ??= timeMs;
+    }
+  }
+
+  follow({ commitIndex, configuration }: RaftStatus): void {
+    const { index } = configuration;
+    if (index <= commitIndex && index > this.#configuration.index)
+      this.#configuration = configuration;
+  }
+}

@@ -1,0 +1,406 @@
+import type { NodeId } from "../../common/brand.ts";
+import type { FatalError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import { type Membership, membersOf } from "../../common/membership.ts";
+import { type Random, randomInteger, seededRandom } from "../../common/ports.ts";
+import type { TraceEvent, TraceFacts } from "../../common/trace.ts";
+import { InvariantChecker } from "../../raft/index.ts";
+import type { NodePorts } from "../../runtime/context.ts";
+import { NodeMetrics } from "../../runtime/metrics/metrics.ts";
+import { LogNode } from "../../runtime/node.ts";
+import { NodeService } from "../../service/handlers.ts";
+import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";
+import type { ClientProcess } from "../calls/client-process.ts";
+import type { Listener } from "../calls/connection.ts";
+import { SimCallNetwork } from "../calls/network.ts";
+import { type BoundarySide, type CrashPolicy, SimDisk } from "../disk/index.ts";
+import { SimulatedEncryption } from "./encryption.ts";
+import { type SimHost, SimProcess } from "./host.ts";
+import { SimNetwork } from "../network/network.ts";
+import { nodeOptions, type SimulationOptions } from "../options.ts";
+import type { CatalogueChange } from "../observations/history.ts";
+import { rolesText } from "../observations/named-logs-record.ts";
+import type { MisdirectedCall } from "../observations/programs-record.ts";
+import { SimRemoteStore } from "./remote-store.ts";
+import { type LogWatcher, SimLog } from "./sim-log.ts";
+import { SimTransport } from "../network/transport.ts";
+import { stepByStep, VirtualTime } from "../virtual-time.ts";
+
+/** An observer of a simulation and its default log. It must not change anything. */
+export interface Watcher extends LogWatcher {
+  /** The first node has begun a named log. */
+  logCreated?(log: SimLog): void;
+  started?(host: SimHost): void;
+  /** The process is about to end; the host is still unchanged. */
+  ending?(host: SimHost, how: Ending): void;
+  /** A process is about to end just before or after the disk operation `label`. */
+  crashing?(host: SimHost, side: BoundarySide, label: string): void;
+  /** Wall clocks were set. */
+  clocksShifted?(): void;
+  /** The host, whose process is down, got an empty disk. */
+  wiped?(host: SimHost): void;
+}
+
+export type Ending = "kill" | "power loss" | "halt";
+
+/** Something that the simulation did to one host, or to all. */
+interface Intervention {
+  readonly time: number;
+  /** `power loss`, `wiped`, `process started` … */
+  readonly world: string;
+  readonly node?: NodeId | undefined;
+  readonly facts?: TraceFacts | undefined;
+}
+
+export type SimulationEvent = TraceEvent | Intervention;
+/** `runUntil` checks its condition at this interval: a check may cost more than an event. */
+const CHECK_EVERY_MS = 5;
+
+/** Production nodes with simulated time, disks and network. A seed always gives the same run. */
+export class Simulation {
+  readonly time: VirtualTime;
+  readonly random: Random;
+  /** Between the nodes. */
+  readonly network: SimNetwork;
+  /** From clients to the nodes. */
+  readonly calls: SimCallNetwork;
+  /** The running programs that faults may hit. */
+  readonly programs = new Set<ClientProcess>();
+  readonly misdirected: MisdirectedCall[] = [];
+  /** Absent: old segments stay on the nodes. */
+  readonly remoteStore: SimRemoteStore | undefined;
+  /** Everything that happened, in order: events of the nodes and of the simulation. */
+  readonly events: SimulationEvent[] = [];
+  /** The events of the nodes and their default log, without those of named logs. */
+  readonly trace: TraceEvent[] = [];
+  readonly watchers: Watcher[] = [];
+  readonly defaultLog = new SimLog(undefined, this.watchers);
+  /** All that a node has ever begun, also those that are deleted. */
+  readonly namedLogs = new Map<LogId, SimLog>();
+  /** Every request to create or delete a log. */
+  readonly catalogueChanges: CatalogueChange[] = [];
+  readonly options: SimulationOptions;
+  readonly seed: number;
+  /** Absent: records are plain. */
+  readonly encryption: SimulatedEncryption | undefined;
+  /** Wraps every crash policy, so that an observer sees the fate of unsynced writes. */
+  wrapPolicy: (policy: CrashPolicy) => CrashPolicy = (policy) => policy;
+  readonly #hosts: SimHost[];
+  readonly #randoms = new Map<NodeId, Random>();
+  #clusterId: string | undefined;
+
+  /** @param time that of another simulation, for a second cluster beside it */
+  constructor(seed: number, options: SimulationOptions, time = new VirtualTime()) {
+    this.time = time;
+    this.options = options;
+    this.seed = seed;
+    this.encryption = options.encryption === true ? new SimulatedEncryption() : undefined;
+    this.random = seededRandom(seed);
+    this.network = new SimNetwork(this.time, this.fork());
+    const delays = seededRandom(seed ^ 0x0ca1_15);
+    this.calls = new SimCallNetwork(this.time, delays, (address) => this.listenerAt(address));
+    if (options.remoteStorage === true)
+      this.remoteStore = new SimRemoteStore(this.time, this.fork());
+    const names = options.nodeIds ?? Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
+    const founders = names.slice(0, options.founders);
+    this.defaultLog.foundedBy(founders);
+    this.#hosts = names.map((nodeId) => this.#createHost(nodeId));
+    for (const host of this.hosts) host.joins = host.retired = !founders.includes(host.nodeId);
+  }
+
+  get hosts(): readonly SimHost[] {
+    return this.#hosts;
+  }
+
+  /** A new machine, whose node asks the members for their cluster. Needs `options.founders`. */
+  addHost(nodeId: NodeId): SimHost {
+    const host = this.#createHost(nodeId);
+    host.joins = true;
+    this.#hosts.push(host);
+    return host;
+  }
+
+  /** Absent until the cluster has had a leader. */
+  get clusterId(): string | undefined {
+    this.#clusterId ??= this.hosts.find(({ node }) => node?.healthy)?.node?.status().clusterId;
+    return this.#clusterId;
+  }
+
+  get running(): readonly SimHost[] {
+    return this.hosts.filter((host) => host.process.alive);
+  }
+
+  /** The newest members that any node knows to be committed. */
+  get membership(): Membership {
+    return this.defaultLog.configuration.membership;
+  }
+
+  /** The named logs that no node has deleted. */
+  get liveLogs(): readonly SimLog[] {
+    return [...this.namedLogs.values()].filter(({ deletedMs }) => deletedMs === undefined);
+  }
+
+  /** These and, first, the default log. */
+  get logs(): readonly SimLog[] {
+    return [this.defaultLog, ...this.liveLogs];
+  }
+
+  /** The hosts of these members. */
+  get members(): readonly SimHost[] {
+    const members = membersOf(this.membership);
+    return this.hosts.filter(({ nodeId }) => members.has(nodeId));
+  }
+
+  /**
+   * Whether all nodes know the same members, no change is under way, and removed nodes have ended.
+   * A removed node cannot hear of it when all members that its log names are gone as well.
+   */
+  get areMembersSettled(): boolean {
+    const { index, membership } = this.defaultLog.configuration;
+    const members = membersOf(membership);
+    return (
+      membership.outgoing === undefined &&
+      this.liveLogs.every((log) => this.#hasSettledMembers(log)) &&
+      this.hosts.every(({ halted, node, nodeId, retired }) => {
+        const { raft, waiting = "" } = node?.status() ?? {};
+        const { configuration, lastIndex = 0 } = raft ?? {};
+        const isNew = lastIndex === 0 || waiting.startsWith("is not added yet");
+        const waits = isNew && !members.has(nodeId);
+        const known = [...membersOf(configuration?.membership ?? membership)];
+        const isLost = !members.has(nodeId) && !known.some((other) => members.has(other));
+        const hasEnded = retired || halted !== undefined;
+        return hasEnded || waits || isLost || configuration?.index === index;
+      })
+    );
+  }
+
+  /** Whether a majority of the voters runs. */
+  get hasMajority(): boolean {
+    const { outgoing, voters } = this.membership;
+    const up = new Set(this.running.map(({ nodeId }) => nodeId));
+    return [voters, outgoing ?? voters].every(
+      (some) => 2 * some.filter((nodeId) => up.has(nodeId)).length > some.length,
+    );
+  }
+
+  /** A node sends messages without end. The simulation stops, so that a check can report it. */
+  get flooded(): boolean {
+    return this.network.rate.flood !== undefined;
+  }
+
+  /** Starts a process on the host's disk. If the node cannot start, `host.halted` has the error. */
+  start(host: SimHost): void {
+    const process = new SimProcess(this.time);
+    host.process = process;
+    host.halted = undefined;
+    host.retired = false;
+    this.record("process started", host);
+    for (const watcher of this.watchers) watcher.started?.(host);
+    const halt = (error: FatalError) => {
+      if (!process.alive) return;
+      host.halted = error;
+      host.retired = error.kind === "removed";
+      this.#end(host, "halt");
+      host.disk.kill();
+      this.record("process halted", host, { kind: error.kind, reason: error.message });
+    };
+    const names = this.hosts.map(({ nodeId }) => nodeId);
+    const founders = names.slice(0, this.options.founders);
+    const others = [...membersOf(this.membership)].filter((nodeId) => nodeId !== host.nodeId);
+    // Once the members have changed, those that founded the cluster may all be gone.
+    const join = host.joins || this.defaultLog.configuration.index > 0 ? others : undefined;
+    const options = nodeOptions(host.nodeId, founders, join, this.options);
+    LogNode.start(options, this.#portsOf(host, halt)).then(
+      (node) => {
+        if (!process.alive) return;
+        host.node = node;
+        host.service = this.#serviceOf(host, node);
+      },
+      (error: unknown) => halt(error as FatalError),
+    );
+  }
+
+  /** The node that serves calls at this address, which is its name. */
+  listenerAt(address: string): Listener | undefined {
+    const { process, service } = this.hosts.find(({ nodeId }) => nodeId === address) ?? {};
+    return process && service && { process, service };
+  }
+
+  /** Whether nothing passes between two nodes, in one direction at least. */
+  isCut(one: NodeId, other: NodeId): boolean {
+    const { links } = this.network;
+    return one !== other && links.of(one, other).cuts + links.of(other, one).cuts > 0;
+  }
+
+  /** SIGKILL: the page cache survives. */
+  kill(host: SimHost): void {
+    this.#end(host, "kill");
+    host.disk.kill();
+  }
+
+  /** Power loss: `policy` decides whether unsynced writes are lost, kept or torn. */
+  crash(host: SimHost, policy: CrashPolicy): void {
+    this.#end(host, "power loss");
+    host.disk.crash(this.wrapPolicy(policy));
+  }
+
+  /** Runs for `ms` of simulated time. */
+  async runFor(ms: number): Promise<void> {
+    await this.runUntil(() => false, ms);
+  }
+
+  /** Runs until `done`, but not longer than `maxMs`; returns whether `done` was reached. */
+  async runUntil(done: () => boolean, maxMs: number): Promise<boolean> {
+    const endMs = this.time.nowMs + maxMs;
+    let checkAtMs = 0;
+    let reached = false;
+    await stepByStep(() => {
+      const { nowMs } = this.time;
+      if (nowMs >= checkAtMs || nowMs >= endMs) {
+        reached = done();
+        checkAtMs = nowMs + CHECK_EVERY_MS;
+      }
+      return !reached && nowMs < endMs && !this.flooded && this.time.advance();
+    });
+    return reached;
+  }
+
+  /** Random numbers for one part of the simulation: its draws do not change those of others. */
+  fork(): Random {
+    return seededRandom(randomInteger(this.random, 0, 0x7fff_ffff));
+  }
+
+  /** Sets the wall clocks of `hosts`, forward or back. */
+  shiftClocks(hosts: readonly SimHost[], byMs: number): void {
+    for (const host of hosts) host.wallSkewMs += byMs;
+    for (const watcher of this.watchers) watcher.clocksShifted?.();
+  }
+
+  /** The time that the host's wall clock shows. */
+  wallMs(host: SimHost): number {
+    return this.time.clock(() => host.wallSkewMs).wallMs();
+  }
+
+  /** Adds an event of the simulation itself to the trace. */
+  record(world: string, host?: SimHost, facts?: TraceFacts): void {
+    this.events.push({ time: this.time.nowMs, world, node: host?.nodeId, facts });
+  }
+
+  #createHost(nodeId: NodeId): SimHost {
+    this.#randoms.set(nodeId, this.fork());
+    const host: SimHost = {
+      nodeId,
+      disk: new SimDisk({
+        random: this.fork(),
+        after: (delayMs, run) => this.time.plan(delayMs, run, host.process),
+      }),
+      node: undefined,
+      service: undefined,
+      leads: new Set(),
+      process: new SimProcess(this.time, false),
+      halted: undefined,
+      wiped: false,
+      retired: false,
+      joins: false,
+      wallSkewMs: randomInteger(this.random, -500, 500),
+    };
+    return host;
+  }
+
+  /** Whether a named log has the members of the default log, and they all know it. */
+  #hasSettledMembers(log: SimLog): boolean {
+    const { index, membership } = log.configuration;
+    const knows = (host: SimHost): boolean => {
+      const { raft, voter } = log.on(host)?.status() ?? {};
+      return raft?.configuration.index === index && voter === host.node?.status().voter;
+    };
+    return (
+      rolesText(membership) === rolesText(this.membership) &&
+      this.members.every((host) => host.halted !== undefined || knows(host))
+    );
+  }
+
+  #logOf({
+    log: name,
+    logId: id,
+  }: {
+    log?: string | undefined;
+    logId?: string | undefined;
+  }): SimLog {
+    if (id === undefined || name === undefined) return this.defaultLog;
+    const known = this.namedLogs.get(id);
+    if (known !== undefined) return known;
+    const log = new SimLog({ id, name });
+    this.namedLogs.set(id, log);
+    for (const watcher of this.watchers) watcher.logCreated?.(log);
+    return log;
+  }
+
+  #observerOf(host: SimHost): NonNullable<NodePorts["observe"]> {
+    return (unstarted, named) => {
+      const log = this.#logOf({ log: named?.name, logId: named?.id });
+      const invariants = new InvariantChecker(unstarted);
+      const watchers = log.watchers.filter((watcher) => "stepped" in watcher);
+      return (event, effects, after) => {
+        invariants.stepped(event, effects, after);
+        log.follow(after);
+        for (const watcher of watchers) watcher.stepped?.(host, effects, after);
+      };
+    };
+  }
+
+  #end(host: SimHost, how: Ending): void {
+    for (const watcher of this.watchers) watcher.ending?.(host, how);
+    if (how !== "halt") this.record(how, host);
+    const { process } = host;
+    process.alive = false;
+    process.lostPower = how === "power loss";
+    host.node = undefined;
+    host.service = undefined;
+    host.leads.clear();
+    this.network.detach(host.nodeId);
+    process.end();
+  }
+
+  #serviceOf(host: SimHost, node: LogNode): NodeService {
+    const { nodeId, process } = host;
+    const link = { bytesPerMs: Infinity, isCut: (other: string) => this.isCut(nodeId, other) };
+    return new NodeService({
+      node,
+      version: "simulated",
+      configuration: [],
+      metrics: new NodeMetrics(),
+      clock: this.time.clock(() => host.wallSkewMs),
+      scheduler: process.scheduler,
+      network: this.calls.callerOf(process, link),
+    });
+  }
+
+  #portsOf(host: SimHost, halt: NodePorts["halt"]): NodePorts {
+    const { nodeId, process, disk } = host;
+    const random = this.#randoms.get(nodeId) ?? this.random;
+    const mount = disk.mount();
+    const ports: NodePorts = {
+      clock: this.time.clock(() => host.wallSkewMs),
+      scheduler: process.scheduler,
+      random: seededRandom(randomInteger(random, 0, 0x7fff_ffff)),
+      // Only where files may be compressed: to find out takes reads, and so time and draws.
+      fileSystem: this.options.compression === true ? inflatingFileSystem(mount) : mount,
+      remoteStore: this.remoteStore?.of(nodeId, process),
+      transport: new SimTransport(this.network, nodeId, process),
+      encryption: this.encryption?.cipherOf(nodeId, this.time.nowMs),
+      trace: (event) => {
+        if (!process.alive) return;
+        this.events.push(event);
+        if (event.logId === undefined) this.trace.push(event);
+        this.#logOf(event).traced(event, host);
+        if (event.event === "entry.applied" && event.logId === undefined)
+          for (const log of this.liveLogs) log.noteIfDeleted(host, event.time);
+      },
+      traceDetails: true,
+      observe: this.#observerOf(host),
+      halt,
+    };
+    return this.options.ports?.(nodeId, ports) ?? ports;
+  }
+}

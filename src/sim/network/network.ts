@@ -1,0 +1,451 @@
+import type { NodeId } from "../../common/brand.ts";
+import type { LogId } from "../../common/log-id.ts";
+import { type Random, randomInteger } from "../../common/ports.ts";
+import type { LogMessage } from "../../transport/logs/log-stream.ts";
+import type { LogMultiplexer } from "../../transport/logs/multiplexer.ts";
+import { isAnswer, type PeerHandler, type PeerMessage } from "../../transport/peer-transport.ts";
+import type { SimProcess } from "../cluster/host.ts";
+import type { VirtualTime } from "../virtual-time.ts";
+
+/** Conditions on every link. The shares are between 0 and 1. */
+export interface NetworkConditions {
+  /** Share of messages that are lost. */
+  readonly loss: number;
+  readonly delayMsMin: number;
+  readonly delayMsMax: number;
+  /** Share of messages that arrive twice. */
+  readonly duplication: number;
+  /** Share of messages that later ones may overtake. */
+  readonly reordering: number;
+}
+
+const GOOD_CONDITIONS: NetworkConditions = {
+  loss: 0,
+  delayMsMin: 0.1,
+  delayMsMax: 1,
+  duplication: 0,
+  reordering: 0,
+};
+
+/** A message of a named log, ready to be sent. */
+export interface SimItem {
+  readonly message: LogMessage;
+  readonly bytes: number;
+}
+
+/** The transport of one process, attached to the network. */
+export interface Endpoint {
+  readonly nodeId: NodeId;
+  readonly handler: PeerHandler;
+  readonly logs: LogMultiplexer<SimItem>;
+  readonly process: SimProcess;
+  alive: boolean;
+}
+
+/** What happened to a message that did not arrive as usual. `held`: its receiver is paused. */
+type Trouble = "held" | "cut" | "overflow";
+
+/** `gone`: its receiver is down. */
+export type Delivery = Trouble | "delivered" | "duplicate" | "overtaken" | "late" | "lost" | "gone";
+
+/** A message at the end of its way, for observers. */
+export interface DeliveredMessage {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  readonly message: PeerMessage;
+  readonly sentMs: number;
+  readonly delivery: Delivery;
+}
+
+/**
+ * The stream of a snapshot, or the one that named logs share. Like the stream of AppendEntries, it
+ * breaks when its link does.
+ */
+export interface Pipe {
+  /** The node that opened it. */
+  readonly leader: NodeId;
+  readonly follower: NodeId;
+  /** Absent: a snapshot of the default log. */
+  readonly carries: "named logs" | { readonly snapshotOf: LogId } | undefined;
+  broke(): void;
+}
+
+/** Messages of named logs that travel together. */
+interface Batch {
+  readonly bytes: number;
+  readonly received: () => void;
+  /** Called in the sender when the batch has arrived, or will not. */
+  readonly written: () => void;
+}
+
+/** A message that takes longer outlives most election timeouts. */
+const LATE_MS = 1000;
+/** About the size of a message without its frames. */
+export const CALL_BYTES = 200;
+
+export function bytesOf({ frames }: PeerMessage): number {
+  return frames.reduce((sum, chunk) => sum + chunk.length, CALL_BYTES);
+}
+
+/** Nodes must not share memory. (`slice` of a Buffer would be a view.) */
+export function copyOf(message: PeerMessage): PeerMessage {
+  if (message.frames.length === 0) return message;
+  return { ...message, frames: message.frames.map((chunk) => new Uint8Array(chunk)) };
+}
+
+interface Shipment {
+  readonly bytes: number;
+  readonly inOrder: boolean;
+  readonly arrived: (receiver: Endpoint, tookMs: number) => void;
+  readonly troubled?: (trouble: Trouble) => void;
+  readonly gone?: () => void;
+}
+
+/** A message or batch that may be lost, overtaken or doubled. */
+interface Datagram {
+  readonly bytes: number;
+  readonly arrived: (delivery: Delivery, receiver: Endpoint, tookMs: number) => void;
+  readonly report: (delivery: Delivery) => void;
+}
+
+/** The network between the nodes. Its links delay, lose, duplicate and cut messages. */
+export class SimNetwork {
+  readonly time: VirtualTime;
+  readonly links = new Links();
+  readonly rate = new MessageRate();
+  conditions = GOOD_CONDITIONS;
+  /** Observes every message at the end of its way. */
+  onMessage: (message: DeliveredMessage) => void = () => undefined;
+  /** Observes calls between nodes that got no answer in time. */
+  onTimeout: (from: NodeId, to: NodeId) => void = () => undefined;
+  /** Observes snapshot transfers that continue an earlier one. */
+  onResume: () => void = () => undefined;
+  /** Whether a message is lost just before it arrives. */
+  drops: (message: Omit<DeliveredMessage, "delivery">) => boolean = () => false;
+  readonly #random: Random;
+  readonly #endpoints = new Map<NodeId, Endpoint>();
+  /** AppendEntries streams, as `leader>follower`. */
+  readonly #streams = new Set<string>();
+  readonly #pipes = new Set<Pipe>();
+
+  constructor(time: VirtualTime, random: Random) {
+    this.time = time;
+    this.#random = random;
+  }
+
+  attach(endpoint: Endpoint): void {
+    this.#endpoints.set(endpoint.nodeId, endpoint);
+  }
+
+  /** The process has ended: its streams end, and the other ends notice it. */
+  detach(nodeId: NodeId): void {
+    const endpoint = this.#endpoints.get(nodeId);
+    if (endpoint !== undefined) endpoint.alive = false;
+    this.#endpoints.delete(nodeId);
+    this.closeStreams((from, to) => from === nodeId || to === nodeId);
+  }
+
+  /** Stops messages from `from` to `to`; streams between the two break a little later. */
+  cut(from: NodeId, to: NodeId): void {
+    this.links.of(from, to).cuts++;
+    const breakAfterMs = randomInteger(this.#random, 1, 2000);
+    this.time.plan(breakAfterMs, () => {
+      if (this.links.of(from, to).cuts > 0) this.closeBetween(from, to);
+    });
+  }
+
+  /** Ends one cut of the link. */
+  restore(from: NodeId, to: NodeId): void {
+    const link = this.links.of(from, to);
+    link.cuts = Math.max(0, link.cuts - 1);
+  }
+
+  /** Ends all network faults. */
+  restoreAll(): void {
+    this.conditions = GOOD_CONDITIONS;
+    this.links.restoreAll();
+  }
+
+  send(from: Endpoint, to: NodeId, message: PeerMessage): void {
+    this.rate.sent(from.nodeId, this.time.nowMs);
+    if (message.message.type === "AppendEntries") this.#openStream(from.nodeId, to);
+    const sentMs = this.time.nowMs;
+    const report = (delivery: Delivery) =>
+      this.onMessage({ from: from.nodeId, to, message, sentMs, delivery });
+    const arrived: Datagram["arrived"] = (delivery, receiver, tookMs) => {
+      if (this.drops({ from: from.nodeId, to, message, sentMs })) return report("lost");
+      const answers = isAnswer(message.message);
+      if (receiver.handler.checkPeer(from.handler.identity(), answers) !== undefined) return;
+      report(delivery === "delivered" && tookMs > LATE_MS ? "late" : delivery);
+      const refusal = receiver.handler.received(from.nodeId, message);
+      if (refusal !== undefined) this.closeBetween(from.nodeId, to);
+    };
+    this.#transmit(from, to, { bytes: bytesOf(message), arrived, report });
+  }
+
+  /** A batch suffers what a message of the default log does: more than on a real stream. */
+  sendBatch(pipe: Pipe, from: Endpoint, to: NodeId, { bytes, received, written }: Batch): void {
+    if (!this.#pipes.has(pipe)) return;
+    this.rate.sent(from.nodeId, this.time.nowMs);
+    let isWritten = false;
+    const report = (delivery: Delivery): void => {
+      if (isWritten || delivery === "held") return;
+      isWritten = true;
+      this.notify(from, written);
+    };
+    const arrived = (delivery: Delivery): void => {
+      report(delivery);
+      if (this.#pipes.has(pipe)) received();
+    };
+    this.#transmit(from, to, { bytes, arrived, report });
+  }
+
+  /** Sends a call and its answer. The promise rejects when there is no answer in time. */
+  call<T>(
+    from: Endpoint,
+    to: NodeId,
+    timeoutMs: number,
+    answer: (receiver: Endpoint) => Promise<T>,
+  ): Promise<T> {
+    return new Promise((resolve, reject) => {
+      let open = true;
+      this.time.plan(timeoutMs, () => {
+        if (open && from.alive) this.onTimeout(from.nodeId, to);
+        from.process.run(() => reject(new Error(`${to} did not answer`)));
+      });
+      const settle = (result: T) => {
+        open = false;
+        resolve(result);
+      };
+      const arrived = (receiver: Endpoint) => {
+        const reply = (result: T) =>
+          this.#ship(receiver, from.nodeId, {
+            bytes: CALL_BYTES,
+            inOrder: true,
+            arrived: () => settle(result),
+          });
+        answer(receiver).then(reply, () => undefined);
+      };
+      this.#ship(from, to, { bytes: CALL_BYTES, inOrder: true, arrived });
+    });
+  }
+
+  /** From now on the pipe breaks with its link, when a process ends or the leader steps down. */
+  openPipe(pipe: Pipe): void {
+    this.#pipes.add(pipe);
+  }
+
+  /** Breaks the pipe, once. */
+  breakPipe(pipe: Pipe): void {
+    if (this.#pipes.delete(pipe)) pipe.broke();
+  }
+
+  /**
+   * Sends one piece through `pipe`, in order. A lost piece breaks the pipe. A piece with content
+   * may arrive twice, which no real stream does: its reader must notice.
+   */
+  sendPiece(
+    pipe: Pipe,
+    from: Endpoint,
+    to: NodeId,
+    contentBytes: number,
+    received: (receiver: Endpoint) => void,
+  ): void {
+    if (!this.#pipes.has(pipe)) return;
+    const { loss, duplication } = this.conditions;
+    const lost = loss > 0 && this.#random.next() < loss;
+    if (lost || !this.#endpoints.has(to))
+      return this.time.plan(this.#delayMs(), () => this.breakPipe(pipe));
+    const piece: Shipment = {
+      bytes: contentBytes + CALL_BYTES,
+      inOrder: true,
+      arrived: (receiver) => {
+        if (this.#pipes.has(pipe)) received(receiver);
+      },
+      troubled: (trouble) => {
+        if (trouble !== "held") this.breakPipe(pipe);
+      },
+    };
+    this.#ship(from, to, piece);
+    if (contentBytes > 0 && duplication > 0 && this.#random.next() < duplication)
+      this.#ship(from, to, piece);
+  }
+
+  /** Calls into a process after a network delay, if it is still there. */
+  notify(endpoint: Endpoint | undefined, call: () => void): void {
+    this.time.plan(this.#delayMs(), () =>
+      endpoint?.process.run(() => {
+        if (endpoint.alive) call();
+      }),
+    );
+  }
+
+  closeBetween(one: NodeId, other: NodeId): void {
+    this.closeStreams((a, b) => (a === one && b === other) || (a === other && b === one));
+  }
+
+  /** Ends the streams that match. Both ends notice it if their processes still run. */
+  closeStreams(
+    matches: (leader: NodeId, follower: NodeId, carries?: Pipe["carries"]) => boolean,
+  ): void {
+    for (const pipe of [...this.#pipes])
+      if (matches(pipe.leader, pipe.follower, pipe.carries)) this.breakPipe(pipe);
+    for (const stream of [...this.#streams]) {
+      const [leader = "", follower = ""] = stream.split(">");
+      if (!matches(leader, follower)) continue;
+      this.#streams.delete(stream);
+      this.#notifyClosed(leader, follower);
+      this.#notifyClosed(follower, leader);
+    }
+  }
+
+  #notifyClosed(nodeId: NodeId, peer: NodeId): void {
+    const endpoint = this.#endpoints.get(nodeId);
+    this.notify(endpoint, () => endpoint?.handler.streamClosed(peer));
+  }
+
+  #openStream(leader: NodeId, follower: NodeId): void {
+    const stream = `${leader}>${follower}`;
+    if (this.#streams.has(stream) || !this.#endpoints.has(follower)) return;
+    this.#streams.add(stream);
+    this.#endpoints.get(leader)?.handler.streamOpened(follower);
+  }
+
+  #transmit(from: Endpoint, to: NodeId, { bytes, arrived, report }: Datagram): void {
+    const { loss, duplication, reordering } = this.conditions;
+    if (loss > 0 && this.#random.next() < loss) return report("lost");
+    const inOrder = reordering === 0 || this.#random.next() >= reordering;
+    const arrivedAs = (delivery: Delivery) => (receiver: Endpoint, tookMs: number) =>
+      arrived(delivery, receiver, tookMs);
+    const troubled = (trouble: Trouble) => {
+      report(trouble);
+      if (trouble === "overflow") this.closeBetween(from.nodeId, to);
+    };
+    const first = arrivedAs(inOrder ? "delivered" : "overtaken");
+    this.#ship(from, to, { bytes, inOrder, arrived: first, troubled, gone: () => report("gone") });
+    if (duplication > 0 && this.#random.next() < duplication)
+      this.#ship(from, to, { bytes, inOrder: false, arrived: arrivedAs("duplicate"), troubled });
+  }
+
+  #ship(from: Endpoint, to: NodeId, shipment: Shipment): void {
+    const { bytes, inOrder, arrived, troubled, gone } = shipment;
+    const { nowMs } = this.time;
+    const link = this.links.of(from.nodeId, to);
+    let atMs = nowMs + this.#delayMs();
+    if (inOrder) {
+      atMs = Math.max(link.lastArrivalMs, atMs);
+      link.lastArrivalMs = atMs;
+    } else atMs += this.#random.next() * 20;
+    const target = this.#endpoints.get(to);
+    const take = () => {
+      if (!from.alive || target?.alive !== true) return gone?.();
+      if (target.process.paused) troubled?.("held");
+      target.process.run(() => {
+        if (target.alive) arrived(target, this.time.nowMs - nowMs);
+      });
+    };
+    this.time.plan(atMs - nowMs, () => {
+      if (link.cuts > 0) return troubled?.("cut");
+      if (!readInTurn(this.time, link, bytes, take)) troubled?.("overflow");
+    });
+  }
+
+  #delayMs(): number {
+    const { delayMsMin, delayMsMax } = this.conditions;
+    return delayMsMin + this.#random.next() * (delayMsMax - delayMsMin);
+  }
+}
+
+/** A slow reader's stream ends when more bytes than this are unread. */
+const MAX_UNREAD_BYTES = 16 << 10;
+
+/** One direction between two nodes. */
+interface Link {
+  /** Number of faults that cut it now. */
+  cuts: number;
+  /** How fast its receiver reads; absent: at once. */
+  bytesPerMs: number | undefined;
+  /** What a slow receiver has not read yet, in order. */
+  readonly unread: { readonly bytes: number; readonly take: () => void }[];
+  unreadBytes: number;
+  /** When the last message in order arrives: the next one cannot arrive earlier. */
+  lastArrivalMs: number;
+}
+
+class Links {
+  readonly #links = new Map<NodeId, Map<NodeId, Link>>();
+
+  of(from: NodeId, to: NodeId): Link {
+    let outgoing = this.#links.get(from);
+    if (outgoing === undefined) this.#links.set(from, (outgoing = new Map()));
+    let link = outgoing.get(to);
+    if (link === undefined) {
+      link = { cuts: 0, bytesPerMs: undefined, unread: [], unreadBytes: 0, lastArrivalMs: 0 };
+      outgoing.set(to, link);
+    }
+    return link;
+  }
+
+  restoreAll(): void {
+    for (const outgoing of this.#links.values())
+      for (const link of outgoing.values()) {
+        link.cuts = 0;
+        link.bytesPerMs = undefined;
+      }
+  }
+}
+
+/**
+ * Calls `take` when the receiver has read everything before it: at once, unless it reads slowly.
+ * Returns false when too much is unread.
+ */
+function readInTurn(time: VirtualTime, link: Link, bytes: number, take: () => void): boolean {
+  if (link.bytesPerMs === undefined && link.unread.length === 0) {
+    take();
+    return true;
+  }
+  if (link.unreadBytes + bytes > MAX_UNREAD_BYTES) return false;
+  link.unread.push({ bytes, take });
+  link.unreadBytes += bytes;
+  if (link.unread.length === 1) readNext(time, link);
+  return true;
+}
+
+function readNext(time: VirtualTime, link: Link): void {
+  const [next] = link.unread;
+  if (next === undefined) return;
+  const takesMs = link.bytesPerMs === undefined ? 0 : next.bytes / link.bytesPerMs;
+  time.plan(takesMs, () => {
+    link.unread.shift();
+    link.unreadBytes -= next.bytes;
+    next.take();
+    readNext(time, link);
+  });
+}
+
+/** Ten times what the busiest node of thousands of simulations sends in a simulated second. */
+export const MESSAGES_PER_SECOND_MAX = 10_000;
+
+/** Counts the messages of each node in every simulated second. */
+export class MessageRate {
+  /** The first node that sent too many. A flooded simulation would never end. */
+  flood:
+    | {
+        readonly nodeId: NodeId;
+        readonly timeMs: number;
+        readonly messagesPerSecond: number;
+      }
+    | undefined;
+  readonly #sent = new Map<NodeId, number>();
+  #second = 0;
+
+  sent(nodeId: NodeId, timeMs: number): void {
+    const second = Math.floor(timeMs / 1000);
+    if (second !== this.#second) this.#sent.clear();
+    this.#second = second;
+    const messagesPerSecond = (this.#sent.get(nodeId) ?? 0) + 1;
+    this.#sent.set(nodeId, messagesPerSecond);
+    if (messagesPerSecond > MESSAGES_PER_SECOND_MAX)
+      this.flood ??= { nodeId, timeMs, messagesPerSecond };
+  }
+}

@@ -1,0 +1,149 @@
+import { type NodeId, Offset } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import { payloadOf } from "../../common/frame.ts";
+import type { NodeLogApi } from "../../runtime/node-api.ts";
+import type { ReadAnswer } from "../../runtime/replica/reads/read-api.ts";
+import { iterateFrames } from "../../wire/records/frame-records.ts";
+import type { ReadResponse } from "../../wire/messages/log-messages.ts";
+import { type BatchRecord, decodeRecordBatch } from "../../wire/records/record-batch.ts";
+import type { ReadEntry, ReadLog, ReadOperation } from "./history.ts";
+
+/** A log is read again if its beginning moves meanwhile. */
+const MAX_ATTEMPTS = 5;
+
+/** The answer to one read of a log. */
+export interface LogPage {
+  readonly entries: readonly ReadEntry[];
+  readonly highWatermark: number;
+  readonly logStartOffset: number;
+  /** Offsets below it may have gaps. */
+  readonly compactedTo?: number | undefined;
+  /** Where the next read continues, after a gap. */
+  readonly nextOffset?: number | undefined;
+}
+
+/** A simulated or real node whose log can be read. */
+interface LogSource {
+  readonly nodeId: NodeId;
+  logStartOffset(): Promise<number>;
+  /** `undefined`: the log now begins after `from`. */
+  read(from: number): Promise<LogPage | undefined>;
+}
+
+/** Reads the committed log of a simulated node. */
+export function readLog(node: NodeLogApi): Promise<ReadLog> {
+  return readWholeLog({
+    nodeId: node.nodeId,
+    logStartOffset: async () => node.status().logStartOffset,
+    read: (from) => readFrom(node, from),
+  });
+}
+
+/** @throws Error when retention or compaction changes the beginning each time before the end */
+export async function readWholeLog(source: LogSource): Promise<ReadLog> {
+  for (let attempt = 1; ; attempt++) {
+    const log = await readOnce(source);
+    if (log !== undefined) return log;
+    if (attempt === MAX_ATTEMPTS)
+      throw new Error(`the log of ${source.nodeId} never stays as it is for long enough`);
+  }
+}
+
+/** Returns undefined if the beginning of the log changed meanwhile. */
+async function readOnce(source: LogSource): Promise<ReadLog | undefined> {
+  const entries: ReadEntry[] = [];
+  const logStartOffset = await source.logStartOffset();
+  let compactedTo: number | undefined;
+  for (let from = logStartOffset; ; ) {
+    const page = await source.read(from);
+    if (page === undefined) return undefined;
+    compactedTo ??= page.compactedTo ?? 0;
+    if (page.logStartOffset !== logStartOffset || compactedTo !== (page.compactedTo ?? 0))
+      return undefined;
+    let end = from;
+    for (const entry of page.entries) {
+      entries.push(entries.length === 0 ? entry : fromOffset(entry, from));
+      end = entry.baseOffset + entry.values.length;
+    }
+    from = Math.max(end, page.nextOffset ?? 0);
+    if (from < page.highWatermark) continue;
+    return {
+      nodeId: source.nodeId,
+      entries,
+      ...(logStartOffset > 0 ? { snapshotEnd: logStartOffset } : {}),
+      ...(compactedTo > logStartOffset ? { compactedTo } : {}),
+    };
+  }
+}
+
+/** Removes the records before `from`: a read returns whole frames, which may begin earlier. */
+function fromOffset(entry: ReadEntry, from: number): ReadEntry {
+  const { baseOffset, values } = entry;
+  if (baseOffset >= from) return entry;
+  return { ...entry, baseOffset: from, values: values.slice(from - baseOffset) };
+}
+
+async function readFrom(node: NodeLogApi, from: number): Promise<LogPage | undefined> {
+  try {
+    return pageOf(await node.log().reader.read(Offset(from), 1 << 20, "local"));
+  } catch (thrown) {
+    if (thrown instanceof LogError && thrown.code === "OFFSET_TRIMMED") return undefined;
+    throw thrown;
+  }
+}
+
+function pageOf({ run, ...ends }: ReadAnswer): LogPage {
+  return { ...ends, entries: [...entriesOf(run.chunks)] };
+}
+
+/** The answer to a call of `Read` with raw frames. */
+export function pageOfResponse(response: ReadResponse): LogPage {
+  const { frames, highWatermark, logStartOffset, compactedTo, nextOffset } = response;
+  const entries = [...entriesOf([frames])];
+  return { entries, highWatermark, logStartOffset, compactedTo, nextOffset };
+}
+
+/** The records of a page from offset `from` on, as a history holds them. */
+export function answerOf({ entries, ...ends }: LogPage, from: number): ReadOperation["answer"] {
+  const values: string[] = [];
+  const offsets: number[] = [];
+  for (const entry of entries)
+    for (const [i, value] of entry.values.entries())
+      if (entry.baseOffset + i >= from) {
+        values.push(value);
+        offsets.push(entry.baseOffset + i);
+      }
+  return { values, offsets, ...ends };
+}
+
+/** The records of frames, with their offsets. */
+export function recordsOf(
+  chunks: readonly Uint8Array[],
+): readonly { readonly offset: number; readonly value: string }[] {
+  return [...entriesOf(chunks)].flatMap(({ baseOffset, values }) =>
+    values.map((value, i) => ({ offset: baseOffset + i, value })),
+  );
+}
+
+/** The name of a record: `c1-17-0`, with `@` and its key, and `!` if it has no value. */
+export function nameOfRecord({ key, value, headers }: BatchRecord): string {
+  const text = Buffer.from(value ?? headers[0]?.value ?? new Uint8Array(0)).toString();
+  const name = text.slice(0, text.indexOf("|"));
+  if (key === undefined) return name;
+  return `${name}@${Buffer.from(key).toString()}${value === undefined ? "!" : ""}`;
+}
+
+/** The key in the name of a record. */
+export function keyOf(name: string): string | undefined {
+  const at = name.indexOf("@");
+  return at < 0 ? undefined : name.slice(at + 1).replace("!", "");
+}
+
+function* entriesOf(chunks: readonly Uint8Array[]): Iterable<ReadEntry> {
+  for (const chunk of chunks)
+    for (const frame of iterateFrames(chunk)) {
+      const { index, term, chain, baseOffset, type, timestamp } = frame.header;
+      const values = type === "data" ? decodeRecordBatch(payloadOf(frame)).map(nameOfRecord) : [];
+      yield { index, term, chain, baseOffset, values, timestamp };
+    }
+}

@@ -1,0 +1,59 @@
+import type { Cancel } from "../../common/ports.ts";
+import type { NodePorts } from "../../runtime/context.ts";
+
+interface Timer {
+  /** By the clock of the process. */
+  readonly dueMs: number;
+  readonly run: () => void;
+  cancel: Cancel;
+}
+
+/**
+ * The monotonic clock of one process, which can jump ahead. So a person can end a node's election
+ * timeout, and the node needs no code for it.
+ */
+export class JumpingClock {
+  /** How far it is ahead of the simulation. */
+  aheadMs = 0;
+  /** The ports of the node, with this clock. */
+  readonly ports: NodePorts;
+  readonly #beneath: NodePorts;
+  readonly #timers = new Set<Timer>();
+
+  constructor(ports: NodePorts) {
+    this.#beneath = ports;
+    this.ports = {
+      ...ports,
+      clock: { nowMs: () => this.#nowMs, wallMs: () => ports.clock.wallMs() },
+      scheduler: { ...ports.scheduler, after: (delayMs, run) => this.#after(delayMs, run) },
+      trace: (event) => ports.trace({ ...event, time: event.time - this.aheadMs }),
+    };
+  }
+
+  /** Sets the clock to `timeMs`, unless it is there already. Timers that are due then run. */
+  jumpTo(timeMs: number): void {
+    this.aheadMs += Math.max(0, timeMs - this.#nowMs);
+    for (const timer of this.#timers) {
+      timer.cancel();
+      timer.cancel = this.#beneath.scheduler.after(timer.dueMs - this.#nowMs, timer.run);
+    }
+  }
+
+  get #nowMs(): number {
+    return this.#beneath.clock.nowMs() + this.aheadMs;
+  }
+
+  #after(delayMs: number, due: () => void): Cancel {
+    const run = (): void => {
+      this.#timers.delete(timer);
+      due();
+    };
+    const cancel = this.#beneath.scheduler.after(delayMs, run);
+    const timer: Timer = { dueMs: this.#nowMs + delayMs, run, cancel };
+    this.#timers.add(timer);
+    return () => {
+      this.#timers.delete(timer);
+      timer.cancel();
+    };
+  }
+}

@@ -1,0 +1,49 @@
+import type { LogSettings } from "../../statemachine/settings.ts";
+import type { SimulationOptions } from "../options.ts";
+import type { Scenario, Variant } from "./scenario.ts";
+
+/** So small that segments fill and go within seconds. */
+const SEGMENT_BYTES = 1800;
+const RETAINED_SEGMENTS = 5;
+
+const KEEP_LITTLE: Partial<LogSettings> = { retentionBytes: RETAINED_SEGMENTS * SEGMENT_BYTES };
+
+/** How the nodes of each variant differ from the usual ones. */
+const DIFFERENCES: Readonly<Record<Variant, Partial<SimulationOptions>>> = {
+  kept: { settings: {} },
+  quiet: {},
+  compact: { settings: { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } },
+  // The producer appends often, and finds a lost append in the log only while it is there.
+  retry: { segmentBytes: 9000, settings: {} },
+  // A scrubber would fill the caches, and a lookup would not read the index.
+  batches: { segmentBytes: 8192, settings: {} },
+  scrubbed: { segmentBytes: 8192, scrubBytesPerSecond: 16_384, settings: {} },
+  compressed: { compression: true, settings: {} },
+  remote: {
+    remoteStorage: true,
+    settings: { remoteStorageEnable: true, localRetentionBytes: 2 * SEGMENT_BYTES },
+  },
+  encrypted: { encryption: true },
+  // One entry in each message, so that old entries arrive although the newest one is lost.
+  figure8: { maxAppendEntriesBytes: 1, settings: {} },
+};
+
+/** The nodes of a sandbox. */
+export function sandboxOptions({ nodes, variant }: Scenario): SimulationOptions {
+  const { settings = KEEP_LITTLE, ...differences } = variant ? DIFFERENCES[variant] : {};
+  return {
+    nodes,
+    founders: nodes,
+    segmentBytes: SEGMENT_BYTES,
+    maxInflightMessages: 4,
+    maxAppendEntriesBytes: 2048,
+    maxUncommittedBytes: 1 << 16,
+    ...(variant !== "batches" && { scrubBytesPerSecond: 4096 }),
+    ...differences,
+    settings: {
+      ...settings,
+      snapshotMaxRecordBytes: 2 * SEGMENT_BYTES,
+      snapshotMaxIntervalMs: 4000,
+    },
+  };
+}

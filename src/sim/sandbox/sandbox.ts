@@ -1,0 +1,221 @@
+import type { SceneRecord } from "../../common/scene.ts";
+import { ALL_LOST } from "../disk/index.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { DeliveredMessage } from "../network/network.ts";
+import { type AppendScene, keepReading, orderOf, PlainAppender } from "./sandbox-clients.ts";
+import { JumpingClock } from "./sandbox-clock.ts";
+import { deleteIndex, fastDisk, flipBit, slowDisk, tearNextWrite } from "./sandbox-disks.ts";
+import { leaderOf, SandboxOperator } from "./sandbox-operator.ts";
+import { ObservedProducer } from "./sandbox-producer.ts";
+import { sandboxOptions } from "./sandbox-variants.ts";
+import { messageName, type SandboxAction, type Scenario, type Variant } from "./scenario.ts";
+import { entriesIn, SceneObserver } from "./scene-observer.ts";
+import { Simulation } from "../cluster/simulation.ts";
+
+/** So slow that messages can be watched. */
+const DELAY_MS_MIN = 8;
+const DELAY_MS_MAX = 22;
+/** Appends of one `append`: enough to see them travel together. */
+const APPENDS_AT_ONCE = 12;
+const CONSUMED_AT_ONCE = 10;
+/** A batch that is too large for the journal: it goes straight into its segment. */
+const TORN_RECORDS = 100;
+/** What the log of a variant that is filled first begins with. */
+const FIRST_BATCHES = 115;
+const BATCH_RECORDS = 5;
+
+/** The variants whose log begins empty, and in which a client appends all the time. */
+const BUSY: readonly (Variant | undefined)[] = [undefined, "kept", "encrypted", "figure8"];
+
+/** Production nodes for a person to try things on: a client appends, and another one reads. */
+export class Sandbox {
+  readonly simulation: Simulation;
+  /** Receives the scene. */
+  emit: (record: SceneRecord) => void;
+  readonly #observer: SceneObserver;
+  readonly #appender: PlainAppender;
+  readonly #operator: SandboxOperator;
+  readonly #clocks = new Map<string, JumpingClock>();
+  /** The `drop` actions that still wait for their message. */
+  readonly #drops = new Set<SandboxAction>();
+  /** The leaders of these terms get no entry of their own term across. */
+  readonly #lostTerms = new Set<number>();
+
+  constructor(scenario: Scenario, emit: (record: SceneRecord) => void) {
+    const { seed, actions, variant } = scenario;
+    this.emit = emit;
+    const simulation = new Simulation(seed, {
+      ...sandboxOptions(scenario),
+      ports: (nodeId, ports) => {
+        const clock = new JumpingClock(ports);
+        this.#clocks.set(nodeId, clock);
+        return clock.ports;
+      },
+    });
+    this.simulation = simulation;
+    const { network, hosts } = simulation;
+    const delays = { delayMsMin: DELAY_MS_MIN, delayMsMax: DELAY_MS_MAX };
+    network.conditions = { ...network.conditions, ...delays };
+    network.drops = (message) => this.#isDropped(message);
+    if (variant === "figure8") this.#loseEntriesOfLaterLeaders();
+    const aheadMs = (nodeId: string): number => this.#clocks.get(nodeId)?.aheadMs ?? 0;
+    this.#observer = new SceneObserver(simulation, (record) => this.emit(record), aheadMs);
+    this.#operator = new SandboxOperator(simulation);
+    for (const host of hosts) simulation.start(host);
+    let orders = 0;
+    const scene: AppendScene = {
+      simulation,
+      nextOrder: () => orderOf(++orders, variant === "compact"),
+      emit: (record) => this.emit(record),
+    };
+    this.#appender = new PlainAppender(scene);
+    if (variant === "retry") void new ObservedProducer(scene).keepAppending();
+    else if (variant === "batches" || variant === "scrubbed")
+      void this.#appender.fill(FIRST_BATCHES, BATCH_RECORDS);
+    else if (variant === "compressed" || variant === "remote")
+      void this.#appender.fill(FIRST_BATCHES, 1).then(() => this.#appender.keepAppending());
+    else if (BUSY.includes(variant)) void this.#appender.keepAppending();
+    const last = hosts.at(-1)?.nodeId;
+    if (last !== undefined)
+      void keepReading(simulation, last, (nextOffset) =>
+        this.#observer.changeReaders(last, [{ name: "reader", nextOffset }]),
+      );
+    for (const action of actions) this.act(action);
+  }
+
+  get nowMs(): number {
+    return this.simulation.time.nowMs;
+  }
+
+  async runTo(timeMs: number): Promise<void> {
+    if (timeMs > this.nowMs) await this.simulation.runFor(timeMs - this.nowMs);
+  }
+
+  /** Plans an action. */
+  act(action: SandboxAction): void {
+    // Clients work at whole milliseconds: so it does not matter whether they planned before this.
+    this.simulation.time.plan(action.atMs + 0.5 - this.nowMs, () => {
+      this.#do(action);
+      this.#observer.look();
+    });
+  }
+
+  #do(action: SandboxAction): void {
+    const { verb, node, value = "" } = action;
+    const { simulation } = this;
+    if (verb === "append") for (let i = 0; i < APPENDS_AT_ONCE; i++) this.#append(1);
+    else if (verb === "set") void this.#operator.set(value);
+    else if (verb === "add") void this.#operator.add();
+    else if (verb === "consume") void this.#operator.consume(CONSUMED_AT_ONCE);
+    else if (verb === "drop") this.#drops.add(action);
+    else if (verb === "reconnect" && node === undefined) {
+      simulation.network.links.restoreAll();
+      simulation.record("reconnected");
+    } else {
+      const named = simulation.hosts.find(({ nodeId }) => nodeId === node);
+      const host = node === "leader" ? leaderOf(simulation) : named;
+      if (host !== undefined) this.#doToHost(action, host);
+    }
+  }
+
+  #doToHost(action: SandboxAction, host: SimHost): void {
+    const { verb, to, value = "" } = action;
+    const { simulation } = this;
+    const isUp = host.process.alive;
+    if (verb === "start" && !isUp) simulation.start(host);
+    else if (verb === "reconnect") this.#reconnect(host);
+    else if (verb === "cut" || verb === "isolate") this.#cut(host, to);
+    else if (verb === "flip-bit") flipBit(simulation, host);
+    else if (verb === "delete-index") deleteIndex(simulation, host);
+    else if (verb === "remove") void this.#operator.remove(host.nodeId);
+    else if (verb === "find")
+      void this.#operator.find(host.nodeId, value).then((record) => this.emit(record));
+    else if (isUp) this.#doToProcess(action, host);
+  }
+
+  #doToProcess({ verb }: SandboxAction, host: SimHost): void {
+    const { simulation } = this;
+    const { process } = host;
+    if (verb === "kill") simulation.kill(host);
+    if (verb === "power-loss") simulation.crash(host, ALL_LOST);
+    if (verb === "pause" && !process.paused) {
+      process.pause();
+      simulation.record("paused", host);
+    }
+    if (verb === "resume" && process.paused) {
+      process.resume();
+      simulation.record("resumed", host);
+    }
+    if (verb === "slow-disk") slowDisk(simulation, host);
+    if (verb === "fast-disk") fastDisk(simulation, host);
+    if (verb === "time-out") this.#timeOut(host);
+    if (verb === "tear-write") {
+      void tearNextWrite(simulation, host).then(() => this.#observer.look());
+      this.#append(TORN_RECORDS);
+    }
+  }
+
+  #append(records: number): void {
+    void this.#appender.append(this.simulation.hosts.length, records);
+  }
+
+  #timeOut(host: SimHost): void {
+    const dueMs = host.node?.status().raft?.electionDeadlineMs;
+    if (dueMs === undefined) return;
+    this.simulation.record("timed out", host);
+    this.#clocks.get(host.nodeId)?.jumpTo(dueMs);
+  }
+
+  /** As in Figure 8 of the paper, the second and the third leader get no entry of theirs across. */
+  #loseEntriesOfLaterLeaders(): void {
+    let leaders = 0;
+    this.simulation.watchers.push({
+      traced: ({ event, facts }) => {
+        if (event !== "election.won") return;
+        if (++leaders === 2 || leaders === 3) this.#lostTerms.add(Number(facts["term"]));
+      },
+    });
+  }
+
+  #isDropped({ from, to, sentMs, message }: Omit<DeliveredMessage, "delivery">): boolean {
+    const { type, term } = message.message;
+    const entries = entriesIn(message);
+    if (this.#lostTerms.has(term) && entries.some((entry) => entry.term === term)) return true;
+    for (const drop of this.#drops) {
+      const isMeant =
+        drop.value === undefined
+          ? entries.length > 0
+          : drop.value === messageName({ from, type, sentMs });
+      if (drop.node !== to || !isMeant) continue;
+      this.#drops.delete(drop);
+      this.simulation.record("message dropped", undefined, { from, to, type });
+      return true;
+    }
+    return false;
+  }
+
+  /** Cuts the link to one node, or all links in both directions. */
+  #cut(host: SimHost, to: string | undefined): void {
+    const { hosts, network } = this.simulation;
+    const { nodeId } = host;
+    if (to !== undefined) {
+      network.cut(nodeId, to);
+      return this.simulation.record("link cut", host, { to });
+    }
+    for (const { nodeId: other } of hosts)
+      if (other !== nodeId) {
+        network.cut(nodeId, other);
+        network.cut(other, nodeId);
+      }
+    this.simulation.record("isolated", host);
+  }
+
+  #reconnect(host: SimHost): void {
+    const { hosts, network } = this.simulation;
+    for (const { nodeId: other } of hosts) {
+      network.links.of(host.nodeId, other).cuts = 0;
+      network.links.of(other, host.nodeId).cuts = 0;
+    }
+    this.simulation.record("reconnected", host);
+  }
+}

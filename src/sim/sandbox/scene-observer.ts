@@ -1,0 +1,276 @@
+import { type FrameHeader, frameAt, frameLengthAt, viewOf } from "../../common/frame.ts";
+import type { NodeId } from "../../common/brand.ts";
+import type { MessageRecord, NodePicture, SceneRecord } from "../../common/scene.ts";
+import { type PictureChanges, NodePictures, segmentPictureOf } from "../../common/scene-changes.ts";
+import type { TraceFacts } from "../../common/trace.ts";
+import type { Message, RaftStatus } from "../../raft/index.ts";
+import { parseTermRuns } from "../../runtime/tracer.ts";
+import { nameOf } from "../../storage/disk/layout.ts";
+import type { PeerMessage } from "../../transport/peer-transport.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { DeliveredMessage } from "../network/network.ts";
+import type { Simulation, SimulationEvent } from "../cluster/simulation.ts";
+
+/** Segments, snapshots and links are looked at again after this time. */
+const LOOK_EVERY_MS = 20;
+
+const LOG_FILE = /\/log\/|\/journal$/;
+
+/** Events that say no more than the positions of a node do. */
+const IN_POSITIONS: ReadonlySet<string> = new Set([
+  "entry.appended",
+  "entry.committed",
+  "entry.applied",
+  "disk.synced",
+  "append.acknowledged",
+  "scrub.passed",
+]);
+
+/** Tells a scene of a simulation. It changes nothing, so the run is the same without it. */
+export class SceneObserver {
+  readonly #simulation: Simulation;
+  readonly #emit: (record: SceneRecord) => void;
+  readonly #pictures: NodePictures;
+  readonly #aheadMs: (nodeId: NodeId) => number;
+  /** The nodes that have started, and have not opened their log yet. */
+  readonly #recovering = new Set<NodeId>();
+  #eventsTold = 0;
+  #lookAtMs = 0;
+  #cutLinks = "";
+
+  /**
+   * Attach it before the first node starts.
+   * @param aheadMs how far the clock of a node is ahead of the simulation
+   */
+  constructor(
+    simulation: Simulation,
+    emit: (record: SceneRecord) => void,
+    aheadMs: (nodeId: NodeId) => number = () => 0,
+  ) {
+    this.#aheadMs = aheadMs;
+    this.#simulation = simulation;
+    this.#emit = emit;
+    this.#pictures = new NodePictures(emit);
+    const { network, watchers, hosts } = simulation;
+    const { onMessage } = network;
+    network.onMessage = (message) => {
+      onMessage(message);
+      this.#arrived(message);
+    };
+    watchers.push({
+      stepped: (host, _, after) => this.#stepped(host, after),
+      started: (host) => this.#watchRecovery(host),
+      traced: ({ event, node }) => event === "log.opened" && this.#recovering.delete(node),
+    });
+    for (const { nodeId } of hosts) this.#change(nodeId, { process: "down" });
+  }
+
+  /** Tells what has changed since the last step, for example because of a fault. */
+  look(): void {
+    this.#tellEvents();
+    for (const host of this.#simulation.hosts) this.#change(host.nodeId, pictureOf(host));
+    const { hosts, network } = this.#simulation;
+    const cut = hosts.flatMap(({ nodeId: from }) =>
+      hosts.flatMap(({ nodeId: to }) =>
+        from !== to && network.links.of(from, to).cuts > 0 ? [`${from}>${to}`] : [],
+      ),
+    );
+    this.#lookAtMs = this.#nowMs + LOOK_EVERY_MS;
+    if (cut.join() === this.#cutLinks) return;
+    this.#cutLinks = cut.join();
+    this.#emit({ kind: "links", timeMs: this.#nowMs, cut });
+  }
+
+  /** Changes the picture of a node by what only a client knows. */
+  changeReaders(nodeId: NodeId, readers: NodePicture["readers"]): void {
+    this.#change(nodeId, { readers });
+  }
+
+  get #nowMs(): number {
+    return this.#simulation.time.nowMs;
+  }
+
+  /** Tells what a starting node does with its segments, their indexes and its journal. */
+  #watchRecovery({ nodeId: node, disk }: SimHost): void {
+    this.#recovering.add(node);
+    disk.observe(({ kind: operation, path, detail }) => {
+      if (!this.#recovering.has(node) || !LOG_FILE.test(path)) return;
+      const readsNothing = operation === "read" && (detail ?? "+0").endsWith("+0");
+      if (operation === "open" || readsNothing) return;
+      this.#tellEvents();
+      const facts = { operation, file: nameOf(path), detail };
+      this.#emit({ kind: "event", timeMs: this.#nowMs, node, event: "disk.used", facts });
+    });
+  }
+
+  #stepped({ nodeId }: SimHost, after: RaftStatus): void {
+    this.#tellEvents();
+    const dueMs = after.electionDeadlineMs && after.electionDeadlineMs - this.#aheadMs(nodeId);
+    const [, dueBeforeMs] = this.#pictures.of(nodeId).electionDeadline ?? [];
+    this.#change(nodeId, {
+      ...raftPictureOf(after),
+      ...(dueMs === undefined && { electionDeadline: undefined }),
+      ...(dueMs !== undefined &&
+        dueMs !== dueBeforeMs && { electionDeadline: [this.#nowMs, dueMs] }),
+    });
+    if (this.#nowMs >= this.#lookAtMs) this.look();
+  }
+
+  #arrived({ from, to, message: sent, sentMs, delivery }: DeliveredMessage): void {
+    // It arrives later, when its receiver goes on.
+    if (delivery === "held") return;
+    this.#tellEvents();
+    const { message } = sent;
+    const { type, term } = message;
+    const entries = entriesIn(sent);
+    const [first, last] = [entries[0], entries.at(-1)];
+    const lost = ["lost", "cut", "overflow", "gone"].includes(delivery) ? delivery : undefined;
+    const record: MessageRecord = {
+      kind: "message",
+      timeMs: this.#nowMs,
+      sentMs,
+      from,
+      to,
+      type,
+      term,
+      lost,
+      fields: fieldsOf(message),
+      entries: first && last && [first.index, last.index],
+    };
+    this.#emit(record);
+    if (message.type !== "AppendEntriesResult" || message.conflict === undefined) return;
+    const { prevLogIndex, conflictTerm } = message.conflict;
+    const facts = { prevLogIndex, conflictTerm };
+    const event = "entries.refused";
+    this.#emit({ kind: "event", timeMs: this.#nowMs, node: from, term, event, facts });
+  }
+
+  #tellEvents(): void {
+    const { events } = this.#simulation;
+    for (; this.#eventsTold < events.length; this.#eventsTold++) {
+      const event = events[this.#eventsTold];
+      if (event !== undefined) this.#tell(event);
+    }
+  }
+
+  #tell(happened: SimulationEvent): void {
+    const { time: timeMs, node, facts = {} } = happened;
+    if ("world" in happened) {
+      this.#emit({ kind: "event", timeMs, node, event: `world.${happened.world}`, facts });
+      return;
+    }
+    const { event, term, node: nodeId } = happened;
+    const terms = termsAfter(event, facts, this.#pictures.of(nodeId).terms ?? []);
+    if (terms !== undefined) this.#change(nodeId, { terms }, timeMs);
+    // The next step shows the new segments.
+    if (event.startsWith("segment.")) this.#lookAtMs = 0;
+    if (!IN_POSITIONS.has(event))
+      this.#emit({ kind: "event", timeMs, node: nodeId, term, event, facts });
+  }
+
+  #change(node: NodeId, now: PictureChanges, timeMs = this.#nowMs): void {
+    this.#pictures.change(node, timeMs, now);
+  }
+}
+
+/** What a node's core knows. */
+function raftPictureOf(raft: RaftStatus): PictureChanges {
+  const { role, currentTerm, votedFor, leaderId, ready, peers } = raft;
+  const { firstIndex, lastIndex, durableIndex, commitIndex, appliedIndex, firstFaulty } = raft;
+  const { index, membership } = raft.configuration;
+  const { nodes: _, ...members } = membership;
+  return {
+    role,
+    members: { index, ...members },
+    term: currentTerm,
+    votedFor,
+    leaderId,
+    ready,
+    firstIndex,
+    lastIndex,
+    durableIndex,
+    commitIndex,
+    appliedIndex,
+    firstFaulty,
+    peers:
+      role !== "leader"
+        ? undefined
+        : peers.map(({ peer: node, state, matchIndex, nextIndex, inflightMessages }) => {
+            return { node, state, matchIndex, nextIndex, inflightMessages };
+          }),
+  };
+}
+
+/** A node that has just joined has no log yet, which would name the members. */
+function isLearner({ configuration, nodeId }: RaftStatus): boolean {
+  const { learners = [], voters } = configuration.membership;
+  return learners.includes(nodeId) || voters.length === 0;
+}
+
+/** What is seen of a host beside the steps of its core. */
+function pictureOf({ process, halted, node }: SimHost): PictureChanges {
+  if (halted !== undefined) return { process: "halted", reason: halted.message };
+  if (!process.alive) return { process: "down", reason: undefined };
+  if (node === undefined) return { process: "starting" };
+  const { waiting, voter, logStartOffset, highWatermark, raft } = node.status();
+  const maintenance = node.recoveredLog?.maintenance;
+  return {
+    process: process.paused ? "paused" : "up",
+    reason: waiting,
+    ...(raft === undefined && { role: "waiting" }),
+    ...(raft !== undefined && !voter && !isLearner(raft) && { role: "nonVoter" }),
+    segments: (maintenance?.retentionStatus() ?? []).map(({ segment, reason }) =>
+      segmentPictureOf(segment, reason),
+    ),
+    segmentBytes: maintenance?.settings()?.segmentBytes,
+    snapshotIndex: maintenance?.snapshots().index ?? 0,
+    logStartOffset,
+    highWatermark,
+  };
+}
+
+/** The runs of terms after an event of the log; undefined: the event does not change them. */
+function termsAfter(
+  event: string,
+  facts: TraceFacts,
+  terms: NodePicture["terms"],
+): NodePicture["terms"] | undefined {
+  const { first, from, ofTerm, terms: text, lastIndex } = facts;
+  if (event === "entry.appended") {
+    const isNew = terms.at(-1)?.[1] !== ofTerm;
+    return isNew ? [...terms, [Number(first), Number(ofTerm)]] : undefined;
+  }
+  if (event === "log.truncated") return terms.filter(([start]) => start < Number(from));
+  if (event === "snapshot.installed") return terms.filter(([start]) => start > Number(lastIndex));
+  if (event !== "log.opened" || typeof text !== "string") return undefined;
+  const { prev, runs } = parseTermRuns(text);
+  let next = prev.index + 1;
+  return runs.map(({ term, count }) => {
+    const start = next;
+    next += count;
+    return [start, term];
+  });
+}
+
+/** The entries that a message carries. On the way, only its frames name them. */
+export function entriesIn({ frames }: PeerMessage): readonly FrameHeader[] {
+  const bytes = Buffer.concat(frames);
+  const view = viewOf(bytes);
+  const headers: FrameHeader[] = [];
+  for (let at = 0; at < bytes.length; at += frameLengthAt(view, at))
+    headers.push(frameAt(bytes, view, at).header);
+  return headers;
+}
+
+/** The fields of a message but type and term, as plain values. */
+function fieldsOf(message: Message): TraceFacts {
+  const { type: _, term: __, ...fields } = message;
+  return Object.fromEntries(
+    Object.entries(fields).flatMap(([name, value]): [string, TraceFacts[string]][] => {
+      if (name === "entries") return [];
+      return typeof value === "object" && value !== null
+        ? Object.entries(value as TraceFacts).map(([inner, of]) => [`${name}.${inner}`, of])
+        : [[name, value as TraceFacts[string]]];
+    }),
+  );
+}

@@ -1,0 +1,143 @@
+// What the page asks of one node. Simulated and running nodes get the same calls.
+import { LogError } from "../../common/errors.ts";
+import type { LookupRecord, Query, RecordsPicture, Tables } from "../../common/scene.ts";
+import { segmentPictureOf } from "../../common/scene-changes.ts";
+import type { Channel } from "../call-network.ts";
+import { positionOf } from "./group-position.ts";
+import type { LogRecord } from "../messages/log-messages.ts";
+import { readFromIn } from "../read-from.ts";
+import { allSegments } from "./segment-pages.ts";
+import { UNLIMITED_SETTINGS } from "../settings-fields.ts";
+
+/** Rows of one page of a table. */
+export const PAGE_ROWS = 50;
+const READ_BYTES = 64 << 10;
+/** Of a longer key or value only the beginning is shown. */
+const SHOWN_BYTES = 96;
+const LOCAL = "CONSISTENCY_LOCAL";
+
+/** The contents of a table. @throws LogError */
+export async function askTable(
+  channel: Channel,
+  query: Query,
+  signal: AbortSignal,
+): Promise<Tables[Query["table"]]> {
+  switch (query.table) {
+    case "records":
+      return recordsFrom(channel, query.from ?? 0, signal);
+    case "segments": {
+      const { segments } = await allSegments((page) => channel.unary("Segments", page, signal));
+      return segments.map((segment) => segmentPictureOf(segment, segment.reason));
+    }
+    case "groups": {
+      const { names, ...range } = await channel.unary("Names", { local: true }, signal);
+      return names
+        .filter(({ kind }) => kind === "group")
+        .map((group) => ({
+          name: group.name ?? "(encrypted)",
+          ...positionOf(group, range),
+        }))
+        .sort((a, b) => a.name.localeCompare(b.name));
+    }
+    case "settings":
+      return (await channel.unary("GetSettings", {}, signal)).settings ?? {};
+  }
+}
+
+async function recordsFrom(
+  channel: Channel,
+  wanted: number,
+  signal: AbortSignal,
+): Promise<RecordsPicture> {
+  const ends = await channel.unary("Offsets", { consistency: LOCAL }, signal);
+  const { logStartOffset, highWatermark } = ends;
+  const from = Math.max(logStartOffset, Math.min(wanted, highWatermark));
+  const found: LogRecord[] = [];
+  let next = from;
+  while (next < highWatermark && found.length <= PAGE_ROWS) {
+    const request = { fromOffset: next, maxBytes: READ_BYTES, rawFrames: false };
+    const answer = await channel.unary("Read", { ...request, consistency: LOCAL }, signal);
+    found.push(...answer.records.slice(0, PAGE_ROWS + 1));
+    if (answer.nextOffset <= next) break;
+    next = answer.nextOffset;
+  }
+  const shown = found.slice(0, PAGE_ROWS);
+  const records = shown.map(({ offset, index, timestamp, key, value }) => {
+    const newest = key && shown.findLast((other) => other.key && isEqual(other.key, key));
+    const supersededBy = newest && newest.offset > offset ? newest.offset : undefined;
+    const texts = { key: key && bytesText(key), value: value && bytesText(value) };
+    return { offset, index, timestamp, ...texts, supersededBy };
+  });
+  const nextOffset = found[PAGE_ROWS]?.offset ?? next;
+  return { logStartOffset, highWatermark, from, nextOffset, records };
+}
+
+function isEqual(one: Uint8Array, other: Uint8Array): boolean {
+  return one.length === other.length && one.every((byte, at) => byte === other[at]);
+}
+
+/** The beginning of a key or a value: as text if it is one, otherwise in hexadecimal. */
+export function bytesText(bytes: Uint8Array): string {
+  const head = bytes.subarray(0, SHOWN_BYTES);
+  const isCut = head.length < bytes.length;
+  // As a stream, a character that is cut in two is no error.
+  const text = new TextDecoder().decode(head, { stream: isCut });
+  const isText = !/[\uFFFD\p{Cc}]/u.test(text.replaceAll(/[\t\r\n]/g, ""));
+  const hex = () => Array.from(head, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
+  return `${isText ? text : `0x ${hex()}`}${isCut ? ` … (${bytes.length} bytes)` : ""}`;
+}
+
+/**
+ * Lets a node find a record, and says how it did, or why it could not.
+ * @param target an offset, or `@` and a time
+ */
+export async function findRecord(
+  channel: Channel,
+  target: string,
+  signal: AbortSignal,
+): Promise<Pick<LookupRecord, "target" | "steps" | "found" | "error">> {
+  try {
+    const request = { ...locateRequestFor(target), explain: true };
+    const { steps, offset, index, timestamp } = await channel.unary("Locate", request, signal);
+    if (offset === undefined) throw cannotExplain();
+    return { target, steps, found: { offset, index, timestamp } };
+  } catch (thrown) {
+    return { target, steps: [], error: LogError.from(thrown).message };
+  }
+}
+
+/** The error for a node that answered without the steps of its lookup. */
+export function cannotExplain(): LogError {
+  return new LogError("INVALID_ARGUMENT", "this node is too old to explain a lookup", {
+    hint: "upgrade it, or ask another node",
+  });
+}
+
+function locateRequestFor(target: string): { offset: number; atTimestamp?: number } {
+  const from = readFromIn(target);
+  if (typeof from === "object" && "offset" in from) return from;
+  if (typeof from === "object" && "timestamp" in from)
+    return { offset: 0, atTimestamp: from.timestamp };
+  throw new LogError("INVALID_ARGUMENT", `"${target}" is neither an offset nor a time`);
+}
+
+/**
+ * Changes a size at the leader.
+ * @param change `segmentBytes:900`, `retentionBytes:unlimited`
+ * @throws LogError
+ */
+export async function changeSize(
+  channel: Channel,
+  change: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const pattern = /^(segmentBytes|retentionBytes|localRetentionBytes):(\d{1,15}|unlimited)$/;
+  const [, key, value] = pattern.exec(change) ?? [];
+  if (key === undefined)
+    throw new LogError("INVALID_ARGUMENT", `"${change}" is no size: give a number of bytes`);
+  const request =
+    value === "unlimited"
+      ? { changes: null, unlimited: [UNLIMITED_SETTINGS.get(key) ?? key] }
+      : { changes: { [key]: Number(value) }, unlimited: [] };
+  await channel.unary("ChangeSettings", request, signal, true);
+}

@@ -1,0 +1,149 @@
+import { Client, type ClientOptions, InterceptingCall, type Interceptor } from "@grpc/grpc-js";
+import { isLoopback } from "../../common/address.ts";
+import { LogError } from "../../common/errors.ts";
+import { MAX_MESSAGE_BYTES } from "../../common/limits.ts";
+import { afterCongestion } from "../../common/ports.ts";
+import { backgroundScheduler } from "../../common/system-ports.ts";
+import type { CallNetwork, Channel } from "../call-network.ts";
+import { callUnary, grpcChannel } from "./grpc-channel.ts";
+import { credentialsOf, onPing, sessionOf } from "./grpc-internals.ts";
+import type { Access } from "../tls/identity.ts";
+import { Congestion, keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
+import { MEMBERS_PING } from "./members-ping.ts";
+import type { Method } from "../method.ts";
+import { secure } from "../tls/tls-client.ts";
+
+const OPTIONS: ClientOptions = {
+  "grpc.enable_channelz": 0,
+  "grpc.max_receive_message_length": MAX_MESSAGE_BYTES,
+  "grpc.max_send_message_length": MAX_MESSAGE_BYTES,
+  // The library's own retries would send an append again without asking whether it was written.
+  "grpc.enable_retries": 0,
+  "grpc.service_config_disable_resolution": 1,
+  "grpc.initial_reconnect_backoff_ms": 20,
+  "grpc.max_reconnect_backoff_ms": 500,
+  "grpc.use_local_subchannel_pool": 1,
+  "grpc-node.flow_control_window": 4 << 20,
+};
+
+/** A paused or vanished node closes no connection; a ping without an answer ends it. */
+const KEEPALIVE: KeepaliveTimes = { everyMs: 1000, timeoutMs: 2500, withoutCalls: false };
+
+/** Connections to nodes, each made when it is first used. */
+export class NodeConnections implements CallNetwork {
+  readonly #clients = new Map<string, Client>();
+  /** Apart from the others: behind records on a slow link, a member would lose its lease. */
+  readonly #groupClients = new Map<string, Client>();
+  readonly #congestion = new Map<string, Congestion>();
+  readonly #access: Access;
+  #onMembersChanged: ((address: string) => void) | undefined;
+
+  constructor(access: Access = {}) {
+    this.#access = access;
+  }
+
+  channel(
+    address: string,
+    clusterId = this.#access.clusterId,
+    logId = this.#access.logId,
+  ): Channel {
+    const forGroups = () => this.#clientIn(this.#groupClients, address);
+    return grpcChannel(this.get(address), forGroups, clusterId, logId);
+  }
+
+  sinceCongested(address?: string): number {
+    const links = [...this.#congestion].filter(([to]) => to === (address ?? to));
+    return Math.min(...links.map(([, congestion]) => congestion.sinceMs()));
+  }
+
+  onMembersChanged(listener: (address: string) => void): void {
+    this.#onMembersChanged = listener;
+  }
+
+  /** @throws LogError INVALID_ARGUMENT when a token would be sent in plain text */
+  get(address: string): Client {
+    return this.#clientIn(this.#clients, address);
+  }
+
+  close(): void {
+    for (const clients of [this.#clients, this.#groupClients]) {
+      for (const client of clients.values()) client.close();
+      clients.clear();
+    }
+  }
+
+  #clientIn(clients: Map<string, Client>, address: string): Client {
+    const known = clients.get(address);
+    if (known !== undefined) return known;
+    const { tls, token, toNodes } = this.#access;
+    if (token !== undefined && tls === undefined && !isLoopback(address))
+      throw new LogError("INVALID_ARGUMENT", `${address}: a token is sent only over TLS`, {
+        hint: "name the authority of the cluster: --tls-ca, or tls.ca in a program",
+      });
+    const expected = toNodes ? { address, node: undefined } : { address };
+    const congestion = this.#congestion.get(address) ?? new Congestion();
+    this.#congestion.set(address, congestion);
+    const channel = credentialsOf(async (socket) => {
+      // While files are being replaced, the earlier ones are used.
+      await tls?.refresh().catch(() => undefined);
+      // The keepalive calls this until it has the session, so the listener is added once.
+      const findSession = () => {
+        const [session, listener] = [sessionOf(client, socket), this.#onMembersChanged];
+        if (session !== undefined && listener !== undefined)
+          onPing(session, (payload) => MEMBERS_PING.equals(payload) && listener(address));
+        return session;
+      };
+      keepAlive(socket, findSession, KEEPALIVE, { congestion });
+      return tls === undefined ? socket : secure(socket, tls, expected);
+    });
+    const interceptors = token === undefined ? [] : [sendingToken(token)];
+    const client = new Client(`dns:${address}`, channel, {
+      ...OPTIONS,
+      interceptors,
+      // A proxy's loopback is another machine, and a token would travel there in plain text.
+      "grpc.enable_http_proxy": isLoopback(address) ? 0 : 1,
+    });
+    clients.set(address, client);
+    return client;
+  }
+}
+
+function sendingToken(token: () => string): Interceptor {
+  return (options, nextCall) =>
+    new InterceptingCall(nextCall(options), {
+      start(metadata, listener, next) {
+        metadata.set("authorization", `Bearer ${token()}`);
+        next(metadata, listener);
+      },
+    });
+}
+
+/**
+ * Makes one call to the node at `address`, over a connection of its own. Its time does not run out
+ * while a slow link moves data.
+ * @throws LogError
+ */
+export async function callNode<Request, Response>(
+  address: string,
+  method: Method<Request, Response>,
+  request: Request,
+  timeoutMs: number,
+  access?: Access,
+): Promise<Response> {
+  const connections = new NodeConnections(access);
+  const limit = new AbortController();
+  const sinceCongested = () => connections.sinceCongested();
+  const cancel = afterCongestion(backgroundScheduler, timeoutMs, sinceCongested, () =>
+    limit.abort(new LogError("TIMEOUT", `${address}: no answer within ${timeoutMs} ms`)),
+  );
+  try {
+    const client = connections.get(address);
+    const { clusterId, logId } = access ?? {};
+    return await callUnary(client, method, request, limit.signal, false, clusterId, logId);
+  } catch (thrown) {
+    throw access?.explain?.(address, LogError.from(thrown)) ?? thrown;
+  } finally {
+    cancel();
+    connections.close();
+  }
+}

@@ -1,0 +1,106 @@
+import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import type { Channel } from "../call-network.ts";
+import { NodeConnections } from "./calls.ts";
+import type { Access } from "../tls/identity.ts";
+
+/**
+ * Streams on one connection. A node allows 1024 calls there, and further ones wait without an
+ * error: so the rest is kept for calls that end by themselves.
+ */
+const STREAMS_PER_CONNECTION = 768;
+/** Streams of one client to one node: three quarters of the calls that the node's port takes. */
+const MAX_CLIENT_STREAMS = 4 * STREAMS_PER_CONNECTION;
+
+/** One connection to a node, as a place for streams. */
+interface Place {
+  readonly channel: Channel;
+  /** Called at the end of the stream; further calls do nothing. */
+  readonly release: () => void;
+}
+
+/**
+ * The connections of a client. Its tails, views, producers and groups each keep streams open; where
+ * those fill the connection to a node, it opens another one.
+ */
+export class ClientConnections extends NodeConnections {
+  readonly #access: Access;
+  /** The second connection to each node, the third, and so on. */
+  readonly #further: NodeConnections[] = [];
+  /** By address, the open streams of each connection. */
+  readonly #streams = new Map<string, Set<object>[]>();
+
+  constructor(access: Access) {
+    super(access);
+    this.#access = access;
+  }
+
+  override channel(address: string, clusterId?: string, logId?: LogId): Channel {
+    const first = super.channel(address, clusterId, logId);
+    const take = () =>
+      this.#take(address, (further) => further?.channel(address, clusterId, logId) ?? first);
+    return {
+      ...first,
+      async *serverStream(name, request, signal) {
+        const { channel, release } = take();
+        // A caller that has given up need not come back to end the loop.
+        signal.addEventListener("abort", release);
+        try {
+          yield* channel.serverStream(name, request, signal);
+        } finally {
+          signal.removeEventListener("abort", release);
+          release();
+        }
+      },
+      duplex(name, listener, mayHaveEffect) {
+        const { channel, release } = take();
+        const end = (error: LogError | undefined) => {
+          release();
+          listener.end(error);
+        };
+        try {
+          return channel.duplex(name, { ...listener, end }, mayHaveEffect);
+        } catch (thrown) {
+          // The program's function for the token has thrown.
+          release();
+          throw thrown;
+        }
+      },
+    };
+  }
+
+  override sinceCongested(address?: string): number {
+    const further = this.#further.map((connections) => connections.sinceCongested(address));
+    return Math.min(super.sinceCongested(address), ...further);
+  }
+
+  override close(): void {
+    super.close();
+    for (const connections of this.#further) connections.close();
+  }
+
+  /** @throws LogError INVALID_ARGUMENT when the client has all the streams that it may have */
+  #take(address: string, channelOn: (further: NodeConnections | undefined) => Channel): Place {
+    const connections = this.#streams.get(address) ?? [];
+    this.#streams.set(address, connections);
+    const free = connections.findIndex(({ size }) => size < STREAMS_PER_CONNECTION);
+    const at = free < 0 ? connections.length : free;
+    if (at * STREAMS_PER_CONNECTION >= MAX_CLIENT_STREAMS) throw tooManyStreams(address);
+    const further =
+      at === 0 ? undefined : (this.#further[at - 1] ??= new NodeConnections(this.#access));
+    const open = (connections[at] ??= new Set());
+    const place: Place = {
+      channel: channelOn(further),
+      release: () => void open.delete(place),
+    };
+    open.add(place);
+    return place;
+  }
+}
+
+function tooManyStreams(address: string): LogError {
+  const message = `this client has ${MAX_CLIENT_STREAMS} streams to ${address} already`;
+  return new LogError("INVALID_ARGUMENT", message, {
+    hint: "close the tails, views, producers and groups that the program no longer needs",
+  });
+}

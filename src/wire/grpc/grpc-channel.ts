@@ -1,0 +1,136 @@
+import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
+import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import type { CallName, Channel, MethodOf } from "../call-network.ts";
+import { LOG_ID_KEY, namedPath } from "../log-routing.ts";
+import { adminService, logService } from "../protos.ts";
+import type { Method } from "../method.ts";
+import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } from "../status.ts";
+
+/** Metadata of a call that only nodes of this cluster may serve. */
+export const CLUSTER_ID_KEY = "balsa-cluster-id";
+
+/** Path and metadata of a call that is bound to a cluster and a log. */
+function route(
+  { path }: { readonly path: string },
+  clusterId: string | undefined,
+  logId: LogId | undefined,
+): { readonly path: string; readonly metadata: Metadata } {
+  const metadata = new Metadata();
+  if (clusterId !== undefined) metadata.set(CLUSTER_ID_KEY, clusterId);
+  const twin = logId === undefined ? undefined : namedPath(path);
+  if (logId === undefined || twin === undefined) return { path, metadata };
+  metadata.set(LOG_ID_KEY, logId);
+  return { path: twin, metadata };
+}
+
+/**
+ * Makes a call with one answer. Rejects with LogError only. `mayHaveEffect`: when no answer came,
+ * the outcome is unknown.
+ */
+export function callUnary<Request, Response>(
+  client: Client,
+  method: Method<Request, Response>,
+  request: Request,
+  signal: AbortSignal,
+  mayHaveEffect = false,
+  clusterId?: string,
+  logId?: LogId,
+): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) return reject(LogError.from(signal.reason));
+    const { requestSerialize, responseDeserialize } = method;
+    const { path, metadata } = route(method, clusterId, logId);
+    const call = client.makeUnaryRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      request,
+      metadata,
+      (failed, response) => {
+        signal.removeEventListener("abort", stop);
+        if (signal.aborted) reject(LogError.from(signal.reason));
+        else if (failed !== null) reject(fromStatus(failed, mayHaveEffect));
+        else if (response === undefined)
+          reject(new LogError("UNAVAILABLE", "the node answered without a message"));
+        else resolve(response);
+      },
+    );
+    const stop = () => call.cancel();
+    signal.addEventListener("abort", stop, { once: true });
+  });
+}
+
+/**
+ * The messages of one server stream. Leaving the loop cancels the call. An error with which the
+ * node ends the stream is thrown after all its messages. Throws LogError only.
+ */
+export async function* callStream<Request, Response>(
+  client: Client,
+  method: Method<Request, Response>,
+  request: Request,
+  signal: AbortSignal,
+  clusterId?: string,
+  logId?: LogId,
+): AsyncGenerator<Response, void, void> {
+  if (signal.aborted) throw LogError.from(signal.reason);
+  const { requestSerialize, responseDeserialize } = method;
+  const { path, metadata } = route(method, clusterId, logId);
+  const call: ClientReadableStream<Response> = client.makeServerStreamRequest(
+    path,
+    requestSerialize,
+    responseDeserialize,
+    request,
+    requestErrorInTrailers(metadata),
+  );
+  const stop = () => call.cancel();
+  signal.addEventListener("abort", stop, { once: true });
+  let error: LogError | undefined;
+  call.on("status", (status: FailedCall) => {
+    error = errorInTrailers(status);
+  });
+  // The loop below may not be reading when the call fails or is cancelled.
+  call.on("error", () => undefined);
+  try {
+    for await (const message of call) yield message as Response;
+    if (error !== undefined) throw error;
+  } catch (failed) {
+    if (signal.aborted) throw LogError.from(signal.reason);
+    throw failed instanceof LogError ? failed : fromStatus(failed as FailedCall, false);
+  } finally {
+    signal.removeEventListener("abort", stop);
+    call.cancel();
+  }
+}
+
+/** The operators' schema is parsed only when one of its calls is made. */
+function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
+  const service = name in logService() ? logService() : adminService();
+  return (service as unknown as Record<Name, MethodOf<Name>>)[name];
+}
+
+/** @param forGroups the connection that carries the heartbeats of group members */
+export function grpcChannel(
+  client: Client,
+  forGroups: () => Client,
+  clusterId: string | undefined,
+  logId?: LogId,
+): Channel {
+  return {
+    unary: (name, request, signal, mayHaveEffect) =>
+      callUnary(client, methodOf(name), request, signal, mayHaveEffect, clusterId, logId),
+    serverStream: (name, request, signal) =>
+      callStream(client, methodOf(name), request, signal, clusterId, logId),
+    duplex(name, listener, mayHaveEffect) {
+      const method = methodOf(name);
+      const { requestSerialize, responseDeserialize } = method;
+      const { path, metadata } = route(method, clusterId, logId);
+      return (name === "JoinGroup" ? forGroups() : client)
+        .makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
+        .on("data", (message) => listener.message(message))
+        .on("drain", () => listener.drain?.())
+        .on("error", (failed) => listener.end(fromStatus(failed as FailedCall, mayHaveEffect)))
+        .on("end", () => listener.end(undefined));
+    },
+  };
+}

@@ -1,0 +1,178 @@
+/**
+ * Everything that Balsa takes from grpc-js and Node beyond their public interfaces, each with its
+ * reason. After an update of either, test/wire/grpc/grpc-internals.test.ts shows what broke.
+ */
+import {
+  connect,
+  type Http2Server,
+  type Http2Session,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
+import type { Socket } from "node:net";
+import { Duplex, type Readable } from "node:stream";
+import { type ChannelCredentials, type Client, credentials, type Server } from "@grpc/grpc-js";
+import { assert } from "../../common/assert.ts";
+
+/**
+ * Credentials whose connections go through `open`, which gets each new TCP connection. The public
+ * credentials hide the socket, which the keepalive watches, and cannot refuse a revoked chain.
+ */
+export function credentialsOf(open: (socket: Socket) => Promise<Socket>): ChannelCredentials {
+  const made = credentials.createInsecure();
+  const create = made._createSecureConnector.bind(made);
+  made._createSecureConnector = (...args) => ({
+    ...create(...args),
+    connect: async (tcp) => {
+      // The library hands the socket over without a listener. An error also closes the socket, and
+      // that is how the attempt fails.
+      tcp.on("error", () => undefined);
+      const socket = await open(tcp);
+      return { socket, secure: socket !== tcp };
+    },
+  });
+  return made;
+}
+
+interface ChannelInternals {
+  readonly internalChannel: {
+    readonly subchannelPool: {
+      readonly pool: Record<string, { subchannel: { transport: Transport | null } }[]>;
+    };
+  };
+}
+
+interface Transport {
+  readonly session: Http2Session;
+}
+
+/**
+ * The session of `client` on a connection; undefined until the node has answered on it. The
+ * keepalive sends its pings there: that of the library takes a slow link for a dead one.
+ */
+export function sessionOf(client: Client, tcp: Socket): Http2Session | undefined {
+  const { internalChannel } = client.getChannel() as unknown as ChannelInternals;
+  return Object.values(internalChannel.subchannelPool.pool)
+    .flat()
+    .map(({ subchannel }) => subchannel.transport?.session)
+    .find((session) => session?.destroyed === false && session.socket.localPort === tcp.localPort);
+}
+
+let listenerHooks: readonly ((name: string) => void)[] | undefined;
+
+/**
+ * Gives `listener` the payload of each ping on a session of {@link sessionOf}. Node reports pings
+ * only after its own hook has seen a listener for them, and the library has removed that hook with
+ * all other listeners. So the hook is taken from a session that is connected to nothing.
+ */
+export function onPing(session: Http2Session, listener: (payload: Buffer) => void): void {
+  if (listenerHooks === undefined) {
+    const nothing = new Duplex({ read: () => undefined, write: (_piece, _as, done) => done() });
+    const unused = connect("http://unused.invalid", { createConnection: () => nothing });
+    listenerHooks = unused.listeners("newListener") as ((name: string) => void)[];
+    unused.on("error", () => undefined).destroy();
+  }
+  for (const hook of listenerHooks) hook.call(session, "ping");
+  session.on("ping", listener);
+}
+
+/** Node's own state of a TCP connection. */
+export interface TcpHandle {
+  /** Includes `writeQueueSize`. */
+  readonly bytesWritten: number;
+  /** Bytes that the system has not taken yet. */
+  readonly writeQueueSize: number;
+  /** grpc-js lets a client's connection keep the process alive while it has calls. */
+  hasRef(): boolean;
+}
+
+/**
+ * Undefined once the socket is closed. HTTP/2 and TLS write past the socket's public counters,
+ * which also cannot show a write that is partly done.
+ */
+export function handleOf(tcp: Socket): TcpHandle | undefined {
+  const { _handle: handle } = tcp as unknown as { _handle: TcpHandle | null };
+  return handle ?? undefined;
+}
+
+/**
+ * The HTTP/2 server that the library made last. Its sessions need a keepalive and a wider window,
+ * and its streams need limits: the library has no option and no interceptor for these.
+ */
+export function http2ServerOf(server: Server): Http2Server {
+  const { http2Servers } = server as unknown as {
+    http2Servers?: ReadonlyMap<Http2Server, unknown>;
+  };
+  const made = [...(http2Servers?.keys() ?? [])].at(-1);
+  assert(made !== undefined, "grpc-js keeps its HTTP/2 servers in `http2Servers`");
+  return made;
+}
+
+/** A stream that the library has not seen yet. */
+export interface NewStream {
+  readonly stream: ServerHttp2Stream;
+  readonly headers: IncomingHttpHeaders;
+  readonly rawHeaders: readonly string[];
+  /** Hands the stream to the library. */
+  readonly serve: () => void;
+}
+
+/**
+ * Gives each stream to `intercept` instead of the library. A server interceptor sees neither the
+ * stream nor its connection, and no call of an unknown method.
+ */
+export function interceptStreams(server: Http2Server, intercept: (call: NewStream) => void): void {
+  const [listener] = server.listeners("stream");
+  assert(listener !== undefined, "a grpc-js server listens to its streams");
+  server.removeAllListeners("stream");
+  server.on("stream", (stream, headers, flags, rawHeaders: readonly string[] = []) => {
+    const serve = () => void listener(stream, headers, flags, rawHeaders);
+    intercept({ stream, headers, rawHeaders, serve });
+  });
+}
+
+interface RequestTap {
+  /** A piece has arrived, also while the stream is paused. */
+  arrived(piece: Buffer): void;
+  /** The library is about to decode a piece. Returns what it gets instead. */
+  decoding(piece: Buffer): Buffer;
+}
+
+/**
+ * Shows `tap` the request bytes of a stream that the library serves; returns false if it reads
+ * none. The library collects a message out of sight, and reports it only when it is whole.
+ */
+export function tapRequest(stream: ServerHttp2Stream, tap: RequestTap): boolean {
+  const [decode] = stream.listeners("data") as ((piece: Buffer) => void)[];
+  if (decode === undefined) return false;
+  const push = stream.push.bind(stream);
+  stream.push = (piece: Buffer | null, encoding) => {
+    if (piece !== null) tap.arrived(piece);
+    return push(piece, encoding);
+  };
+  stream.off("data", decode).on("data", (piece: Buffer) => decode(tap.decoding(piece)));
+  return true;
+}
+
+/**
+ * Makes grpc-js read 1 message ahead of a paused call instead of 16, each of up to 5 MiB. Only a
+ * constructor may set this mark, and the library passes no option to it.
+ */
+export function readOneAhead(call: Readable): void {
+  const { _readableState: state } = call as unknown as {
+    readonly _readableState: { highWaterMark: number };
+  };
+  state.highWaterMark = 1;
+}
+
+/** What only the wording of a status tells: the library has one code for several causes. */
+export const STATUS_WORDING = {
+  /** UNAVAILABLE of a call that was never sent, and so had no effect. */
+  neverSent: /^(No connection established|Name resolution failed|Failed to connect)/,
+  /** Why the connection failed. */
+  lastError: /^No connection established\. Last error: (?:Error: )?(.*)\. Resolution note: /s,
+  /** RESOURCE_EXHAUSTED of one message. */
+  tooLarge: /larger than|size limit/i,
+  /** PERMISSION_DENIED of a stream that was reset with INADEQUATE_SECURITY. */
+  rightEnded: /^Protocol not secure enough$/,
+} as const;

@@ -1,0 +1,250 @@
+import {
+  constants,
+  type Http2Server,
+  type Http2Session,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
+import type { Socket } from "node:net";
+import { logVerbosity, type Server, ServerCredentials, setLogVerbosity } from "@grpc/grpc-js";
+import type { LogError } from "../../common/errors.ts";
+import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
+import type { Scheduler } from "../../common/ports.ts";
+import { http2ServerOf, interceptStreams } from "./grpc-internals.ts";
+import { keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
+import { ReceiveWindow } from "../ports/receive-window.ts";
+import { PortCalls } from "../ports/port-calls.ts";
+import type { GrpcPortLimits } from "../ports/port-limits.ts";
+import { Port, type PortAddress } from "../ports/port.ts";
+import { type Connection, Connections } from "../ports/connections.ts";
+import { toStatus } from "../status.ts";
+import type { TlsCredentials } from "../tls/tls.ts";
+import { type Caller, TlsServer } from "../tls/tls-server.ts";
+
+/** A call as it begins: no message of it was read. */
+export interface GuardedCall {
+  readonly path: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly connection: Connection;
+}
+
+/** Decides who may use a port. */
+export interface PortGuard {
+  /** Whether a connection may stay after its TLS handshake; absent: all may. */
+  admits?(caller: Caller, address: string): boolean;
+  /** Why a call may not begin, or not go on; undefined: it may. */
+  refusal(call: GuardedCall): LogError | undefined;
+  /** The call begins. The guard may set headers for its handler. */
+  begins?(call: GuardedCall): void;
+  /** `code`: `OK`, or the code of the error with which the call ended. */
+  ended?(call: GuardedCall, code: string): void;
+}
+
+interface GrpcPortOptions extends PortAddress {
+  readonly limits: GrpcPortLimits;
+  readonly scheduler: Scheduler;
+  /** Paths of the methods to which a client sends many messages. */
+  readonly streaming: readonly string[];
+  /** Bytes that a client may send ahead, on each connection and on each of its streams. */
+  readonly windowBytes: number;
+  /** With `keepalive`: the window of a connection is only as wide as its link is fast. */
+  readonly fitsWindow?: boolean;
+  /** Whether a connection with an open call is kept when the port is full. */
+  readonly callsKeep: boolean;
+  /** How connections of clients that vanished are found; absent: they are not. */
+  readonly keepalive?: KeepaliveTimes;
+  /** With `keepalive`: data from this member is arriving. */
+  readonly onMemberData?: (member: string) => void;
+  /** With TLS, which every connection then must use. */
+  readonly tls?: TlsCredentials | undefined;
+  readonly guard?: PortGuard | undefined;
+}
+
+/** How long the library may take to tell clients that their connections close. */
+const GOAWAY_MS = 100;
+
+/**
+ * The port of a grpc-js server. It accepts the connections itself and hands them to the server,
+ * because the library limits neither connections nor the memory that all calls take together.
+ */
+export class GrpcPort {
+  readonly connections: Connections;
+  readonly calls: PortCalls;
+  readonly #options: GrpcPortOptions;
+  readonly #connectionOf = new WeakMap<Http2Session, Connection>();
+  readonly #sessions = new Set<Http2Session>();
+  readonly #guarded = new Map<ServerHttp2Stream, GuardedCall>();
+  #injector: ReturnType<Server["createConnectionInjector"]> | undefined;
+  #port: Port | undefined;
+
+  constructor(options: GrpcPortOptions) {
+    // grpc-js writes to stderr what its callers get as an error too.
+    setLogVerbosity(logVerbosity.NONE);
+    this.#options = options;
+    const { limits, scheduler, tls } = options;
+    this.connections = new Connections(limits, scheduler, tls !== undefined);
+    this.calls = new PortCalls(limits);
+  }
+
+  /**
+   * Listens for `server`.
+   * @returns `host:port` that is listened on
+   * @throws FatalError "io" when another program has the port, "config" when the address is no use
+   */
+  async open(server: Server): Promise<string> {
+    const injector = (this.#injector = server.createConnectionInjector(
+      ServerCredentials.createInsecure(),
+    ));
+    const http2Server = http2ServerOf(server);
+    let accepted: Connection | undefined;
+    http2Server.on("session", (session) => {
+      if (accepted !== undefined) this.#connectionOf.set(session, accepted);
+      this.#sessions.add(session.once("close", () => this.#sessions.delete(session)));
+      this.#widenWindow(session);
+      if (accepted !== undefined) this.#keepAlive(accepted, session);
+    });
+    this.#guardCalls(http2Server);
+    const { listen, purpose } = this.#options;
+    const { connections } = this;
+    const serve = (connection: Connection, socket: Socket) => {
+      accepted = connection;
+      // The event "session" comes within this call.
+      injector.injectConnection(socket);
+      accepted = undefined;
+    };
+    const secure = this.#secured(serve);
+    this.#port = await Port.open({ listen, purpose, connections, serve: secure });
+    return this.#port.address;
+  }
+
+  #keepAlive(connection: Connection, session: Http2Session): void {
+    const { keepalive, onMemberData, fitsWindow, windowBytes } = this.#options;
+    const onData = (): void => {
+      if (connection.member !== undefined) onMemberData?.(connection.member);
+    };
+    const window = fitsWindow ? new ReceiveWindow(session, windowBytes) : undefined;
+    if (keepalive) keepAlive(connection.socket, () => session, keepalive, { onData, window });
+  }
+
+  /** Sends a ping with these eight bytes on every connection. */
+  pingAll(payload: Uint8Array): void {
+    for (const session of this.#sessions)
+      if (!session.destroyed && !session.closed) session.ping(payload, () => undefined);
+  }
+
+  /** Ends the calls that the guard would refuse now. */
+  endRefused(): void {
+    for (const [stream, call] of this.#guarded)
+      if (this.#options.guard?.refusal(call) !== undefined)
+        stream.close(constants.NGHTTP2_INADEQUATE_SECURITY);
+  }
+
+  /** Accepts no more connections and calls. All end within little more than `graceMs`. */
+  async drain(graceMs: number): Promise<void> {
+    const ended = this.#port?.stopListening();
+    this.#injector?.drain(graceMs);
+    // The library then waits for the client; one that is paused never answers.
+    const closeAll = () => this.connections.closeAll();
+    const cancel = this.#options.scheduler.after(graceMs + GOAWAY_MS, closeAll);
+    await ended;
+    cancel();
+  }
+
+  /** Ends every connection. */
+  async close(): Promise<void> {
+    await this.#port?.close();
+  }
+
+  /**
+   * Servers of the library ignore its option "grpc-node.flow_control_window" and receive 64 KiB at
+   * a time: a message of 1 MiB would wait sixteen times for both event loops.
+   */
+  #widenWindow(session: Http2Session): void {
+    if (session.destroyed) return;
+    const { windowBytes, fitsWindow } = this.#options;
+    session.settings({ initialWindowSize: windowBytes });
+    if (!fitsWindow) session.setLocalWindowSize(windowBytes);
+  }
+
+  /** Puts the TLS handshake, if there is one, before `serve`. */
+  #secured(serve: (connection: Connection, socket: Socket) => void) {
+    const { tls: credentials, guard } = this.#options;
+    if (credentials === undefined)
+      return (connection: Connection) => serve(connection, connection.socket);
+    const timeoutMs = FIRST_CALL_TIMEOUT_MS;
+    const tls = new TlsServer({ credentials, protocol: "h2", timeoutMs });
+    return (connection: Connection) =>
+      tls.accept(connection.socket, (socket, caller) => {
+        connection.caller = caller;
+        if (guard?.admits?.(caller, connection.address) !== false) return serve(connection, socket);
+        this.connections.closed.stranger++;
+        socket.destroy();
+      });
+  }
+
+  /** Adds the checks of `calls` before and after the library's own listener. */
+  #guardCalls(http2Server: Http2Server): void {
+    const streaming = new Set<unknown>(this.#options.streaming);
+    interceptStreams(http2Server, ({ stream, headers, rawHeaders, serve }) => {
+      if (!this.calls.admit(stream, rawHeaders)) return;
+      const connection = stream.session && this.#connectionOf.get(stream.session);
+      // Nobody gets past the guard, not even a connection that should not exist.
+      if (connection === undefined) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      if (!this.#guard(stream, headers, connection)) return;
+      this.#use(stream, connection);
+      serve();
+      this.calls.watch(stream, streaming.has(headers[":path"]));
+    });
+  }
+
+  /** Returns whether the guard lets the call begin; if not, it was answered. */
+  #guard(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, connection: Connection): boolean {
+    const { guard } = this.#options;
+    if (guard === undefined) return true;
+    const call = { path: headers[":path"] ?? "", headers, connection };
+    const refusal = guard.refusal(call);
+    if (refusal !== undefined) {
+      if (refusal.code === "PERMISSION_DENIED") this.calls.refused.rights++;
+      refuse(stream, refusal, this.#options.scheduler);
+      guard.ended?.(call, refusal.code);
+      return false;
+    }
+    guard.begins?.(call);
+    this.#guarded.set(stream, call);
+    stream.once("close", () => {
+      this.#guarded.delete(stream);
+      guard.ended?.(call, codeOf(stream));
+    });
+    return true;
+  }
+
+  #use(stream: ServerHttp2Stream, connection: Connection): void {
+    const { callsKeep } = this.#options;
+    this.connections.use(connection, callsKeep);
+    if (callsKeep) stream.once("close", () => this.connections.release(connection));
+  }
+}
+
+/** Answers a call that no handler gets. What its client still sends is not read. */
+function refuse(stream: ServerHttp2Stream, refusal: LogError, scheduler: Scheduler): void {
+  const { code, details, metadata } = toStatus(refusal);
+  stream.respond(
+    {
+      ...metadata.toHttp2Headers(),
+      ":status": 200,
+      "content-type": "application/grpc+proto",
+      "grpc-status": code,
+      "grpc-message": encodeURI(details),
+    },
+    { endStream: true },
+  );
+  // In newer versions of Node a reset in the same turn drops the answer, which is not sent yet.
+  scheduler.defer(() => stream.close(constants.NGHTTP2_NO_ERROR));
+}
+
+/** With which code a call ended. */
+function codeOf({ sentTrailers, sentHeaders }: ServerHttp2Stream): string {
+  const end = { ...sentHeaders, ...sentTrailers };
+  if (Number(end["grpc-status"]) === 0) return "OK";
+  return String(end["balsa-code"] ?? "ABORTED");
+}

@@ -1,0 +1,171 @@
+import { constants, type ServerHttp2Stream } from "node:http2";
+import { MAX_HEADER_BYTES } from "../../common/limits.ts";
+import { tapRequest } from "../grpc/grpc-internals.ts";
+
+export interface CallLimits {
+  /** Calls that are open at the same time. */
+  readonly calls: number;
+  /** Request bytes in memory that no handler has taken yet, of all calls together. */
+  readonly requestBytes: number;
+}
+
+/** Calls that this node ended, by reason. */
+export interface RefusedCalls {
+  /** Too many were open. */
+  calls: number;
+  /** Its headers were too large. */
+  headers: number;
+  /** Its caller has no right to it. */
+  rights: number;
+  /** There were too many request bytes, and this call had received nothing for the longest time. */
+  memory: number;
+}
+
+/** Memory of a piece of a message besides its bytes: a client may send it byte by byte. */
+const PIECE_OVERHEAD_BYTES = 512;
+/** A piece is a slice of a read of up to 64 KiB. A smaller one is copied, to free the rest. */
+const MIN_SLICE_BYTES = 4096;
+
+/**
+ * Limits the calls of one port and the request bytes that they keep in memory. grpc-js keeps a
+ * message until it is whole, and its flow control looks at each stream alone, so a few clients that
+ * never finish could fill the memory. Here all calls share one limit. When it is passed, the calls
+ * that have received nothing for the longest time end.
+ */
+export class PortCalls {
+  readonly refused: RefusedCalls = { calls: 0, headers: 0, rights: 0, memory: 0 };
+  readonly #limits: CallLimits;
+  /** Calls that have received bytes, in the order of their last one. */
+  readonly #calls = new Set<Call>();
+  /** The last of them: most messages come on the same stream as the one before. */
+  #latest: Call | undefined;
+  #open = 0;
+  #requestBytes = 0;
+
+  constructor(limits: CallLimits) {
+    this.#limits = limits;
+  }
+
+  get open(): number {
+    return this.#open;
+  }
+
+  get requestBytes(): number {
+    return this.#requestBytes;
+  }
+
+  /** Returns whether the call may be served; if not, it was ended. */
+  admit(stream: ServerHttp2Stream, rawHeaders: readonly string[]): boolean {
+    // An error is followed by `close`, which is what counts.
+    stream.on("error", () => undefined);
+    if (stream.destroyed || stream.closed) return false;
+    const headerBytes = rawHeaders.reduce((sum, { length }) => sum + length, 0);
+    const tooMany = this.#open >= this.#limits.calls;
+    if (tooMany || headerBytes > MAX_HEADER_BYTES) {
+      this.refused[tooMany ? "calls" : "headers"]++;
+      stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      return false;
+    }
+    this.#open++;
+    stream.once("close", () => this.#open--);
+    return true;
+  }
+
+  /**
+   * Counts the bytes that the call's handler has not taken. grpc-js has attached the handler
+   * before. `streaming`: the client sends many messages, and each is taken when the stream is read
+   * further. A single request is taken when the client has ended it.
+   */
+  watch(stream: ServerHttp2Stream, streaming: boolean): void {
+    const call = new Call(stream);
+    const isRead = tapRequest(stream, {
+      arrived: (piece) => this.#hold(call, call.held + costOf(piece)),
+      decoding: (piece) => call.take(piece),
+    });
+    if (!isRead) return;
+    if (streaming) stream.on("resume", () => this.#hold(call, Math.min(call.held, call.untaken)));
+    stream.once("end", () => this.#hold(call, 0)).once("close", () => this.#forget(call));
+    if (stream.readableLength > 0) this.#hold(call, stream.readableLength);
+  }
+
+  #hold(call: Call, bytes: number): void {
+    this.#requestBytes += bytes - call.held;
+    call.held = bytes;
+    if (bytes === 0) return;
+    if (this.#latest !== call) {
+      this.#calls.delete(call);
+      this.#calls.add(call);
+      this.#latest = call;
+    }
+    for (const idlest of this.#calls) {
+      if (this.#requestBytes <= this.#limits.requestBytes) return;
+      if (idlest.held === 0) continue;
+      this.refused.memory++;
+      this.#hold(idlest, 0);
+      idlest.stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    }
+  }
+
+  #forget(call: Call): void {
+    this.#hold(call, 0);
+    this.#calls.delete(call);
+    if (this.#latest === call) this.#latest = undefined;
+  }
+}
+
+/** A slice keeps the whole read in memory, which up to four large slices share. */
+function costOf({ length, buffer }: Buffer): number {
+  const shared = length < MIN_SLICE_BYTES ? 0 : buffer.byteLength / 4;
+  return Math.max(length, shared) + PIECE_OVERHEAD_BYTES;
+}
+
+/**
+ * Follows the messages of one call, each of which is a flag, four bytes of length, and the content.
+ */
+class Call {
+  readonly stream: ServerHttp2Stream;
+  held = 0;
+  #headerBytes = 0;
+  #length = 0;
+  /** Bytes that the current message still lacks. */
+  #missing = 0;
+  #received = 0;
+
+  constructor(stream: ServerHttp2Stream) {
+    this.stream = stream;
+  }
+
+  /** Bytes of the unfinished message, and those that wait to be read. */
+  get untaken(): number {
+    return this.#received + this.stream.readableLength;
+  }
+
+  /** Follows the next piece; returns it, or a copy, for the decoder to keep. */
+  take(piece: Buffer): Buffer {
+    let at = 0;
+    while (at < piece.length) {
+      if (this.#missing > 0) {
+        const bytes = Math.min(this.#missing, piece.length - at);
+        at += bytes;
+        this.#missing -= bytes;
+        this.#received += bytes + PIECE_OVERHEAD_BYTES;
+      } else {
+        const byte = piece[at++] ?? 0;
+        if (this.#headerBytes > 0) this.#length = this.#length * 256 + byte;
+        this.#headerBytes++;
+        this.#received = PIECE_OVERHEAD_BYTES;
+        if (this.#headerBytes === 5) {
+          this.#missing = this.#length;
+          this.#headerBytes = 0;
+          this.#length = 0;
+        }
+      }
+      if (this.#missing === 0 && this.#headerBytes === 0) this.#received = 0;
+    }
+    const whole = this.#received === 0;
+    if (whole || piece.length >= MIN_SLICE_BYTES) return piece;
+    const copy = Buffer.allocUnsafeSlow(piece.length);
+    piece.copy(copy);
+    return copy;
+  }
+}

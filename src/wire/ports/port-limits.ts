@@ -1,0 +1,53 @@
+import { FatalError } from "../../common/errors.ts";
+import {
+  MAX_CLIENT_CONNECTIONS,
+  MAX_HTTP_CONNECTIONS,
+  MAX_NAMED_LOG_FILES,
+  MAX_PEER_CONNECTIONS,
+  MAX_PORT_CALLS,
+  MAX_PORT_REQUEST_BYTES,
+  MIN_NAMED_LOG_FILES,
+  MIN_OPEN_FILES,
+  RESERVED_FILES,
+} from "../../common/limits.ts";
+import type { CallLimits } from "./port-calls.ts";
+import type { ConnectionLimits } from "./connections.ts";
+
+export interface GrpcPortLimits extends ConnectionLimits, CallLimits {}
+
+export interface PortLimits {
+  readonly client: GrpcPortLimits;
+  readonly peer: GrpcPortLimits;
+  readonly http: ConnectionLimits;
+  /** Files that the named logs may keep open to write. */
+  readonly namedLogFiles: number;
+}
+
+/**
+ * Divides the files that the process may open (default: any number) among its ports. The log's own
+ * files are set aside first.
+ * @throws FatalError "config" when they are too few for a node
+ */
+export function portLimits(openFiles = Number.POSITIVE_INFINITY): PortLimits {
+  if (openFiles < MIN_OPEN_FILES) {
+    const few = `this process may open ${openFiles} files, and a node needs ${MIN_OPEN_FILES}`;
+    throw new FatalError("config", `${few}: raise the limit (ulimit -n)`);
+  }
+  const connections = openFiles - RESERVED_FILES;
+  const http = Math.min(MAX_HTTP_CONNECTIONS, Math.floor(connections / 8));
+  const peer = Math.min(MAX_PEER_CONNECTIONS, Math.floor(connections / 4));
+  const client = Math.min(MAX_CLIENT_CONNECTIONS, connections - http - peer);
+  const spare = connections - http - peer - client;
+  const calls = { calls: MAX_PORT_CALLS, requestBytes: MAX_PORT_REQUEST_BYTES };
+  return {
+    client: { ...shared(client), ...calls },
+    peer: { ...shared(peer), ...calls },
+    http: shared(http),
+    namedLogFiles: Math.min(MAX_NAMED_LOG_FILES, MIN_NAMED_LOG_FILES + spare),
+  };
+}
+
+/** One address gets three quarters: it may be a proxy, or have all clients of a small cluster. */
+function shared(connections: number): ConnectionLimits {
+  return { connections, perAddress: Math.ceil((connections * 3) / 4) };
+}

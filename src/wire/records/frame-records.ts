@@ -1,0 +1,143 @@
+import type { Offset } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import {
+  COMPACTED_FLAG,
+  decodeFrame,
+  encodeFrame,
+  type Frame,
+  frameAt,
+  frameLength,
+  frameLengthAt,
+  payloadOf,
+  viewOf,
+} from "../../common/frame.ts";
+import type { LogRecord } from "../messages/log-messages.ts";
+import {
+  type BatchRecord,
+  decodeRecordBatch,
+  type EncodedRecord,
+  joinBatch,
+  recordOfBatch,
+  splitBatch,
+} from "./record-batch.ts";
+
+/**
+ * The frames in an answer of `Read` or `Tail`, as views of `bytes`. The checksums of header and
+ * payload are verified.
+ * @throws LogError CORRUPT when a frame is not whole or a checksum is wrong
+ */
+export function* iterateFrames(bytes: Uint8Array): Generator<Frame> {
+  let at = 0;
+  while (at < bytes.length) {
+    const frame = decodeFrame(bytes, at, undefined);
+    if (typeof frame === "string")
+      throw new LogError("CORRUPT", `bad frame at byte ${at} of an answer (${frame})`, {
+        hint: "read again, from another node if it stays so",
+      });
+    if ((frame.header.flags & ~COMPACTED_FLAG) !== 0)
+      throw new LogError("CORRUPT", `a frame at byte ${at} of an answer has unknown flags`, {
+        hint: "use a client that is as new as the node",
+      });
+    yield frame;
+    at += frameLength(frame.header);
+  }
+}
+
+/**
+ * The batch of a data frame.
+ * @throws LogError CORRUPT when the payload is no batch of `recordCount` records
+ */
+export function frameBatch(frame: Frame): BatchRecord[] {
+  const { baseOffset, recordCount } = frame.header;
+  const batch = decodeRecordBatch(payloadOf(frame));
+  if (batch.length === recordCount) return batch;
+  throw new LogError(
+    "CORRUPT",
+    `the frame at offset ${baseOffset} counts ${recordCount} records and holds ${batch.length}`,
+    { hint: "run `balsa verify` on the node that served it" },
+  );
+}
+
+/** The records of one frame with their offsets; none when the entry is not `data`. */
+export function frameRecords(frame: Frame): LogRecord[] {
+  const { header } = frame;
+  if (header.type !== "data") return [];
+  const batch = frameBatch(frame);
+  const producerId = header.producer?.id ?? 0;
+  const producerEpoch = header.producer?.epoch ?? 0;
+  const firstSequence = header.producer?.sequence ?? 0;
+  return batch.map((record, i) => ({
+    offset: header.baseOffset + i,
+    term: header.term,
+    timestamp: header.timestamp,
+    key: record.key,
+    value: record.value,
+    headers: record.headers,
+    producerId,
+    producerEpoch,
+    producerSequence: producerId === 0 ? 0 : firstSequence + i,
+    index: header.index,
+  }));
+}
+
+/** A frame with these neighbouring records of `frame`, as compaction makes it. */
+function partOf(
+  { header }: Frame,
+  skip: number,
+  records: readonly Pick<EncodedRecord, "bytes">[],
+): Frame {
+  const { baseOffset, producer } = header;
+  const stamp = {
+    ...header,
+    flags: COMPACTED_FLAG,
+    baseOffset: (baseOffset + skip) as Offset,
+    recordCount: records.length,
+    producer: producer && { ...producer, sequence: producer.sequence + skip },
+  };
+  return encodeFrame(stamp, joinBatch(records), 0);
+}
+
+/** The frame, or if it has more than `maxBytes`, two frames with about half of its bytes each. */
+export function halvedAbove(maxBytes: number, frame: Frame): Frame[] {
+  if (frame.bytes.length <= maxBytes || frame.header.recordCount < 2) return [frame];
+  const records = splitBatch(payloadOf(frame));
+  let rest = records.reduce((bytes, record) => bytes + record.bytes.length + 2, 0) / 2;
+  const middle = records.findIndex((record) => (rest -= record.bytes.length + 2) <= 0);
+  const cut = Math.max(1, middle);
+  return [partOf(frame, 0, records.slice(0, cut)), partOf(frame, cut, records.slice(cut))];
+}
+
+/** The frames in `bytes`, without the other records. */
+export function selectRecords(
+  bytes: Uint8Array,
+  isWanted: (record: EncodedRecord, offset: number) => boolean,
+): Frame[] {
+  const frames: Frame[] = [];
+  for (const frame of iterateFrames(bytes)) {
+    const { baseOffset, type } = frame.header;
+    if (type !== "data") continue;
+    const records = splitBatch(payloadOf(frame));
+    const wanted = records.map((record, i) => isWanted(record, baseOffset + i));
+    for (let from = wanted.indexOf(true); from >= 0; ) {
+      const next = wanted.indexOf(false, from);
+      const end = next < 0 ? wanted.length : next;
+      const isWhole = end - from === wanted.length;
+      frames.push(isWhole ? frame : partOf(frame, from, records.slice(from, end)));
+      from = wanted.indexOf(true, end);
+    }
+  }
+  return frames;
+}
+
+/** The record at `offset` as a frame of its own, from frames that were verified before. */
+export function selectOffset(bytes: Uint8Array, offset: Offset): Frame | undefined {
+  const view = viewOf(bytes);
+  for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
+    const frame = frameAt(bytes, view, at);
+    const { baseOffset, recordCount } = frame.header;
+    const skip = offset - baseOffset;
+    if (skip < 0 || skip >= recordCount) continue;
+    return recordCount === 1 ? frame : partOf(frame, skip, [recordOfBatch(payloadOf(frame), skip)]);
+  }
+  return undefined;
+}

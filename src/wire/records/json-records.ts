@@ -1,0 +1,193 @@
+import { isUtf8 } from "node:buffer";
+import { LogError } from "../../common/errors.ts";
+import { MAX_RECORD_BYTES } from "../../common/limits.ts";
+import { isDeeperThan, type Member, membersOf } from "./json-members.ts";
+import { hasLoneSurrogate } from "./record-batch.ts";
+import type { RecordInput } from "./record-lines.ts";
+import { beginsLikeGzip } from "./input-encoding.ts";
+
+const EXAMPLE =
+  'write records such as {"key":"o-1","value":"42"}, or what `balsa tail -w ndjson` prints';
+const ONE_PER_LINE =
+  "each line is one record: `jq -c .` joins the lines, `jq -c '.[]'` splits a list";
+
+/** The fields with which Balsa prints where a record was. A copy gets its own. */
+const PLACE = ["offset", "term", "index"];
+const PRINTED: ReadonlySet<string> = new Set([...PLACE, "timestamp", "producer", "location"]);
+
+/** How many ignored fields a warning names, and how many characters of a name. */
+const MAX_NAMED_FIELDS = 20;
+const MAX_NAME_LENGTH = 64;
+/** A million open brackets take `JSON.parse` half a second and 100 MB. */
+const MAX_JSON_DEPTH = 1000;
+/** The encoding of an empty header. */
+const LEAST_HEADER_BYTES = 6;
+
+/** Reads lines of JSON as records, and notes the fields that it does not store. */
+export class JsonRecords {
+  readonly #ignored = new Set<string>();
+  #ignoresMore = false;
+  /** For errors: `line 3`. */
+  #place = "";
+
+  /** The first names of the fields that were not stored. */
+  get ignoredFields(): readonly string[] {
+    return [...this.#ignored];
+  }
+
+  /** Names the fields that were not stored, if there are any. */
+  get warning(): string | undefined {
+    if (this.#ignored.size === 0) return undefined;
+    const names = this.ignoredFields.map((name) => JSON.stringify(name)).join(", ");
+    return (
+      `ignored ${names}${this.#ignoresMore ? " and more" : ""}: a record has only "key", ` +
+      '"value" and "headers"; to keep other fields, put them into an object as the value'
+    );
+  }
+
+  /**
+   * The record in a line; none if the line is blank. `place` is for the error: `line 3`.
+   * @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE
+   */
+  read(line: Buffer, place: string): RecordInput | undefined {
+    this.#place = place;
+    // This also removes a byte order mark, which files that were joined have in later lines too.
+    const text = line.toString().trim();
+    if (text === "") return undefined;
+    if (!isUtf8(line)) throw this.#notUtf8(line);
+    this.#checkObject(text);
+    const fields = new Map<string, string>();
+    const others = new Set<string>();
+    for (const { name, source } of membersOf(text)) {
+      if (name !== "key" && name !== "value" && name !== "headers") others.add(name);
+      else if (fields.has(name)) throw this.#refusal(`has "${name}" twice`, "keep one of them");
+      else fields.set(name, source);
+    }
+    const value = fields.get("value");
+    if (value === undefined)
+      throw this.#refusal(
+        "has no value",
+        `${EXAMPLE}; to store each line whole, append the lines as text, not as JSON`,
+      );
+    const record = {
+      key: this.#key(fields.get("key") ?? "null"),
+      value: value === "null" ? undefined : (this.#bytes("value", value) ?? Buffer.from(value)),
+      headers: this.#headers(fields.get("headers") ?? "null"),
+    };
+    const isPrinted = PLACE.every((name) => others.has(name));
+    for (const name of others) if (!(isPrinted && PRINTED.has(name))) this.#ignore(name);
+    return record;
+  }
+
+  #checkObject(text: string): void {
+    if (text.includes("\0")) throw this.#notUtf8(Buffer.from(text));
+    if (text.startsWith("[")) throw this.#refusal("is a list, not a record", ONE_PER_LINE);
+    if (isDeeperThan(MAX_JSON_DEPTH, text))
+      throw this.#refusal(`is nested more than ${MAX_JSON_DEPTH} deep`, "give the value as a text");
+    try {
+      JSON.parse(text);
+    } catch (error) {
+      const isOtherLayout = /\}\s*\{/.test(text) || /[{,]$/.test(text);
+      throw this.#refusal(
+        "is not JSON",
+        isOtherLayout ? ONE_PER_LINE : `${(error as Error).message}; ${EXAMPLE}`,
+      );
+    }
+    if (!text.startsWith("{")) throw this.#refusal("is no JSON object");
+  }
+
+  #notUtf8(line: Buffer): LogError {
+    if (beginsLikeGzip(line))
+      return this.#refusal("is compressed with gzip", "decompress the input: gunzip < FILE");
+    if (line.includes(0))
+      return this.#refusal(
+        "has zero bytes, as UTF-16 has",
+        "convert the input to UTF-8: iconv -f UTF-16LE -t UTF-8 FILE",
+      );
+    // A decoder replaces the first wrong byte, so the two differ within that character.
+    const decoded = Buffer.from(line.toString());
+    const at = line.findIndex((byte, i) => byte !== decoded[i]);
+    return this.#refusal(
+      `is not UTF-8 at byte ${at === -1 ? line.length : at + 1}`,
+      "convert the input, from Latin-1 with: iconv -f WINDOWS-1252 -t UTF-8 FILE",
+    );
+  }
+
+  #key(source: string): Buffer | undefined {
+    if (source === "null") return undefined;
+    const key = this.#bytes("key", source);
+    if (key !== undefined) return key;
+    throw this.#refusal('has a key that is neither a text nor {"base64":"…"}');
+  }
+
+  /** The bytes of a text or of `{"base64":"…"}`; none for other JSON. */
+  #bytes(field: string, source: string): Buffer | undefined {
+    if (source.startsWith('"')) return Buffer.from(this.#wellFormed(field, textOf(source)));
+    if (!source.startsWith("{")) return undefined;
+    const isBase64 = (member: Member) => member.name === "base64" && member.source.startsWith('"');
+    let base64: string | undefined;
+    for (const member of membersOf(source)) {
+      if (!isBase64(member)) continue;
+      if (base64 !== undefined) throw this.#refusal('has "base64" twice', "keep one of them");
+      base64 = textOf(member.source);
+    }
+    if (base64 === undefined) return undefined;
+    if (!isWholeBase64(base64)) throw this.#refusal(`has a ${field} whose "base64" is not base64`);
+    for (const member of membersOf(source))
+      if (!isBase64(member)) this.#ignore(`${field}.${member.name}`);
+    return Buffer.from(base64, "base64");
+  }
+
+  #headers(source: string): RecordInput["headers"] {
+    if (source === "null") return undefined;
+    const hint = 'headers are names with texts: "headers":{"source":"shop"}';
+    if (!source.startsWith("{")) throw this.#refusal("has headers that are no object", hint);
+    const headers = new Map<string, string>();
+    let leastBytes = 0;
+    for (const { name, source: value } of membersOf(source)) {
+      const quoted = () => JSON.stringify(shortened(name));
+      if (headers.has(name)) throw this.#refusal(`has the header ${quoted()} twice`, hint);
+      if (!value.startsWith('"'))
+        throw this.#refusal(`has a header that is no text: ${quoted()}`, hint);
+      const text = this.#wellFormed("header", textOf(value));
+      headers.set(this.#wellFormed("header", name), text);
+      leastBytes += LEAST_HEADER_BYTES + name.length + text.length;
+      if (leastBytes > MAX_RECORD_BYTES)
+        throw new LogError(
+          "RECORD_TOO_LARGE",
+          `${this.#place} has headers of more than ${MAX_RECORD_BYTES} bytes`,
+          { hint: "store the large value elsewhere and append its name" },
+        );
+    }
+    return headers.size === 0 ? undefined : headers;
+  }
+
+  #wellFormed(field: string, text: string): string {
+    if (hasLoneSurrogate(text)) throw this.#refusal(`has half of a surrogate pair in a ${field}`);
+    return text;
+  }
+
+  #ignore(name: string): void {
+    const short = shortened(name);
+    if (this.#ignored.size < MAX_NAMED_FIELDS) this.#ignored.add(short);
+    else this.#ignoresMore ||= !this.#ignored.has(short);
+  }
+
+  #refusal(fault: string, hint = EXAMPLE): LogError {
+    return new LogError("INVALID_ARGUMENT", `${this.#place} ${fault}`, { hint });
+  }
+}
+
+function textOf(source: string): string {
+  return JSON.parse(source) as string;
+}
+
+function shortened(name: string): string {
+  return name.length > MAX_NAME_LENGTH ? `${name.slice(0, MAX_NAME_LENGTH)}…` : name;
+}
+
+/** A decoder skips other characters, stops at the first `=`, and drops a single last digit. */
+function isWholeBase64(text: string): boolean {
+  const [, digits] = /^([\w+/-]*)={0,2}$/.exec(text.replaceAll(/\s+/g, "")) ?? [];
+  return digits !== undefined && digits.length % 4 !== 1;
+}

@@ -1,0 +1,110 @@
+import { X509Certificate } from "node:crypto";
+import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
+import { systemClock } from "../../common/system-ports.ts";
+
+/** Whom a certificate is for: `balsa:node:n1` or `balsa:client:alice` among its names. */
+export interface CertificateName {
+  readonly kind: "node" | "client";
+  readonly name: string;
+}
+
+/** One entry of the names as Node lists them: it quotes a value that has a comma or a quote. */
+const ALTERNATIVE_NAME = /([^:]+):("(?:[^"\\]|\\.)*"|[^",]*)(?:, |$)/gy;
+const BALSA_NAME = /^balsa:(node|client):([A-Za-z0-9][A-Za-z0-9._-]{0,63})$/;
+
+/** The name in `subjectAltName`; undefined when there is none, or more than one. */
+export function certificateName(subjectAltName = ""): CertificateName | undefined {
+  const found = [...subjectAltName.matchAll(ALTERNATIVE_NAME)].flatMap(([, type, value = ""]) => {
+    const [, kind, name] = (type === "URI" && BALSA_NAME.exec(value)) || [];
+    return name === undefined ? [] : [{ kind: kind as CertificateName["kind"], name }];
+  });
+  return found.length === 1 ? found[0] : undefined;
+}
+
+/** `balsa:node:n1`, for a message. */
+export function nameOf(subjectAltName: string | undefined): string {
+  const found = certificateName(subjectAltName);
+  return found === undefined ? "no node or client" : `balsa:${found.kind}:${found.name}`;
+}
+
+export function expiryOf({ validTo }: { readonly validTo: string }): number {
+  return Date.parse(validTo);
+}
+
+/** The most certificates of one party that count, its own included. */
+export const MAX_CHAIN = 10;
+
+/**
+ * The certificate of the other party and those above it, as far as they are known. It is read
+ * without `getPeerX509Certificate()`, which on Node 20 and 22 takes the chain off the socket.
+ */
+export function chainOf(socket: TLSSocket): readonly X509Certificate[] {
+  const found: X509Certificate[] = [];
+  // It is empty without a certificate, and null once the socket is closed.
+  let next: Partial<DetailedPeerCertificate> | null | undefined = socket.getPeerCertificate(true);
+  while (next?.raw !== undefined && found.length < MAX_CHAIN) {
+    found.push(new X509Certificate(next.raw));
+    // A root is its own issuer.
+    next = next.issuerCertificate === next ? undefined : next.issuerCertificate;
+  }
+  return found;
+}
+
+/**
+ * The intermediate authorities on a path of signatures from the certificate to one of
+ * `authorities`; undefined if there is no such path. Like OpenSSL, it tries `authorities` before
+ * what the party `showed`, and newer certificates before older ones.
+ */
+export function intermediatesOf(
+  certificate: X509Certificate,
+  authorities: readonly X509Certificate[],
+  showed: readonly X509Certificate[],
+): readonly X509Certificate[] | undefined {
+  const newestFirst = (a: X509Certificate, b: X509Certificate) => expiryOf(b) - expiryOf(a);
+  const untried = new Set([...authorities.toSorted(newestFirst), ...showed.filter(({ ca }) => ca)]);
+  const above = (one: X509Certificate): readonly X509Certificate[] | undefined => {
+    for (const issuer of untried) {
+      if (!one.checkIssued(issuer) || !one.verify(issuer.publicKey)) continue;
+      untried.delete(issuer);
+      const isTrusted = authorities.includes(issuer);
+      if (isTrusted && issuer.checkIssued(issuer)) return [];
+      const rest = above(issuer) ?? (isTrusted ? [] : undefined);
+      if (rest !== undefined) return [issuer, ...rest];
+    }
+    return undefined;
+  };
+  return above(certificate);
+}
+
+export function expiredAmong(intermediates: readonly X509Certificate[]): string | undefined {
+  const found = intermediates.find((one) => expiryOf(one) < systemClock.wallMs());
+  return found && `its intermediate authority expired on ${dayOf(expiryOf(found))}`;
+}
+
+export function expired({ validTo }: { readonly validTo: string }): string {
+  return `its certificate expired on ${dayOf(Date.parse(validTo))}`;
+}
+
+/** `2027-01-31`. */
+export function dayOf(timeMs: number): string {
+  return new Date(timeMs).toISOString().slice(0, 10);
+}
+
+/** OpenSSL's verdict on a certificate, in words. */
+export function wordsOf(
+  code: string,
+  certificate: { readonly validTo: string } | undefined,
+): string {
+  switch (code) {
+    case "CERT_HAS_EXPIRED":
+      if (certificate === undefined) return "its certificate has expired";
+      if (expiryOf(certificate) < systemClock.wallMs()) return expired(certificate);
+      return "an authority above its certificate has expired";
+    case "CERT_NOT_YET_VALID":
+      return "its certificate is not valid yet: are the clocks right?";
+    case "INVALID_PURPOSE":
+      return "its certificate is for another purpose";
+    default:
+      return "its certificate is from another authority";
+  }
+}

@@ -1,0 +1,43 @@
+import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import { TlsCredentials, type TlsFiles } from "./tls.ts";
+
+/** How a caller identifies itself, and what it expects of the nodes. */
+export interface Access {
+  readonly tls?: TlsCredentials | undefined;
+  /** Returns the newest token. It is sent over TLS, and to this machine. */
+  readonly token?: (() => string) | undefined;
+  /** Accept every certificate of a node, whatever its addresses are. */
+  readonly toNodes?: boolean;
+  /** The cluster that the nodes must belong to; absent: any. */
+  readonly clusterId?: string | undefined;
+  /** The log that the calls concern; absent: the default log. */
+  readonly logId?: LogId | undefined;
+  /** Gives a failed call to one node a better reason, if it knows one. */
+  readonly explain?: (address: string, error: LogError) => LogError;
+}
+
+/** What a program gives to identify itself. */
+export interface Identity {
+  /** Connect with TLS. */
+  readonly tls?: TlsFiles | undefined;
+  /** A token, or a function that returns the newest one. */
+  readonly token?: string | (() => string) | undefined;
+}
+
+/** @throws LogError INVALID_ARGUMENT for a file that is no use */
+export async function accessOf({ tls, token }: Identity): Promise<Access> {
+  if (typeof token === "string") sendable(token);
+  const newest = typeof token === "string" ? () => token : token;
+  return {
+    tls: tls && (await TlsCredentials.load(tls)),
+    token: newest && (() => sendable(newest())),
+  };
+}
+
+/** gRPC would refuse such a token too, but with the token in its message. @throws LogError */
+function sendable(token: string): string {
+  const trimmed = String(token).trim();
+  if (!/[^ -~]/.test(trimmed)) return trimmed;
+  throw new LogError("INVALID_ARGUMENT", "a token is one line of printable ASCII characters");
+}

@@ -1,0 +1,74 @@
+import { isIP, type Socket } from "node:net";
+import { checkServerIdentity, connect, type TLSSocket } from "node:tls";
+import { hostOf } from "../../common/address.ts";
+import { NO_TLS } from "../../common/errors.ts";
+import { certificateName, nameOf, wordsOf } from "./certificates.ts";
+import type { TlsCredentials } from "./tls.ts";
+
+/** Whom a server must be: a host, a node, or any node. */
+export type ExpectedServer =
+  | { readonly address: string }
+  | { readonly address: string; readonly node: string | undefined };
+
+/** Opens TLS on a connected socket. @throws Error with the address and the reason, in words */
+export function secure(
+  socket: Socket,
+  credentials: TlsCredentials,
+  expected: ExpectedServer,
+): Promise<TLSSocket> {
+  const { address } = expected;
+  const host = hostOf(address);
+  return new Promise((resolve, reject) => {
+    const closed = () => new Error(`${address} closed the connection`);
+    // A handshake on a socket that has ended would neither succeed nor fail.
+    if (!socket.writable || !socket.readable) return reject(closed());
+    const fail = (reason: string | undefined) => {
+      secured.destroy();
+      reject(reason === undefined ? closed() : new Error(`${address}: ${NO_TLS}: ${reason}`));
+    };
+    const secured = connect({
+      ...credentials.options,
+      socket,
+      host,
+      servername: isIP(host) > 0 ? "" : host,
+      ALPNProtocols: ["h2"],
+      minVersion: "TLSv1.3",
+      checkServerIdentity: (name, certificate) => {
+        if (!("node" in expected)) return checkServerIdentity(name, certificate);
+        const found = certificateName(certificate.subjectaltname);
+        const { node } = expected;
+        if (found?.kind === "node" && (node ?? found.name) === found.name) return undefined;
+        const named = nameOf(certificate.subjectaltname);
+        const wanted = node === undefined ? "a node" : `balsa:node:${node}`;
+        return new Error(`its certificate is for ${named}, not for ${wanted}`);
+      },
+    });
+    secured.once("secureConnect", () => {
+      const judged = credentials.judge(secured);
+      if (typeof judged === "string") fail(judged);
+      else resolve(secured);
+    });
+    secured.on("error", (error: NodeJS.ErrnoException) =>
+      fail(handshakeFault(error, credentials.files.ca)),
+    );
+    secured.once("close", () => fail(undefined));
+  });
+}
+
+/** The reason in words; undefined when the server only closed the connection. */
+function handshakeFault(
+  { code = "", message }: NodeJS.ErrnoException,
+  ca: string,
+): string | undefined {
+  if (code === "ERR_TLS_CERT_ALTNAME_INVALID")
+    return message.replace(/^.*altnames: /, "its certificate is for other names: ");
+  if (/^ERR_SSL_(WRONG_VERSION|PACKET|HTTP)/.test(code)) return "it does not use TLS";
+  if (code === "ECONNRESET") return undefined;
+  if (code.includes("NO_APPLICATION_PROTOCOL")) return "it speaks no gRPC: is this the right port?";
+  if (code.includes("ALERT")) return "it refuses this certificate";
+  if (/ISSUER|SELF_SIGNED|VERIFY_LEAF/.test(code))
+    return `its certificate is from an authority that ${ca} does not have`;
+  return code.startsWith("CERT_") || code === "INVALID_PURPOSE"
+    ? wordsOf(code, undefined)
+    : message;
+}

@@ -1,0 +1,191 @@
+import { once } from "node:events";
+import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+import { type handleUnaryCall, Server, type ServerDuplexStream } from "@grpc/grpc-js";
+import { afterEach, describe, expect, it } from "vitest";
+import { LogError } from "../../../src/common/errors.ts";
+import { systemScheduler } from "../../../src/common/system-ports.ts";
+import { GrpcPort, type PortGuard } from "../../../src/wire/grpc/grpc-port.ts";
+import { until } from "../../support/until.ts";
+
+const WINDOW_BYTES = 3 << 20;
+const KIB = 1024;
+const closing: (() => void)[] = [];
+
+afterEach(() => {
+  for (const close of closing.splice(0)) close();
+});
+
+const bytes = (given: Buffer): Buffer => given;
+const method = (name: string, stream: boolean) => ({
+  path: `/test/${name}`,
+  requestStream: stream,
+  responseStream: stream,
+  requestSerialize: bytes,
+  requestDeserialize: bytes,
+  responseSerialize: bytes,
+  responseDeserialize: bytes,
+});
+
+/** A server with one method of each kind that echo, behind a port with small limits. */
+async function serve(limits: { calls?: number; requestBytes?: number } = {}, guard?: PortGuard) {
+  const server = new Server();
+  const single: handleUnaryCall<Buffer, Buffer> = (call, reply) => reply(null, call.request);
+  const many = (call: ServerDuplexStream<Buffer, Buffer>) => {
+    call.on("data", (message: Buffer) => call.write(message)).on("end", () => call.end());
+  };
+  server.addService(
+    { Single: method("Single", false), Many: method("Many", true) },
+    { Single: single, Many: many },
+  );
+  const port = new GrpcPort({
+    listen: "127.0.0.1:0",
+    purpose: "tests",
+    limits: {
+      connections: 8,
+      perAddress: 8,
+      calls: 100,
+      requestBytes: 1024 * KIB,
+      ...limits,
+    },
+    scheduler: systemScheduler,
+    streaming: ["/test/Many"],
+    windowBytes: WINDOW_BYTES,
+    callsKeep: true,
+    guard,
+  });
+  const address = await port.open(server);
+  const session = connect(`http://${address}`);
+  session.on("error", () => undefined);
+  closing.push(
+    () => session.destroy(),
+    () => void port.close(),
+    () => server.forceShutdown(),
+  );
+  await once(session, "remoteSettings");
+  return { port, session };
+}
+
+/** A call as a careless client makes it; `ended` resolves with the code of its end. */
+function call(session: ClientHttp2Session, name: string, headers: object = {}) {
+  const stream: ClientHttp2Stream = session.request({
+    ":method": "POST",
+    ":path": `/test/${name}`,
+    "content-type": "application/grpc",
+    te: "trailers",
+    ...headers,
+  });
+  const ended = new Promise<number>((resolve) =>
+    stream.on("error", () => undefined).on("close", () => resolve(stream.rstCode)),
+  );
+  return { stream: stream.resume(), ended };
+}
+
+/** The beginning of a message of `announced` bytes. */
+function message(announced: number, sent = announced): Buffer {
+  const framed = Buffer.alloc(5 + sent, 7);
+  framed.writeUInt8(0, 0);
+  framed.writeUInt32BE(announced, 1);
+  return framed;
+}
+
+describe("a gRPC port's receive window", () => {
+  // The library's servers ignore "grpc-node.flow_control_window": everything that was replicated
+  // went in pieces of 64 KiB, though the option was set.
+  it("has the configured size for each stream and each connection", async () => {
+    const { session } = await serve();
+    const windows = () => [
+      session.remoteSettings.initialWindowSize,
+      session.state.remoteWindowSize,
+    ];
+    await until(() => windows().every((window) => window === WINDOW_BYTES));
+  });
+});
+
+describe("a gRPC port", () => {
+  it("ends calls with unfinished messages when all calls need too much memory", async () => {
+    const { port, session } = await serve({ requestBytes: 1024 * KIB });
+    const stalled = call(session, "Single");
+    stalled.stream.write(message(600 * KIB, 500 * KIB));
+    await until(() => port.calls.requestBytes >= 500 * KIB);
+    const second = call(session, "Many");
+    second.stream.write(message(600 * KIB, 400 * KIB));
+    await until(() => port.calls.requestBytes >= 900 * KIB);
+    const good = call(session, "Single");
+    let answered = 0;
+    good.stream.on("data", (piece: Buffer) => (answered += piece.length));
+    good.stream.end(message(300 * KIB));
+    expect(await stalled.ended).toBe(11);
+    expect(await good.ended).toBe(0);
+    expect(answered).toBe(5 + 300 * KIB);
+    expect(port.calls.refused.memory).toBe(1);
+    expect(port.calls.requestBytes).toBeLessThan(500 * KIB);
+    expect(second.stream.closed).toBe(false);
+  });
+
+  it("counts a whole request until the client has ended it", async () => {
+    const { port, session } = await serve();
+    const { stream, ended } = call(session, "Single");
+    stream.write(message(100 * KIB));
+    await until(() => port.calls.requestBytes > 100 * KIB);
+    stream.end();
+    expect(await ended).toBe(0);
+    expect(port.calls.requestBytes).toBe(0);
+  });
+
+  it("counts no bytes of an open stream whose messages were taken", async () => {
+    const { port, session } = await serve({ requestBytes: 300 * KIB });
+    const { stream } = call(session, "Many");
+    let answered = 0;
+    stream.on("data", (piece: Buffer) => (answered += piece.length));
+    for (let sent = 1; sent <= 20; sent++) {
+      stream.write(message(100 * KIB));
+      await until(() => answered === sent * (5 + 100 * KIB) && port.calls.requestBytes === 0);
+    }
+    expect(port.calls.refused.memory).toBe(0);
+    expect(port.calls.open).toBe(1);
+  });
+
+  it("counts the memory of every piece of a message", async () => {
+    const { port, session } = await serve({ requestBytes: 64 * KIB });
+    const { stream, ended } = call(session, "Single");
+    stream.write(message(4 * KIB, 0));
+    while (!stream.closed && port.calls.refused.memory === 0)
+      await new Promise((resolve) => stream.write(Buffer.of(1), resolve));
+    expect(await ended).toBe(11);
+  });
+
+  it("refuses calls above its limit until others end", async () => {
+    const { port, session } = await serve({ calls: 2 });
+    const open = [call(session, "Many"), call(session, "Many")];
+    await until(() => port.calls.open === 2);
+    expect(await call(session, "Many").ended, "REFUSED_STREAM: safe to repeat").toBe(7);
+    open[0]?.stream.end();
+    await open[0]?.ended;
+    const next = call(session, "Single");
+    next.stream.end(message(3));
+    expect(await next.ended).toBe(0);
+    expect(port.calls.refused.calls).toBe(1);
+  });
+
+  it.each(["open", "ended"])(
+    "tells a refused call why, and ends it: its request is %s",
+    async (state) => {
+      const refusal = () => new LogError("PERMISSION_DENIED", "no right");
+      const { port, session } = await serve({}, { refusal });
+      const { stream, ended } = call(session, "Many");
+      const reasons: unknown[] = [];
+      stream.on("response", (headers) => reasons.push(headers["grpc-message"]));
+      stream.write(message(3));
+      if (state === "ended") stream.end();
+      await until(() => port.calls.refused.rights === 1 && port.calls.open === 0);
+      expect(await ended).toBe(0);
+      expect(reasons).toEqual([encodeURI("no right")]);
+    },
+  );
+
+  it("refuses calls with very large headers", async () => {
+    const { port, session } = await serve();
+    expect(await call(session, "Single", { "x-large": "x".repeat(20 * KIB) }).ended).toBe(7);
+    expect(port.calls.refused.headers).toBe(1);
+  });
+});

@@ -1,0 +1,83 @@
+import { Readable } from "node:stream";
+import { gzipSync } from "node:zlib";
+import { describe, expect, it } from "vitest";
+import { JsonRecords } from "../../../src/wire/records/json-records.ts";
+import { asUtf8 } from "../../../src/wire/records/input-encoding.ts";
+
+function read(line: string | Buffer, json = new JsonRecords()) {
+  const record = json.read(Buffer.from(line), "line 1");
+  return record && [record.key?.toString(), record.value?.toString(), [...(record.headers ?? [])]];
+}
+
+describe("A record as a line of JSON", () => {
+  it.each([
+    '{"total":42}',
+    '{"id":12345678901234567890, "price":1.10, "huge":1e999}',
+    '{"a":1,"a":2,"1":"\\"},\\\\"}',
+    '{"base64":7}',
+    '[1,[2,{"value":3}]]',
+    "21.50",
+    "true",
+  ])("stores the value %s as it is written", (value) => {
+    expect(read(`{ "value" : ${value} , "key":"k"}`)).toEqual(["k", value, []]);
+  });
+
+  it("keeps the order of headers, and any name", () => {
+    const [, , headers] = read('{"value":"","headers":{"b":"1","2":"2","__proto__":"3"}}') ?? [];
+    expect(headers?.toString()).toBe("b,1,2,2,__proto__,3");
+  });
+
+  it.each(["", "\r", " \t", "\uFEFF"])("is absent in the blank line %j", (line) => {
+    expect(read(line)).toBeUndefined();
+  });
+
+  it.each<[string, string | Buffer]>([
+    ["is not UTF-8 at byte 10", Buffer.from('{"key":"Müller","value":"v"}', "latin1")],
+    ["has zero bytes, as UTF-16 has", Buffer.from('{"value":"v"}', "utf16le")],
+    ["is compressed with gzip", gzipSync('{"value":"v"}')],
+    ["has half of a surrogate pair in a value", '{"value":"\\ud83d"}'],
+    ['has a value whose "base64" is not base64', '{"value":{"base64":"not base64!"}}'],
+    ['has a key whose "base64" is not base64', '{"key":{"base64":"QUJDR"},"value":""}'],
+    ["has headers that are no object", '{"value":"v","headers":"a=1"}'],
+    ["has headers that are no object", '{"value":"v","headers":["a","1"]}'],
+    ['has a header that is no text: "n"', '{"value":"v","headers":{"n":1}}'],
+    ['has the header "a" twice', '{"value":"v","headers":{"a":"1","a":"2"}}'],
+    ['has "value" twice', '{"value":"a","valu\\u0065":"b"}'],
+    ["has no value", '{"Value":"a"}'],
+    ["is nested more than 1000 deep", `{"value":${"[".repeat(1000)}${"]".repeat(1000)}}`],
+    ["is a list", '[{"value":"a"}]'],
+    ["is no JSON object", '"a"'],
+    ["is not JSON", '{"value":"a"}\r{"value":"b"}'],
+  ])("is refused because it %s", (message, line) => {
+    expect(() => read(line)).toThrow(`line 1 ${message}`);
+  });
+
+  it("has its ignored fields named, except those that Balsa prints with a record", () => {
+    const json = new JsonRecords();
+    read('{"offset":1,"term":1,"index":2,"timestamp":3,"producer":{},"value":"a"}', json);
+    expect(json.warning).toBeUndefined();
+    read('{"Key":"k","timestamp":3,"value":{"base64":"QQ==","type":"png"}}', json);
+    expect(json.ignoredFields).toEqual(["value.type", "Key", "timestamp"]);
+    for (let i = 0; i < 100; i++) read(`{"${i}${"x".repeat(1000)}":1,"value":""}`, json);
+    expect(json.warning).toContain('…" and more:');
+    expect(json.warning?.length).toBeLessThan(2000);
+  });
+});
+
+describe("asUtf8", () => {
+  const text = '{"value":"ü😀\u0a0a"}\n';
+  const little = Buffer.from(`\uFEFF${text}`, "utf16le");
+  const convert = async (bytes: Buffer) => {
+    const oneByOne = Readable.from([...bytes].map((byte) => Buffer.of(byte)));
+    return Buffer.concat(await Readable.from(asUtf8(oneByOne)).toArray()).toString();
+  };
+
+  it("converts UTF-16 of both byte orders, and leaves UTF-8", async () => {
+    for (const bytes of [little, Buffer.from(little).swap16(), Buffer.from(text)])
+      expect(await convert(bytes)).toBe(text);
+  });
+
+  it("refuses UTF-16 that is cut off", async () => {
+    await expect(convert(little.subarray(0, -1))).rejects.toThrow("begins as UTF-16");
+  });
+});

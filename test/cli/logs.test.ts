@@ -11,7 +11,7 @@ import { COMMANDS_OF_A_LOG } from "../../src/common/log-hints.ts";
 import { connect } from "../../src/index.ts";
 import { hashOfToken } from "../../src/service/access.ts";
 import { loadProto, LOG_PROTO } from "../../src/wire/protos.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
 import { eventually } from "../support/until.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
@@ -27,12 +27,15 @@ tokens:
 `;
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-logs-"));
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
   const file = join(directory, "access.yaml");
   writeFileSync(file, ACCESS);
-  cluster = await TestCluster.start("1MiB", { "listen.http": "127.0.0.1:0", "access.file": file });
+  cluster = await ProcessCluster.start("1MiB", {
+    "listen.http": "127.0.0.1:0",
+    "access.file": file,
+  });
   await using client = await connect({ endpoints: cluster.endpoints });
   await Promise.all(["bills", "web", "stock"].map((name) => client.logs.create(name)));
 });
@@ -239,7 +242,7 @@ describe("A stock gRPC client", () => {
   });
 
   it("is not left out of a backup by a program of an earlier release", async () => {
-    await using single = await TestCluster.start("1MiB", {}, undefined, 1);
+    await using single = await ProcessCluster.start("1MiB", {}, undefined, 1);
     await single.balsa("append", "x");
     await single.balsa("log", "create", "orders");
     const { program } = new PreviousRelease("58ebfe4e");
@@ -251,7 +254,7 @@ describe("A stock gRPC client", () => {
   });
 
   it("is refused by a node of an earlier release, as Balsa's client is", async () => {
-    await using old = await TestCluster.start(
+    await using old = await ProcessCluster.start(
       "1MiB",
       {},
       new PreviousRelease("58ebfe4e").program,

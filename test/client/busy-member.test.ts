@@ -1,15 +1,15 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Client, connect } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { eventually } from "../support/until.ts";
 
 const RECORDS = 600;
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let client: Client;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start("1MiB", {}, undefined, 1);
+  cluster = await ProcessCluster.start("1MiB", {}, undefined, 1);
   client = await connect({ endpoints: cluster.endpoints });
   await client.producer().appendBatch(Array.from({ length: RECORDS }, () => ({ value: "v" })));
 });

@@ -7,17 +7,17 @@ import {
   type GroupOptions,
   type LogRecord,
 } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 import { eventually, turns } from "../support/until.ts";
 
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 let client: Client;
 /** Where the records of the present test begin. */
 let from: number;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start("1MiB", {}, undefined, 1);
+  cluster = await ProcessCluster.start("1MiB", {}, undefined, 1);
   client = await connect({ endpoints: cluster.endpoints });
 });
 

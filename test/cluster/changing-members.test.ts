@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { eventually } from "../support/until.ts";
@@ -13,7 +13,7 @@ it(
   "a cluster that grows from one node to five, loses two, is restarted and shrinks to three " +
     "keeps all records of four producers, once and in order",
   async () => {
-    await using cluster = await TestCluster.start("4MiB", {}, undefined, 1);
+    await using cluster = await ProcessCluster.start("4MiB", {}, undefined, 1);
     const clients = await AppendingClients.start(PRODUCERS, cluster.endpoints, {
       inFlight: 128,
       pauseMs: 200,

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { eventually } from "../support/until.ts";
 
 const run = promisify(execFile);
@@ -27,7 +27,7 @@ it("writes each line once when curl repeats a request that broke with the leader
   const directory = mkdtempSync(join(tmpdir(), "balsa-curl-"));
   const file = join(directory, "lines");
   writeFileSync(file, LINES.join("\n"));
-  await using cluster = await TestCluster.start("1MiB", { "listen.http": "127.0.0.1:0" });
+  await using cluster = await ProcessCluster.start("1MiB", { "listen.http": "127.0.0.1:0" });
   const urlOf = (nodeId: string) =>
     eventually(`the HTTP port of ${nodeId}`, () => {
       const [, address] = /serves metrics at (http:\S+)\/metrics/.exec(cluster.told(nodeId)) ?? [];

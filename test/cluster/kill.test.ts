@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
@@ -18,7 +18,7 @@ async function progress(clients: AppendingClients): Promise<void> {
   );
 }
 
-async function killTheLeader(cluster: TestCluster, clients: AppendingClients): Promise<void> {
+async function killTheLeader(cluster: ProcessCluster, clients: AppendingClients): Promise<void> {
   const leader = await cluster.leader();
   await cluster.killHard(leader);
   await progress(clients);
@@ -26,13 +26,13 @@ async function killTheLeader(cluster: TestCluster, clients: AppendingClients): P
   await progress(clients);
 }
 
-async function cutThePower(cluster: TestCluster, clients: AppendingClients): Promise<void> {
+async function cutThePower(cluster: ProcessCluster, clients: AppendingClients): Promise<void> {
   await Promise.all(cluster.nodeIds.map((id) => cluster.killHard(id)));
   for (const id of cluster.nodeIds) cluster.start(id);
   await progress(clients);
 }
 
-async function copiesOf(cluster: TestCluster): Promise<readonly Copy[]> {
+async function copiesOf(cluster: ProcessCluster): Promise<readonly Copy[]> {
   const copies: Copy[] = [];
   for (const id of cluster.nodeIds) copies.push(await cluster.copyOf(id));
   return copies;
@@ -40,7 +40,7 @@ async function copiesOf(cluster: TestCluster): Promise<readonly Copy[]> {
 
 describe("three processes whose leader is killed again and again", () => {
   it("keep every acknowledged record, once, at its offset, on all three", async () => {
-    await using cluster = await TestCluster.start("64KiB");
+    await using cluster = await ProcessCluster.start("64KiB");
     const clients = await AppendingClients.start(CLIENTS, cluster.endpoints, { named: true });
     await progress(clients);
     for (let kill = 0; kill < LEADER_KILLS; kill++) await killTheLeader(cluster, clients);

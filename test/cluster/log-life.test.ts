@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 import { sealedHashes, segmentDifferences } from "../support/cluster-segments.ts";
 import { DiskSampler } from "../support/disk-sampler.ts";
@@ -24,7 +24,7 @@ function tell(facts: object): void {
   if (VERBOSE) console.log(JSON.stringify(facts));
 }
 
-function logStartBeyond(cluster: TestCluster, offset: number): Promise<number> {
+function logStartBeyond(cluster: ProcessCluster, offset: number): Promise<number> {
   return eventually(`a log start beyond ${offset}`, async () => {
     const starts = (await cluster.members()).map(({ logStartOffset }) => logStartOffset);
     return starts.find((start) => start > offset);
@@ -43,7 +43,7 @@ async function tooLate(address: string): Promise<LogError | undefined> {
 }
 
 /** All is applied everywhere, and what may go has gone from the disks. */
-async function quiet(cluster: TestCluster, keptBytes = Number.POSITIVE_INFINITY): Promise<void> {
+async function quiet(cluster: ProcessCluster, keptBytes = Number.POSITIVE_INFINITY): Promise<void> {
   await eventually("nothing is left that may go", async () => {
     const members = await cluster.members();
     const rest = members.map(({ segments: [, ...younger] }) =>
@@ -60,7 +60,7 @@ async function quiet(cluster: TestCluster, keptBytes = Number.POSITIVE_INFINITY)
 }
 
 /** Every node holds the same sealed files, byte for byte, and `balsa verify` finds nothing. */
-async function expectEqualLogs(cluster: TestCluster, atLeast: number): Promise<void> {
+async function expectEqualLogs(cluster: ProcessCluster, atLeast: number): Promise<void> {
   await cluster.stop();
   await cluster.verify();
   const directories = [...cluster.dataDirectories];
@@ -70,7 +70,7 @@ async function expectEqualLogs(cluster: TestCluster, atLeast: number): Promise<v
 }
 
 /** What every node serves: the file's lines, fed often enough, from the log start on. */
-async function expectLines(cluster: TestCluster, lines: number, fed: number): Promise<void> {
+async function expectLines(cluster: ProcessCluster, lines: number, fed: number): Promise<void> {
   const start = (await cluster.members())[0]?.logStartOffset ?? 0;
   const end = fed * lines;
   for (const id of cluster.nodeIds) {
@@ -93,7 +93,7 @@ describe("three processes with segments of 1 MiB that keep 8 MiB", () => {
   afterAll(() => rmSync(directory, { recursive: true }));
 
   it("hold a bounded part of a file through kills; one that is wiped gets a snapshot", async () => {
-    await using cluster = await TestCluster.start("1MiB", { "log.retention.bytes": "8MiB" });
+    await using cluster = await ProcessCluster.start("1MiB", { "log.retention.bytes": "8MiB" });
     using sampler = new DiskSampler(cluster.dataDirectories);
     let faulty = true;
     const feed = async () => {
@@ -126,7 +126,7 @@ describe("three processes with segments of 1 MiB that keep 8 MiB", () => {
 const MAX_DISK_BYTES = 48 * MIB;
 
 /** Waits until these nodes no longer hold the log's entries up to `index`: compacted, and gone. */
-async function compactedTo(cluster: TestCluster, index: number, nodeIds: readonly string[]) {
+async function compactedTo(cluster: ProcessCluster, index: number, nodeIds: readonly string[]) {
   await eventually(`${nodeIds.join()} compacted to ${index}`, async () => {
     const members = (await cluster.members()).filter(({ id }) => nodeIds.includes(id));
     const gone = members.every(({ segments: [first] }) => (first?.firstIndex ?? 0) > index);
@@ -138,7 +138,7 @@ async function compactedTo(cluster: TestCluster, index: number, nodeIds: readonl
  * Compacts on all nodes up to the end, and waits until each has. However little of it is dirty: a
  * node may have compacted just before, and the rest would then rightly wait for more.
  */
-async function compactAll(cluster: TestCluster): Promise<void> {
+async function compactAll(cluster: ProcessCluster): Promise<void> {
   await using client = await connect({ endpoints: [...cluster.endpoints], retry: PATIENT });
   const patience = { timeoutMs: PATIENT.maxElapsedMs };
   await client.admin.changeSettings({ minCleanableDirtyRatio: 0 }, patience);
@@ -150,7 +150,7 @@ const ROUNDS = 25;
 const WIPED_AFTER = 12;
 
 /** The node starts again with an empty disk, once the others lack the first entry of the log. */
-async function loseDisk(cluster: TestCluster, nodeId: string): Promise<void> {
+async function loseDisk(cluster: ProcessCluster, nodeId: string): Promise<void> {
   await cluster.killHard(nodeId);
   cluster.wipe(nodeId);
   await compactedTo(
@@ -163,14 +163,14 @@ async function loseDisk(cluster: TestCluster, nodeId: string): Promise<void> {
 
 describe("three processes that compact a package database", () => {
   const start = () =>
-    TestCluster.start("1MiB", {
+    ProcessCluster.start("1MiB", {
       "log.cleanup.policy": "compact",
       "log.min.cleanable.dirty.ratio": "0.1",
       "snapshot.max.record.bytes.between": "2MiB",
     });
 
   /** Every node's records, and those of one who followed all the time, come to the input's map. */
-  async function expectMap(cluster: TestCluster, writer: KeyedWriter): Promise<void> {
+  async function expectMap(cluster: ProcessCluster, writer: KeyedWriter): Promise<void> {
     for (const id of cluster.nodeIds) {
       const { state, records, faults } = await mapOf(cluster, id);
       tell({ id, records, keys: state.size, written: writer.written });

@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
 import { eventually } from "../support/until.ts";
 
@@ -21,14 +21,14 @@ const KEPT_BYTES = Number(process.env["KEPT_MIB"] ?? 4) * MIB;
 const SEGMENT_BYTES = KEPT_BYTES / 4;
 
 let folder: string;
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "balsa-remote-"));
   mkdirSync(join(folder, "store"));
   const keys = join(folder, "keys");
   writeFileSync(keys, "5a".repeat(32));
-  cluster = await TestCluster.start(String(SEGMENT_BYTES), {
+  cluster = await ProcessCluster.start(String(SEGMENT_BYTES), {
     "encryption.key.file": JSON.stringify(keys),
     "remote.storage.location": JSON.stringify(join(folder, "store")),
     "log.remote.storage.enable": "true",

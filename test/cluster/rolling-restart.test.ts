@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { eventually } from "../support/until.ts";
@@ -46,7 +46,7 @@ class Reader {
 
 describe("a rolling restart", () => {
   it("fails no append and no linearizable read, because leaders hand over first", async () => {
-    await using cluster = await TestCluster.start("1MiB");
+    await using cluster = await ProcessCluster.start("1MiB");
     const clients = await AppendingClients.start(2, cluster.endpoints, { pauseMs: PAUSE_MS });
     const readers = cluster.endpoints.map(() => new Reader(cluster.endpoints));
     const progress = async () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
@@ -24,7 +24,7 @@ async function progress(...all: readonly AppendingClients[]): Promise<void> {
 }
 
 /** What a client of `library` sees: the first records, the members and the settings. */
-async function seenBy({ connect, codecs }: Library, cluster: TestCluster) {
+async function seenBy({ connect, codecs }: Library, cluster: ProcessCluster) {
   await using client = await connect({ endpoints: [...cluster.endpoints] });
   const records = [];
   for await (const record of client.tail({ from: "start", to: PROGRESS, codec: codecs.text }))
@@ -37,7 +37,7 @@ async function seenBy({ connect, codecs }: Library, cluster: TestCluster) {
 }
 
 /** A client of each release appends all the time, to old nodes and to new ones. */
-async function loadOn(cluster: TestCluster, library: Library, log = "default") {
+async function loadOn(cluster: ProcessCluster, library: Library, log = "default") {
   const load = { ...LOAD, log: log === "default" ? undefined : log };
   const clients = [
     await AppendingClients.start(1, cluster.endpoints, load),
@@ -51,7 +51,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     // `.ci/run` says so where this clone lacks that commit, and leaves this file out.
     const previous = new PreviousRelease(commit);
     const library = await previous.library();
-    await using cluster = await TestCluster.start(SEGMENT_BYTES, {}, previous.program);
+    await using cluster = await ProcessCluster.start(SEGMENT_BYTES, {}, previous.program);
     const hasNamedLogs = clusterVersion >= NAMED_LOGS_VERSION;
     const loads = [await loadOn(cluster, library)];
     if (hasNamedLogs) {
@@ -119,7 +119,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
 
 /** Returns what is wrong with what the clients appended to `log`, in the copy of any node. */
 async function lost(
-  cluster: TestCluster,
+  cluster: ProcessCluster,
   log: string,
   all: readonly AppendingClients[],
 ): Promise<readonly string[]> {

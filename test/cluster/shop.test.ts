@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
 import { type Client, codecs, connect, type Log } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 
@@ -27,11 +27,11 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 /** The programs of the example: two that write bills, and one that takes orders. */
 class Shop implements AsyncDisposable {
   readonly billing: readonly CrashingProgram[];
-  readonly #cluster: TestCluster;
+  readonly #cluster: ProcessCluster;
   readonly #bills: Log;
   #checkout: CrashingProgram | undefined;
 
-  constructor(cluster: TestCluster, client: Client) {
+  constructor(cluster: ProcessCluster, client: Client) {
     this.#cluster = cluster;
     this.#bills = client.log("bills");
     this.billing = [1, 2].map(() => new CrashingProgram([SHOP, "bill"], cluster.endpoints));
@@ -89,15 +89,15 @@ async function setTax(client: Client): Promise<void> {
   });
 }
 
-async function restored(name: string, ...flags: readonly string[]): Promise<TestCluster> {
+async function restored(name: string, ...flags: readonly string[]): Promise<ProcessCluster> {
   const directory = join(folder, name);
   await runBalsa("restore", join(folder, "backups"), "--data-dir", directory, ...flags);
-  return TestCluster.run(await LocalCluster.create({ directory }));
+  return ProcessCluster.run(await LocalCluster.create({ directory }));
 }
 
 describe("The shop", () => {
   it("bills each order once, through kills and the replacement of a member", async () => {
-    await using cluster = await TestCluster.start("1MiB");
+    await using cluster = await ProcessCluster.start("1MiB");
     await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
     await setTax(client);
     for (const name of ["orders", "bills"]) await client.logs.create(name);

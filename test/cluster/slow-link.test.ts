@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, it } from "vitest";
 import { importRecords } from "../../src/client/import.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { connect } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 import { eventually } from "../support/until.ts";
@@ -24,11 +24,11 @@ async function slowLink(target: string | undefined): Promise<TcpProxy> {
 }
 
 const PATIENT_CONNECT = { timeoutMs: 120_000 };
-let real: TestCluster;
+let real: ProcessCluster;
 
 // Not beside the tests: on a busy machine the start of a node stops this process for seconds.
 beforeAll(async () => {
-  real = await TestCluster.start("8MiB", {}, undefined, 1);
+  real = await ProcessCluster.start("8MiB", {}, undefined, 1);
   await using client = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
   await client.producer().append({ value: "first" });
 });

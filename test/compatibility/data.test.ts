@@ -8,7 +8,7 @@ import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluste
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import type { Client, MemberSegments } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { type Library, PreviousRelease } from "../support/previous-release.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 
@@ -58,7 +58,7 @@ describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (lo
     const release = new PreviousRelease(RELEASE.commit);
     const old = await release.library();
     const nodes = await nodesIn("nodes", log);
-    await using cluster = await TestCluster.run(nodes, release.program);
+    await using cluster = await ProcessCluster.run(nodes, release.program);
     await using client = await old.connect({ endpoints: cluster.endpoints, retry: PATIENT });
     await fill(client, old, log);
     await changeMembers(client, nodes, release);
@@ -91,7 +91,7 @@ describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (lo
 
     await runBalsa("backup", "verify", backups);
     await runBalsa("restore", backups, "--data-dir", join(folder, "restored"), "--nodes", "n1");
-    await using restored = await TestCluster.run(await nodesIn("restored", log));
+    await using restored = await ProcessCluster.run(await nodesIn("restored", log));
     await opensWhole(restored, backedUp);
     await restored.stop();
     await restored.verify(...remote);
@@ -156,7 +156,7 @@ function hasFeatures({ segments }: MemberSegments, { kind, stored }: Log): boole
 }
 
 /** Resolves when each node has compacted, moved and compressed what the test needs. */
-async function maintained(client: Client, old: Library, cluster: TestCluster, log: Log) {
+async function maintained(client: Client, old: Library, cluster: ProcessCluster, log: Log) {
   const { firstOffset } = KINDS[log.kind];
   await client.admin.triggerSnapshot();
   for (const member of cluster.nodeIds)
@@ -180,7 +180,11 @@ async function recordsOf({ connect, codecs }: Library, address: string) {
   return records;
 }
 
-async function contentsOf(library: Library, cluster: TestCluster, address = cluster.endpoints[0]) {
+async function contentsOf(
+  library: Library,
+  cluster: ProcessCluster,
+  address = cluster.endpoints[0],
+) {
   await using client = await library.connect({ endpoints: cluster.endpoints, retry: PATIENT });
   const { producers, groups } = await client.admin.names();
   return {
@@ -198,7 +202,7 @@ async function membersOf(client: Client) {
 }
 
 /** The present program has `expected`, before and after `balsa upgrade`, and the names work. */
-async function opensWhole(cluster: TestCluster, expected: object): Promise<void> {
+async function opensWhole(cluster: ProcessCluster, expected: object): Promise<void> {
   const versions = async () => [...new Set((await cluster.members()).map((n) => n.clusterVersion))];
   await cluster.balsa("wait", "--for", "healthy");
   await cluster.settled();

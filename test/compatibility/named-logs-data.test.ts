@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
 import * as present from "../../src/index.ts";
 import type { Client, Log } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { type Library, PreviousRelease } from "../support/previous-release.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 
@@ -32,7 +32,7 @@ describe.each(["compressed", "encrypted"])(`named logs of release ${COMMIT}, %s`
     const release = new PreviousRelease(COMMIT);
     const old = await release.library();
     const nodes = await nodesIn("nodes", stored);
-    await using cluster = await TestCluster.run(nodes, release.program);
+    await using cluster = await ProcessCluster.run(nodes, release.program);
     await using client = await old.connect({ endpoints: cluster.endpoints, retry: PATIENT });
     await fill(client, old);
 
@@ -67,7 +67,7 @@ describe.each(["compressed", "encrypted"])(`named logs of release ${COMMIT}, %s`
 
     await runBalsa("backup", "verify", backups);
     await runBalsa("restore", backups, "--data-dir", join(folder, "restored"), "--nodes", "n1");
-    await using restored = await TestCluster.run(await nodesIn("restored", stored));
+    await using restored = await ProcessCluster.run(await nodesIn("restored", stored));
     await opensWhole(restored, backedUp);
     await restored.stop();
     await restored.verify(...remote);
@@ -132,7 +132,7 @@ async function recordsOf(log: Log) {
   return records;
 }
 
-async function contentsOf({ connect }: Library, cluster: TestCluster) {
+async function contentsOf({ connect }: Library, cluster: ProcessCluster) {
   await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
   expect((await client.logs.list()).map(({ name }) => name).toSorted()).toEqual(NAMES);
   const logs = [];
@@ -151,7 +151,7 @@ async function contentsOf({ connect }: Library, cluster: TestCluster) {
 }
 
 /** The present program has `expected`, before and after `balsa upgrade`, and the names work. */
-async function opensWhole(cluster: TestCluster, expected: readonly object[]): Promise<void> {
+async function opensWhole(cluster: ProcessCluster, expected: readonly object[]): Promise<void> {
   await cluster.balsa("wait", "--for", "healthy");
   expect(await contentsOf(present, cluster)).toMatchObject(expected);
   await cluster.balsa("upgrade");

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { codecs, connect } from "../../src/index.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { readmeProgram } from "../support/readme-program.ts";
 
 const run = promisify(execFile);
@@ -12,11 +12,11 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 /** The examples as a reader has them: compiled against the built package, run as processes. */
 describe("The examples", () => {
-  let cluster: TestCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     await run("node_modules/.bin/tsc", ["-p", "docs/examples"], { cwd: ROOT });
-    cluster = await TestCluster.start("1MiB");
+    cluster = await ProcessCluster.start("1MiB");
   });
 
   afterAll(async () => {

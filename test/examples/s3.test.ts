@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { openRemoteStore } from "../../src/storage/node-remote-store.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
 import { eventually } from "../support/until.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
@@ -73,7 +73,7 @@ describe("A cluster with an S3 bucket", () => {
   });
 
   it("serves its whole log from every node", async () => {
-    await using cluster = await TestCluster.start("256KiB", {
+    await using cluster = await ProcessCluster.start("256KiB", {
       "remote.storage.location": `s3://${BUCKET}/logs`,
       "log.remote.storage.enable": "true",
       "log.local.retention.bytes": "512KiB",

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { randomInteger, seededRandom } from "../../src/common/ports.ts";
 import { rounds, SEED } from "../support/seed.ts";
 import { HostilePeer } from "./support/hostile-peer.ts";
-import { TestCluster } from "./support/test-cluster.ts";
+import { CoreCluster } from "./support/core-cluster.ts";
 
 const MESSAGES = Number(process.env["FUZZ_MESSAGES"] ?? rounds(300_000));
 /** Messages for one cluster; then a new one begins, which is not in a state of the stranger yet. */
@@ -16,7 +16,7 @@ function besiege(seed: number): number {
   const random = seededRandom(seed);
   const ids = ["n1", "n2", "n3"];
   const peer = new HostilePeer(random, ids);
-  const cluster = new TestCluster(ids, {
+  const cluster = new CoreCluster(ids, {
     seed,
     hostile: true,
     onSend: (packet) => peer.hear(packet),
@@ -36,7 +36,7 @@ function besiege(seed: number): number {
 }
 
 /** Normal events of the cluster, in between. */
-function work(cluster: TestCluster, choice: number): void {
+function work(cluster: CoreCluster, choice: number): void {
   const node = cluster.node(cluster.ids[choice % 3] ?? "n1");
   if (choice < 40) {
     if (cluster.packets.length > 0) cluster.deliver(choice % cluster.packets.length);
@@ -51,7 +51,7 @@ function work(cluster: TestCluster, choice: number): void {
 
 let reads = 0;
 
-function wake(cluster: TestCluster): void {
+function wake(cluster: CoreCluster): void {
   const next = cluster.earliest();
   if (next === undefined) return;
   cluster.nowMs = Math.max(cluster.nowMs, next.deadlineMs);

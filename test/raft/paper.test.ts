@@ -8,7 +8,7 @@ import {
   type SoloOptions,
   vote,
 } from "./support/solo.ts";
-import { TestCluster } from "./support/test-cluster.ts";
+import { CoreCluster } from "./support/core-cluster.ts";
 
 /** One sentence of the paper, one test. What is tested is the core alone: `n1`. */
 const FIVE = ["n1", "n2", "n3", "n4", "n5"];
@@ -303,7 +303,7 @@ describe("section 8, client interaction", () => {
   });
 
   it("a leader that does not know of a newer one answers no read", () => {
-    const cluster = new TestCluster(["n1", "n2", "n3"]);
+    const cluster = new CoreCluster(["n1", "n2", "n3"]);
     cluster.startAll();
     const old = cluster.elect();
     const others = cluster.ids.filter((id) => id !== old.nodeId);

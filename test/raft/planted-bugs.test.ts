@@ -9,7 +9,7 @@ import {
   anyScheduleWithTrims,
   playSchedule,
 } from "./support/any-schedule.ts";
-import type { TestClusterOptions } from "./support/test-cluster.ts";
+import type { TestClusterOptions } from "./support/core-cluster.ts";
 import { plantedCore, playScenario } from "./support/planted-core.ts";
 
 /**

@@ -8,7 +8,7 @@ import type { Copy } from "./cluster-history.ts";
 import { eventually } from "./until.ts";
 
 /** Three real processes from `dist/`, in a temporary directory, on free ports. */
-export class TestCluster {
+export class ProcessCluster {
   readonly #cluster: LocalCluster;
 
   private constructor(cluster: LocalCluster) {
@@ -21,15 +21,15 @@ export class TestCluster {
     settings: Readonly<Record<string, string>> = {},
     program?: string,
     size = 3,
-  ): Promise<TestCluster> {
+  ): Promise<ProcessCluster> {
     const directory = mkdtempSync(join(tmpdir(), "balsa-cluster-"));
     const options = { directory, segmentBytes, settings, size };
-    return TestCluster.run(await LocalCluster.create(options), program);
+    return ProcessCluster.run(await LocalCluster.create(options), program);
   }
 
   /** Starts all nodes of `cluster`. Resolves when a leader takes appends. */
-  static async run(cluster: LocalCluster, program?: string): Promise<TestCluster> {
-    const started = new TestCluster(cluster);
+  static async run(cluster: LocalCluster, program?: string): Promise<ProcessCluster> {
+    const started = new ProcessCluster(cluster);
     try {
       cluster.startAll(program);
       await cluster.waitForLeader();

@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { expect } from "vitest";
 import { connect } from "../../src/index.ts";
-import { TestCluster } from "./cluster.ts";
+import { ProcessCluster } from "./cluster.ts";
 import { eventually } from "./until.ts";
 
 /** How to start an example; the addresses of the nodes come after it. */
@@ -52,7 +52,7 @@ class Example implements Disposable {
  * the end of a named log.
  */
 export async function checkExample(program: Program): Promise<void> {
-  await using cluster = await TestCluster.start("1MiB");
+  await using cluster = await ProcessCluster.start("1MiB");
   await using client = await connect({ endpoints: cluster.endpoints });
   const append = (value: string) => client.producer().append({ value });
   const orders = await client.logs.create("orders");

@@ -1,5 +1,5 @@
 import { randomInteger, seededRandom } from "../../src/common/ports.ts";
-import type { TestCluster } from "./cluster.ts";
+import type { ProcessCluster } from "./cluster.ts";
 import { eventually } from "./until.ts";
 
 export interface StormOptions {
@@ -13,7 +13,7 @@ export interface StormOptions {
  * @returns who fell
  */
 export async function killStorm(
-  cluster: TestCluster,
+  cluster: ProcessCluster,
   { seed, kills }: StormOptions,
 ): Promise<readonly string[]> {
   const random = seededRandom(seed);
@@ -28,7 +28,7 @@ export async function killStorm(
   return fell;
 }
 
-async function isUp(cluster: TestCluster): Promise<boolean> {
+async function isUp(cluster: ProcessCluster): Promise<boolean> {
   const roles = (await cluster.members()).map(({ role }) => role);
   const whole = roles.length === cluster.nodeIds.length;
   const up = whole && !roles.includes("down") && !roles.includes("waiting");

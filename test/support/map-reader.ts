@@ -1,5 +1,5 @@
 import { codecs, connect } from "../../src/index.ts";
-import type { TestCluster } from "./cluster.ts";
+import type { ProcessCluster } from "./cluster.ts";
 import { PATIENT } from "./until.ts";
 
 /** A map as one reader of the log builds it, and what was wrong on the way. */
@@ -31,7 +31,7 @@ class Building implements ReadMap {
 }
 
 /** Everything that `nodeId` itself has, from its log start on. */
-export async function mapOf(cluster: TestCluster, nodeId: string): Promise<ReadMap> {
+export async function mapOf(cluster: ProcessCluster, nodeId: string): Promise<ReadMap> {
   const where = ["-o", "start", "-e", "-w", "ndjson", "--from-node", nodeId];
   const printed = await cluster.balsa("tail", ...where);
   const read = new Building();

@@ -8,7 +8,7 @@ import {
   RandomSchedule,
   SOUND_KINDS,
 } from "./random-schedule.ts";
-import { TestCluster, type TestClusterOptions } from "./test-cluster.ts";
+import { CoreCluster, type TestClusterOptions } from "./core-cluster.ts";
 
 function below(limit: number): fc.Arbitrary<number> {
   return fc.integer({ min: 0, max: limit - 1 });
@@ -47,8 +47,8 @@ export function playSchedule(
   ids: readonly NodeId[],
   moves: readonly Move[],
   options: TestClusterOptions,
-): TestCluster {
-  const cluster = new TestCluster(ids, options);
+): CoreCluster {
+  const cluster = new CoreCluster(ids, options);
   const schedule = new RandomSchedule(cluster);
   for (const move of moves) schedule.move(move);
   schedule.heal();

@@ -1,7 +1,7 @@
 import { assert } from "../../../src/common/assert.ts";
 import type { NodeId } from "../../../src/common/brand.ts";
 import { membersOf } from "../../../src/common/membership.ts";
-import type { TestCluster } from "./test-cluster.ts";
+import type { CoreCluster } from "./core-cluster.ts";
 
 /** One event: its kind, its node, and a number for every other choice. */
 export type Move = readonly [kind: number, node: number, choice: number];
@@ -21,13 +21,13 @@ export const KINDS_WITH_CHANGES = 87;
  * end all faults are repaired.
  */
 export class RandomSchedule {
-  readonly #cluster: TestCluster;
+  readonly #cluster: CoreCluster;
   #values = 0;
   #reads = 0;
   #wiped = false;
   #rotted = false;
 
-  constructor(cluster: TestCluster) {
+  constructor(cluster: CoreCluster) {
     this.#cluster = cluster;
     cluster.startAll();
   }

@@ -11,7 +11,7 @@ import {
   describeStatus,
 } from "./narrate.ts";
 import { ENTRY_BYTES } from "./raft-config.ts";
-import { TestCluster, type TestClusterOptions } from "./test-cluster.ts";
+import { CoreCluster, type TestClusterOptions } from "./core-cluster.ts";
 import type { Packet, TestNode } from "./test-node.ts";
 
 /** Events that are worth a line only if something follows from them. */
@@ -25,7 +25,7 @@ type Command = (words: readonly string[]) => void;
  */
 export class Scenario {
   readonly #core: Pick<TestClusterOptions, "RaftClass" | "checked">;
-  #cluster = new TestCluster([]);
+  #cluster = new CoreCluster([]);
   #lines: string[] = [];
   #quiet = false;
   #values = 0;
@@ -110,7 +110,7 @@ export class Scenario {
           Number(value) * ENTRY_BYTES;
       else config[name as keyof RaftConfig] = Number(value);
     }
-    this.#cluster = new TestCluster(ids, {
+    this.#cluster = new CoreCluster(ids, {
       ...this.#core,
       founders,
       config: config as Partial<RaftConfig>,

@@ -6,7 +6,7 @@ import { freePorts } from "#dist/chaos/free-ports.js";
 import { LocalCluster } from "../../../scripts/local-cluster/local-cluster.ts";
 import { BALSA } from "../../cli/run-balsa.ts";
 import { TemporaryCluster } from "../../cli/temporary-cluster.ts";
-import { TestCluster } from "../cluster.ts";
+import { ProcessCluster } from "../cluster.ts";
 import { eventually } from "../until.ts";
 import { runLines } from "./command-lines.ts";
 import type { Surface } from "./surface.ts";
@@ -144,7 +144,7 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   for (const [at, { configPath }] of nodes.nodes.entries())
     appendFileSync(configPath, `listen.http: ${addresses[at]}\n`);
-  await using cluster = await TestCluster.run(nodes, join(root, "dist/cli/main.js"));
+  await using cluster = await ProcessCluster.run(nodes, join(root, "dist/cli/main.js"));
   const env = { ...process.env, BALSA_ENDPOINTS: nodes.endpoints };
   const run = (lines: readonly string[]) => addJson(surface, root, lines, { cwd: directory, env });
   await cluster.balsa("wait", "--for", "healthy");

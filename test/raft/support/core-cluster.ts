@@ -27,7 +27,7 @@ const MAX_DELIVERED = 5_000;
  * Cores, disks and packets; nothing moves unless a test moves it. After each step the node is
  * checked against the core's invariants, and the cluster against Figure 3.
  */
-export class TestCluster {
+export class CoreCluster {
   readonly ids: readonly NodeId[];
   readonly disks = new Map<NodeId, TestDisk>();
   readonly nodes = new Map<NodeId, TestNode>();

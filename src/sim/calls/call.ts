@@ -11,13 +11,16 @@ import {
 import { concernsLog } from "../../wire/log-routing.ts";
 import type { CarriedCall, Connection } from "./connection.ts";
 
-/** Bytes of a stream on their way, above which its writer waits. Small, so that it happens. */
+/**
+ * The writer of a stream waits when this many bytes are in flight. The limit is small so that runs
+ * reach it.
+ */
 const WINDOW_BYTES = 4096;
-/** A number with its tag; the headers of a message. */
+/** The estimated sizes of a number with its tag, and of the headers of a message. */
 const FIELD_BYTES = 4;
 const MESSAGE_BYTES = 20;
 
-/** What a call names, before its first message. */
+/** The metadata that a call sends before its first message. */
 export interface CallHeaders {
   readonly name: CallName;
   readonly clusterId: string | undefined;
@@ -35,7 +38,7 @@ export class SimCall implements ClientStream<object>, CarriedCall {
   readonly #node: NodeSide;
   readonly #window: Window;
 
-  /** @param request absent: the caller sends many, with `write` */
+  /** @param request If omitted, the caller streams its requests with `write`. */
   constructor(
     connection: Connection,
     headers: CallHeaders,
@@ -95,14 +98,14 @@ export class SimCall implements ClientStream<object>, CarriedCall {
   }
 }
 
-/** The node's side: it gives the call to the handlers of the service. */
+/** The node's side of one call. It passes the call to the handlers of the service. */
 class NodeSide implements ServerDuplex<object, object> {
   cancelled = false;
   readonly #connection: Connection;
   readonly #headers: CallHeaders;
   readonly #caller: SimCall;
   readonly #onClose: (() => void)[] = [];
-  /** What has arrived and was not read. */
+  /** The messages that have arrived and that the handler has not read yet. */
   readonly #unread: (() => void)[] = [];
   readonly #window: Window;
   #listener: ServerListener<object> | undefined;
@@ -129,7 +132,7 @@ class NodeSide implements ServerDuplex<object, object> {
     );
   }
 
-  /** @param request absent: the caller sends no more */
+  /** @param request Undefined if the caller has ended its stream. */
   received(request: object | undefined, taken?: () => void): void {
     this.#unread.push(() => {
       taken?.();
@@ -202,7 +205,7 @@ class NodeSide implements ServerDuplex<object, object> {
     while (!this.#isPaused && this.#isOpen && this.#unread.length > 0) this.#unread.shift()?.();
   }
 
-  /** In the node's process, as an event of its own. */
+  /** Runs the callback in the node's process as a separate event, if the call is still open. */
   #later(run: () => void): void {
     this.#connection.listener.process.scheduler.defer(() => {
       if (this.#isOpen) run();
@@ -210,7 +213,7 @@ class NodeSide implements ServerDuplex<object, object> {
   }
 }
 
-/** Flow control of one direction of a stream. */
+/** The flow control window for one direction of a stream. */
 class Window {
   readonly #drained: () => void;
   #bytes = 0;
@@ -235,7 +238,7 @@ class Window {
   }
 }
 
-/** About as many bytes as protobuf would make of a message. */
+/** Estimates the size of a message in protobuf encoding. */
 function sizeOf(message: object | undefined): number {
   return MESSAGE_BYTES + fieldBytes(message);
 }

@@ -7,11 +7,11 @@ import type { VirtualTime } from "../virtual-time.ts";
 import type { CallerLink, SimCallNetwork } from "./network.ts";
 
 export interface SimClientOptions extends ClientSettings, Pick<ClientPorts, "mistakes"> {
-  /** Default: all nodes. The address of a simulated node is its name. */
+  /** If omitted, the client uses all nodes. The address of a simulated node is its name. */
   readonly endpoints?: readonly string[] | undefined;
 }
 
-/** What a client needs of a simulation. */
+/** The parts of a simulation that a client needs. */
 interface SimulatedCluster {
   readonly time: VirtualTime;
   readonly calls: SimCallNetwork;
@@ -23,13 +23,16 @@ export class ClientProcess {
   readonly process: SimProcess;
   readonly clock: Clock;
   readonly link: CallerLink = { bytesPerMs: Infinity, isCut: () => false };
-  /** Synchronous work of the program for each record that it handles. */
+  /** The time for which the program blocks on each record that it handles. */
   recordWorkMs = 0;
   readonly #clients: Client[] = [];
   readonly #simulation: SimulatedCluster;
   readonly #random: Random;
 
-  /** @param process default: one of its own; a node's, for a client that lives in it */
+  /**
+   * @param process Pass a node's process for a client that runs inside it. By default the client
+   *   gets a new process.
+   */
   constructor(
     simulation: SimulatedCluster,
     random: Random,
@@ -41,7 +44,10 @@ export class ClientProcess {
     this.clock = { ...simulation.time.clock(() => 0), nowMs: () => process.nowMs };
   }
 
-  /** False while a client of it has met no cluster, and would take any. */
+  /**
+   * False while one of the clients has not learned its cluster id yet, and so would accept any
+   * cluster.
+   */
   get knowsItsCluster(): boolean {
     return this.#clients.every(({ clusterId }) => clusterId !== undefined);
   }
@@ -71,23 +77,23 @@ export class ClientProcess {
     return client;
   }
 
-  /** Connections for single calls, as a program has them that uses gRPC alone. */
+  /** Opens connections for raw calls, like a program that uses gRPC without the client library. */
   openNetwork(): CallNetwork {
     return this.#simulation.calls.callerOf(this.process, this.link);
   }
 
-  /** Takes the time that the program's own code needs for a record. */
+  /** Spends the time that the program's own code needs for one record. */
   handle(): void {
     if (this.recordWorkMs > 0) this.process.work(this.recordWorkMs);
   }
 
-  /** The process does nothing for so long, and then goes on. */
+  /** Blocks the process for `ms` milliseconds. */
   stall(ms: number): Promise<void> {
     this.process.work(ms);
     return this.sleep(0);
   }
 
-  /** Never resolves if the process ends meanwhile. */
+  /** Waits for `ms` milliseconds. The promise never resolves if the process ends meanwhile. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.process.scheduler.after(ms, resolve);

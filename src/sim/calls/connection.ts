@@ -3,11 +3,13 @@ import type { NodeService } from "../../service/handlers.ts";
 import type { SimProcess } from "../cluster/host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
 
-/** The way between a caller and one address. Faults change it while connections use it. */
+/**
+ * The network path between a caller and one address. Faults may change it while connections use it.
+ */
 export interface Route {
-  /** The time of one message on its way. */
+  /** Returns the transit time of one message. */
   delayMs(): number;
-  /** Infinity: as fast as anybody sends. */
+  /** Returns the bandwidth, or Infinity if it is unlimited. */
   bytesPerMs(): number;
   isCut(): boolean;
 }
@@ -16,13 +18,13 @@ export interface Route {
 export interface Listener {
   readonly process: SimProcess;
   readonly service: NodeService;
-  /** Is called with the name of each call whose request the node lets through. */
+  /** Receives the name of each call whose request the node accepts. */
   readonly served?: (name: string) => void;
 }
 
-/** TCP sends again after this long, until a cut link is restored. */
+/** While a link is cut, TCP retransmits at this interval. */
 const RETRANSMIT_MS = 200;
-/** As the real client: a ping at this interval, and as long for its answer. */
+/** Like the real client, a caller pings at this interval and waits equally long for the answer. */
 const KEEPALIVE_MS = 2000;
 
 interface Segment {
@@ -30,14 +32,17 @@ interface Segment {
   readonly deliver: () => void;
 }
 
-/** One direction of a connection. What was sent arrives in order, also after the sender's end. */
+/**
+ * One direction of a connection. Messages arrive in order, even after the sender's process has
+ * ended.
+ */
 export class Pipe {
   readonly #time: VirtualTime;
   readonly #route: Route;
   readonly #sender: SimProcess;
   readonly #receiver: SimProcess;
   readonly #segments: Segment[] = [];
-  /** When the link has taken all bytes so far. */
+  /** The time at which the link has transmitted all bytes sent so far. */
   #freeMs = 0;
 
   constructor(time: VirtualTime, route: Route, sender: SimProcess, receiver: SimProcess) {
@@ -68,11 +73,11 @@ export class Pipe {
   };
 }
 
-/** A call, as its connection sees it. */
+/** The part of a call that its connection needs. */
 export interface CarriedCall {
-  /** The caller learns that the connection is gone. */
+  /** Tells the caller that the connection is gone. */
   lost(reason: string): void;
-  /** The node learns it. */
+  /** Tells the node that the connection is gone. */
   cancelled(): void;
 }
 
@@ -83,7 +88,7 @@ export class Connection {
   readonly toCaller: Pipe;
   /** Calls that have not ended for the caller. */
   readonly calls = new Set<CarriedCall>();
-  /** False once the caller has given it up, or has heard that the node did. */
+  /** False once the caller has closed the connection, or has learned that the node closed it. */
   isOpen = true;
   readonly #time: VirtualTime;
   readonly #route: Route;
@@ -109,7 +114,7 @@ export class Connection {
     this.#time.plan(this.#isPingDue ? 0 : KEEPALIVE_MS, () => this.#ping(true), this.#caller);
   }
 
-  /** The caller's side ends. The node hears of it after all that was sent. */
+  /** Closes the caller's side. The node learns of it after all earlier messages. */
   close(reason: string): void {
     if (!this.isOpen) return;
     this.isOpen = false;
@@ -120,7 +125,10 @@ export class Connection {
     }
   }
 
-  /** The system closes the sockets of a process; a machine without power says nothing. */
+  /**
+   * When a process ends, the operating system closes its sockets. A machine without power sends
+   * nothing.
+   */
   readonly #nodeEnded = (): void => {
     if (this.listener.process.lostPower) return;
     this.toCaller.send(0, () => this.close("the connection was lost"));
@@ -137,7 +145,10 @@ export class Connection {
   }
 }
 
-/** No process listens: the call was certainly not executed. */
+/**
+ * Returns the error for an address at which no process listens. The call was certainly not
+ * executed.
+ */
 export function refused(): LogError {
   return new LogError("UNAVAILABLE", "the connection was refused");
 }

@@ -20,7 +20,7 @@ import { Connection, type Listener, refused, type Route } from "./connection.ts"
 
 const STUCK_MS_MAX = 4000;
 
-/** Sees the calls of one caller. It must not change anything. */
+/** Observes the calls of one caller. An observer must not change anything. */
 export interface CallObserver {
   sent?(name: string, address: string, request: object): void;
   received?(name: string, address: string, response: object): void;
@@ -30,19 +30,21 @@ export interface CallObserver {
 /** The link of one caller to all nodes. */
 export interface CallerLink {
   bytesPerMs: number;
-  /** Whether nothing passes between the caller and this address. */
+  /** Returns true if no message can pass between the caller and this address. */
   isCut: (address: string) => boolean;
   observer?: CallObserver | undefined;
 }
 
 /** The network that carries calls to the client ports of simulated nodes. */
 export class SimCallNetwork {
-  /** Share of the messages that are delayed for longer than many callers wait. */
+  /** The fraction of messages that are delayed for longer than many callers wait. */
   stuckShare = 0;
   readonly time: VirtualTime;
   readonly #random: Random;
   readonly #listenerAt: (address: string) => Listener | undefined;
-  /** Addresses that lead to a node of another cluster; the last one answers. */
+  /**
+   * The addresses that lead to a node of another cluster. The last listener in each list answers.
+   */
   readonly #diverted = new Map<string, (() => Listener | undefined)[]>();
   readonly #callers = new Set<SimCaller>();
 
@@ -56,7 +58,7 @@ export class SimCallNetwork {
     this.#listenerAt = listenerAt;
   }
 
-  /** The connections of one client. They end with its process. */
+  /** Creates the connections of one client. They close when its process ends. */
   callerOf(process: SimProcess, link: CallerLink): CallNetwork {
     const caller = new SimCaller(this, process, link, () => this.#callers.delete(caller));
     this.#callers.add(caller);
@@ -68,7 +70,10 @@ export class SimCallNetwork {
     return other === undefined ? this.#listenerAt(address) : other();
   }
 
-  /** Lets `other` answer at `address` until the result is called. Both changes end connections. */
+  /**
+   * Lets `other` answer at `address` until the returned function is called. Both changes reset the
+   * connections to that address.
+   */
   divert(address: string, other: () => Listener | undefined): () => void {
     const change = (others: (() => Listener | undefined)[]): void => {
       this.#diverted.set(address, others);
@@ -111,7 +116,7 @@ class SimCaller implements CallNetwork {
     this.#connections.clear();
   };
 
-  /** Something between the caller and the node ends their connection. */
+  /** Resets the connection to `address`, as a device between the caller and the node might. */
   reset(address: string): void {
     const connection = this.#connections.get(address);
     connection?.toCaller.send(0, () => connection.close("the connection was reset"));

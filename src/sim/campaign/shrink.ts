@@ -1,7 +1,7 @@
 import type { RunOptions } from "../options.ts";
 import { type RunResult, runSimulation } from "../run.ts";
 
-/** An attempt with a smaller run. */
+/** One attempt to reproduce a failure with a smaller run. */
 export interface ShrinkStep {
   readonly tried: string;
   /** Whether the same check still failed. */

@@ -11,7 +11,7 @@ export interface Failure extends CheckLabel {
   readonly replay: string;
 }
 
-/** A run without violations that proves nothing. */
+/** A run that has no violations but could not be checked, so it proves nothing. */
 interface Unchecked {
   readonly seed: number;
   readonly reason: string;
@@ -25,12 +25,12 @@ interface DocumentedHalt {
   readonly reason: string;
 }
 
-/** The sum of many runs. */
+/** The combined results of many runs. */
 export interface Summary {
   readonly seeds: number;
-  /** Seeds with at least one violation. */
+  /** The number of seeds with at least one violation. */
   readonly violations: number;
-  /** Seeds without a violation that could not be checked. */
+  /** The number of seeds that have no violation but could not be checked. */
   readonly unknown: number;
   readonly simulatedSeconds: number;
   readonly acknowledged: number;
@@ -42,7 +42,7 @@ export interface Summary {
   readonly unchecked: readonly Unchecked[];
 }
 
-/** A limit for builds in which every run fails. */
+/** The lists of a summary are cut at this length, because in a broken build every run fails. */
 const MAX_LISTED = 50;
 
 export const EMPTY_SUMMARY: Summary = {
@@ -106,7 +106,7 @@ export function addUp(one: Summary, other: Summary): Summary {
   };
 }
 
-/** Rare states that no run reached. */
+/** Returns the rare states that no run reached. */
 export function neverReached({ rareStates }: Summary): readonly RareState[] {
   return RARE_STATE_NAMES.filter((name) => (rareStates[name] ?? 0) === 0);
 }

@@ -10,7 +10,7 @@ export interface TraceFile {
   readonly lines: readonly string[];
 }
 
-/** The trace of a run. Its lines are equal for equal options. */
+/** Returns the trace of a run. Runs with equal options have equal lines. */
 export function traceFileOf({ options, violations, events }: RunResult): TraceFile {
   return {
     options,
@@ -32,13 +32,13 @@ export function readTrace(text: string): TraceFile {
   if (found?.["balsaTrace"] !== FORMAT)
     throw new Error(`the first line is not that of a trace of format ${FORMAT}`);
   const { options, violations } = found as unknown as TraceFile;
-  // The trace of running nodes has no options.
+  // A trace that was recorded from real nodes has no options.
   const wrong = found["options"] === undefined ? undefined : wrongField(found);
   if (wrong !== undefined) throw new Error(`the first line has no valid "${wrong}"`);
   return { options, violations, lines };
 }
 
-/** The first field in the head of a simulation's trace that no run can have written. */
+/** Returns the name of the first invalid field in the header line of a simulation's trace. */
 function wrongField({
   options,
   violations,
@@ -54,7 +54,7 @@ function wrongField({
   return Array.isArray(violations) ? undefined : "violations";
 }
 
-/** The JSON object in `line`, or undefined. */
+/** Parses `line` as a JSON object. Returns undefined if it is anything else. */
 export function parseObject(line: string): Readonly<Record<string, unknown>> | undefined {
   try {
     const value: unknown = JSON.parse(line);
@@ -66,7 +66,9 @@ export function parseObject(line: string): Readonly<Record<string, unknown>> | u
   }
 }
 
-/** The first difference of two traces. Lines are counted from 1, without the first line. */
+/**
+ * Finds the first difference between two traces. Lines are counted from 1, without the header line.
+ */
 export function firstDifference(
   expected: readonly string[],
   actual: readonly string[],

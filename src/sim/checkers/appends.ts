@@ -59,7 +59,7 @@ function check(record: RunRecord, found: Findings): void {
   }
 }
 
-/** The highest log start to which a node has applied a trim. */
+/** Returns the highest log start offset of any trim that a node has applied. */
 function trimmedOffset({ trace }: RunRecord): number {
   let furthest = 0;
   for (const event of trace)
@@ -102,7 +102,10 @@ function readTooEarly({ reads, appends }: RunRecord, log: FinalLog, found: Findi
   }
 }
 
-/** After `failed` a client may send the batch again, so it must never be in the log. */
+/**
+ * A client may send a batch again after the outcome `failed`, so a failed batch must never be in
+ * the log.
+ */
 export const aborted = defineCheck({
   name: "aborted",
   id: "K3 aborted",
@@ -125,7 +128,9 @@ export const aborted = defineCheck({
   },
 });
 
-/** Checks only values that are not in the log: the others were checked above. */
+/**
+ * Checks the values that were read but are not in the final log. The caller has checked the others.
+ */
 function checkReads(record: RunRecord, found: Findings): void {
   const log = finalLog(record);
   for (const read of record.reads) {
@@ -218,7 +223,7 @@ function checkLog(log: ReadLog, found: Findings): void {
   }
 }
 
-/** Gaps are allowed here, but offsets must rise and stay below the end. */
+/** Checks the compacted log. It may have gaps, but its offsets must rise and stay below its end. */
 function checkCompacted({ nodeId, entries, compactedTo = 0 }: ReadLog, found: Findings): void {
   let next = 0;
   for (const { baseOffset, values } of entries) {
@@ -280,7 +285,10 @@ function checkValues(read: ReadOperation, log: FinalLog, found: Findings): void 
   });
 }
 
-/** False in a compacted log, where the beginnings of batches are not known. */
+/**
+ * Returns true if `offset` lies inside a batch. In a compacted log the batch boundaries are
+ * unknown, so the result is false.
+ */
 function isWithinBatch(log: FinalLog, offset: number): boolean {
   if (offset <= Math.max(log.start, log.compactedTo)) return false;
   return log.begins[offset - log.start] === 0;

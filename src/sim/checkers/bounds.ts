@@ -38,14 +38,14 @@ function checkSamples({ bounds: measured }: RunRecord, found: Findings): void {
     }
 }
 
-/** Events that need a fault of the node's disk. */
+/** These events may occur only after a fault of the node's disk. */
 const UNPROVOKED: ReadonlySet<TraceEventName> = new Set<TraceEventName>([
   "node.halted",
   "entry.damaged",
   "snapshot.damaged",
 ]);
 
-/** Faults that may end a process but corrupt nothing that it uses. */
+/** These faults may end a process, but they do not corrupt its stored data. */
 const ENDS_ONLY: ReadonlySet<string> = new Set([
   "write-error",
   "sync-error",
@@ -54,7 +54,10 @@ const ENDS_ONLY: ReadonlySet<string> = new Set([
   "incoming-rot",
 ]);
 
-/** No node sends invalid messages. A refusal without a message is about the peer's identity. */
+/**
+ * Checks that no node sends invalid messages. A refusal that names no message concerns the peer's
+ * identity.
+ */
 function checkRefusals({ trace }: RunRecord, found: Findings): void {
   for (const { event, node, time, facts } of trace)
     if (event === "peer.refused" && facts["message"] !== undefined)
@@ -72,7 +75,7 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
   for (const { event, node, time, facts } of trace) {
     if (!UNPROVOKED.has(event)) continue;
     const { kind, reason, index } = facts;
-    // `members` judges whether the node was removed.
+    // The check `members` decides whether the node was really removed.
     if (kind === "removed") continue;
     const explains = ({ kind: fault, atMs, mayHalt }: Fault): boolean =>
       atMs <= time &&
@@ -89,7 +92,7 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
   }
 }
 
-/** Events after which a disk does not count as nearly full. */
+/** After these events a disk no longer counts as nearly full. */
 const LOW_DISK_ENDS: ReadonlySet<TraceEventName> = new Set<TraceEventName>([
   "disk.recovered",
   "node.started",
@@ -142,7 +145,10 @@ export const retention = defineCheck({
   },
 });
 
-/** The clocks of a majority may differ so much, and a leader's clock from them. */
+/**
+ * The most by which the clocks of a majority may differ from each other, and a leader's clock from
+ * theirs.
+ */
 const CLOCKS_APART_MS = 125_000;
 
 type Watched = NonNullable<RunRecord["retention"]>;

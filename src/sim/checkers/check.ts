@@ -2,23 +2,26 @@ import type { NodeId } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { AppendOperation, ReadOperation, RunRecord } from "../observations/history.ts";
 
-/** A promise that must hold in every run. */
+/** A guarantee that must hold in every run. */
 export interface Check {
-  /** What people see: `dirty-read`. */
+  /** The name that people see, such as `dirty-read`. */
   readonly name: string;
-  /** What programs find under `check` in JSON: `K9 dirty read`. It never changes. */
+  /** The value of `check` in JSON output, such as `K9 dirty read`. It never changes. */
   readonly id: string;
-  /** What must hold, as a sentence. */
+  /** The guarantee, written as a sentence. */
   readonly sentence: string;
-  /** What cannot be checked in this record, one line each. It has not passed. */
+  /**
+   * Returns one line for each part of the check that this record cannot show. A skipped part has
+   * not passed.
+   */
   readonly skips: (record: RunRecord) => readonly string[];
-  /** A function of the record alone. */
+  /** Returns the violations in a record. The result depends only on the record. */
   readonly violations: (record: RunRecord) => readonly Violation[];
 }
 
-/** A check with a function that adds its findings. */
+/** The input of `defineCheck`. Its `check` function adds violations to `found`. */
 interface CheckDefinition extends Omit<Check, "skips" | "violations"> {
-  /** As `Check.skips`, with a `false` for each thing that can be checked. */
+  /** Works like `Check.skips`, but the list may hold `false` for each part that can be checked. */
   readonly skips: (record: RunRecord) => readonly (string | false)[];
   readonly check: (record: RunRecord, found: Findings) => void;
 }
@@ -36,9 +39,9 @@ export function defineCheck({ id, name, sentence, skips, check }: CheckDefinitio
 
 /** Where to look for the cause of a violation. */
 export interface ViolationFacts {
-  /** Absent: the default log, or the cluster. */
+  /** The named log. Undefined if the violation concerns the default log or the cluster. */
   readonly logId?: LogId;
-  /** The operations that contradict each other, or the log. */
+  /** The operations that contradict each other or the log. */
   readonly operations?: readonly (AppendOperation | ReadOperation)[];
   readonly offset?: number;
   readonly index?: number;
@@ -47,11 +50,11 @@ export interface ViolationFacts {
   readonly nodes?: readonly NodeId[];
 }
 
-/** Which check a result comes from. */
+/** Names the check that a result comes from. */
 export interface CheckLabel {
-  /** `Check.id`, for programs. */
+  /** The check's `id`, which programs read. */
   readonly check: string;
-  /** `Check.name`, for people. */
+  /** The check's `name`, which people read. */
   readonly name: string;
 }
 
@@ -59,7 +62,9 @@ export interface Violation extends CheckLabel, ViolationFacts {
   readonly message: string;
 }
 
-/** A log that is wrong everywhere has thousands of violations. */
+/**
+ * A check keeps only this many violations, because a log that is wrong everywhere has thousands.
+ */
 const MAX_KEPT = 20;
 
 /** The violations that one check has found. */

@@ -5,7 +5,7 @@ import type { LogTerms } from "../../raft/types.ts";
 import { parseTermRuns } from "../../runtime/tracer.ts";
 import type { ReadEntry, ReadLog, RunRecord } from "../observations/history.ts";
 
-/** A number among an event's facts. */
+/** Returns the event's fact `name` if it is a number. */
 export function factOf({ facts }: TraceEvent, name: string): number | undefined {
   const value = facts[name];
   return typeof value === "number" ? value : undefined;
@@ -23,7 +23,7 @@ export class ClusterLogs {
     return log;
   }
 
-  /** Must be called for every event, in order. */
+  /** Updates the logs from one event. The caller must pass every event, in order. */
   follow(event: TraceEvent): void {
     if (event.event === "entry.appended") {
       const first = factOf(event, "first");
@@ -43,13 +43,16 @@ export class ClusterLogs {
   }
 }
 
-/** The log after the installation of a snapshot: nothing follows its last entry. */
+/**
+ * Returns the terms of a log that a snapshot has replaced: no entry follows the snapshot's last
+ * one.
+ */
 function behind(event: TraceEvent): LogTerms {
   const index = LogIndex(factOf(event, "lastIndex") ?? 0);
   return { prev: { index, term: Term(factOf(event, "ofTerm") ?? 0) }, runs: [] };
 }
 
-/** Why the nodes' logs cannot be followed. */
+/** Returns the reason, if there is one, why the nodes' logs cannot be rebuilt from the trace. */
 export function withoutLogTrace({ trace }: RunRecord): readonly string[] {
   const appended = trace.some(({ event }) => event === "entry.appended");
   return appended ? [] : ["the trace does not show appended entries (`traceDetails`)"];
@@ -60,7 +63,7 @@ interface Run {
   readonly first: number;
 }
 
-/** Term of an entry that is not in the trace. */
+/** The placeholder term for an entry that is not in the trace. */
 export const UNTRACED = -1;
 
 /** The terms of one node's log, as its trace shows them. */
@@ -76,7 +79,7 @@ export class NodeLog {
     return this.#runs.at(-1)?.term;
   }
 
-  /** A starting process has found these terms. */
+  /** Replaces the log with the terms that a starting process has found on its disk. */
   opened({ prev, runs }: LogTerms): void {
     this.#runs.length = 0;
     this.#next = prev.index;
@@ -97,13 +100,15 @@ export class NodeLog {
     while ((this.#runs.at(-1)?.first ?? -1) >= this.#next) this.#runs.pop();
   }
 
-  /** Absent where the log has no entry or its term is unknown. */
+  /**
+   * Returns the term of an entry, or undefined if the log lacks the entry or its term is unknown.
+   */
   termAt(index: number): number | undefined {
     const run = this.#runs[this.#runAt(index)];
     return run === undefined || index >= this.#next || run.term === UNTRACED ? undefined : run.term;
   }
 
-  /** The runs of entries from `from` to `to`, both included. */
+  /** Yields the ranges of entries with the same term, from index `from` to index `to` inclusive. */
   *runs(from: number, to: number): Iterable<{ term: number; first: number; last: number }> {
     for (let at = Math.max(0, this.#runAt(from)); at < this.#runs.length; at++) {
       const run = this.#runs[at];
@@ -127,13 +132,15 @@ export class NodeLog {
     this.#next = next;
   }
 
-  /** The last run that begins at or before `index`; -1 when there is none. */
+  /**
+   * Returns the position of the last run that begins at or before `index`, or -1 if there is none.
+   */
   #runAt(index: number): number {
     return countHolding(this.#runs.length, (at) => (this.#runs[at]?.first ?? 0) <= index) - 1;
   }
 }
 
-/** The entries at one index of two logs: of the longest one and of another. */
+/** Receives the entries at the same index of the longest log and of another log. */
 type VisitPair = (entry: ReadEntry, twin: ReadEntry, nodes: readonly [NodeId, NodeId]) => void;
 
 /** Compares every entry of every log with the entry of the same index in the longest log. */
@@ -151,7 +158,7 @@ export function logPairs(logs: readonly ReadLog[], visit: VisitPair): void {
   }
 }
 
-/** The entries after the compacted part, which has records but no entries. */
+/** Returns the entries after the compacted log, which has records but no entries. */
 export function denseEntries({ entries, compactedTo = 0 }: ReadLog): readonly ReadEntry[] {
   if (compactedTo === 0) return entries;
   const at = entries.findIndex(({ baseOffset }) => baseOffset >= compactedTo);

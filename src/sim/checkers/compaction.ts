@@ -5,9 +5,9 @@ import { defineCheck, type Findings, type ViolationFacts } from "./check.ts";
 import { endOfRead, type FinalLog, forEachValue } from "./final-log.ts";
 
 /**
- * A record may be missing from a compacted log if a newer one has its key, or if it was an old
- * deletion. When a deletion is gone, everything it deleted must be gone, too. Checks the logs, and
- * the reads during the run.
+ * A record may be missing from a compacted log if a newer record has its key, or if it was an old
+ * tombstone. When a tombstone is gone, everything it deleted must be gone too. This check covers
+ * the final logs and the reads during the run.
  */
 export const compaction = defineCheck({
   name: "compaction",
@@ -28,7 +28,10 @@ export const compaction = defineCheck({
   },
 });
 
-/** Nodes compact at different moments, so another one may lack a record that this log has. */
+/**
+ * Returns true if every node must still have the record at `offset`. Nodes compact at different
+ * moments, so another node may lack a record that this log has.
+ */
 export function isOnEveryNode(record: RunRecord, log: FinalLog, offset: number): boolean {
   const value = log.valueAt(offset);
   if (value === undefined) return false;
@@ -45,7 +48,7 @@ interface Stretch {
   readonly to: number;
   readonly compactedTo: number;
   readonly values: ReadonlyMap<number, string>;
-  /** When it was read; absent: after the run. */
+  /** The time of the read. Undefined if the log was read after the run. */
   readonly atMs: number | undefined;
   readonly who: string;
   readonly facts: ViolationFacts;
@@ -53,7 +56,7 @@ interface Stretch {
 
 interface Known {
   readonly keyed: KeyedRecords;
-  /** Deletions are never old enough to be compacted away. */
+  /** True if no tombstone of the run gets old enough to be compacted away. */
   readonly stay: boolean;
   readonly found: Findings;
 }
@@ -111,7 +114,7 @@ function checkStretch(stretch: Stretch, { keyed, stay, found }: Known): void {
   }
 }
 
-/** Checks that everything a missing deletion deleted is missing, too. */
+/** Checks that if a tombstone is missing, the records that it deleted are missing too. */
 function checkOlder(
   gone: KeyedRecord,
   key: string,
@@ -156,7 +159,9 @@ function compare([log, here]: Newest, [twin, there]: Newest, keyed: KeyedRecords
   }
 }
 
-/** The newest record of every key, and all records without a key. */
+/**
+ * Returns the newest record of every key in the compacted log, and all its records without a key.
+ */
 function newestOf(log: ReadLog, keyed: KeyedRecords): Newest[1] {
   const { entries, snapshotEnd = 0, compactedTo = 0 } = log;
   const newest = new Map<string, { offset: number; value: string }>();
@@ -180,19 +185,19 @@ function firstFrom(records: readonly KeyedRecord[], from: number): number {
 interface KeyedRecord {
   readonly value: string;
   readonly offset: number;
-  /** It deletes its key. */
+  /** True if the record is a tombstone. */
   readonly deletes: boolean;
 }
 
 /** All records that are known to have been in the log, by key. */
 class KeyedRecords {
-  /** Ascending by offset. */
+  /** The records of each key, sorted by offset. */
   readonly #byKey = new Map<string, KeyedRecord[]>();
-  /** Key and deletion of each appended value. */
+  /** The key of each appended value, and whether the value stands for a tombstone. */
   readonly #of = new Map<string, { readonly key: string | undefined; readonly deletes: boolean }>();
-  /** Appends of unknown outcome by key. */
+  /** The appends with an unknown outcome, by key. */
   readonly #maybe = new Map<string, { readonly invokedMs: number; readonly deletes: boolean }[]>();
-  /** Acknowledged records by offset. */
+  /** The acknowledged records, sorted by offset. */
   readonly acknowledged: readonly (KeyedRecord & { readonly key: string | undefined })[];
 
   constructor({ appends, logs, reads }: RunRecord) {
@@ -245,7 +250,7 @@ class KeyedRecords {
     return this.#maybe.get(key)?.some(({ invokedMs }) => invokedMs <= beforeMs) === true;
   }
 
-  /** The newest record of the key below `end` that is known. */
+  /** Returns the newest known record of the key below the offset `end`. */
   newestBelow(key: string, end: number): KeyedRecord | undefined {
     return this.#byKey.get(key)?.findLast(({ offset }) => offset < end);
   }
@@ -257,14 +262,17 @@ function byOffset(a: { readonly offset: number }, b: { readonly offset: number }
 
 const known = new WeakMap<RunRecord, KeyedRecords>();
 
-/** Built once for each record. */
+/** Returns the keyed records of a run, which are built once and cached. */
 function keyedRecords(record: RunRecord): KeyedRecords {
   const found = known.get(record) ?? new KeyedRecords(record);
   known.set(record, found);
   return found;
 }
 
-/** After an outage the log follows wrong clocks, and may so get older than any run lasts. */
+/**
+ * Returns true if log time has advanced enough for tombstones to expire. After an outage the log
+ * follows wrong clocks, so it can age by more than a run lasts.
+ */
 function hasAged({ clocks }: RunRecord): boolean {
   const times = clocks?.stamps.map(({ timestamp }) => timestamp) ?? [];
   const oldest = times.reduce((a, b) => Math.min(a, b), Infinity);

@@ -23,7 +23,9 @@ export const conditions = defineCheck({
   },
 });
 
-/** `duplicate` finds what is in the log twice, and `session-order` what is in another order. */
+/**
+ * This check ignores duplicated and reordered records, which `duplicate` and `session-order` find.
+ */
 export const names = defineCheck({
   name: "names",
   id: "K26 names",
@@ -55,7 +57,10 @@ function textOf({ names: known }: NonNullable<RunRecord["names"]>[number]): stri
   return parts.toSorted().join(", ");
 }
 
-/** Every input below `next` whose condition was true is in the log, unless it may be deleted. */
+/**
+ * Checks that every input below `next` whose condition was true is in the log, unless it may have
+ * been deleted.
+ */
 function checkInputs(
   { appends }: RunRecord,
   log: FinalLog,
@@ -71,7 +76,8 @@ function checkInputs(
     if (client !== name || outcome === "failed" || sequence >= next) continue;
     const offset = offsets[position] ?? Number.NaN;
     if (!Number.isNaN(offset)) before = { append, offset };
-    // What comes after a record that is left was not trimmed. Compaction may have deleted it.
+    // A record that follows a surviving record cannot have been trimmed, but compaction may have
+    // deleted it.
     else if (before !== undefined && before.offset >= log.compactedTo) missing.push(append);
   }
   for (const append of missing)
@@ -80,14 +86,17 @@ function checkInputs(
     });
 }
 
-/** Every record of the source below the group's position has one result. */
+/** Checks that every source record below the group's position has a result. */
 function checkResults(record: RunRecord, log: FinalLog, position: number, found: Findings): void {
   const results = resultsIn(record, log, (client) => client === GROUP_NAME);
   for (const offset of inputsOf(log, firstIntact(record, log), position))
     if (!results.has(offset)) found.add(`the group ${passed(log, offset)}`, { offset });
 }
 
-/** The same for the group of a named log. That log may have lost its oldest results. */
+/**
+ * Works like `checkResults` for the group of a named log. That log may have lost its oldest
+ * results.
+ */
 function checkSourced(
   ofSource: RunRecord,
   source: FinalLog,
@@ -110,7 +119,7 @@ function checkSourced(
   if (group.next > source.end) add(`is at ${group.next}, and its source ends at ${source.end}`);
 }
 
-/** The offsets of a group's results that are in the log, by the offsets of their inputs. */
+/** Maps the offset of each input of a group to the offset of its result, if that is in the log. */
 function resultsIn(
   { appends }: RunRecord,
   log: FinalLog,
@@ -125,7 +134,7 @@ function resultsIn(
   return results;
 }
 
-/** From here on no record is trimmed or compacted. */
+/** Returns the first offset from which no record is trimmed or compacted. */
 function firstIntact({ logs }: RunRecord, log: FinalLog): number {
   // The first entry may have records that are trimmed.
   const { snapshotEnd = 0 } = logs.find(({ nodeId }) => nodeId === log.nodeId) ?? {};

@@ -33,7 +33,7 @@ function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): 
   const members = new MemberLogs(nodes);
   const synced = new Map<NodeId, SyncedEntries>();
   const forgetful = new Set<string>();
-  // What a disk lost before a named log began does not concern that log.
+  // Data that a disk lost before a named log was created does not concern that log.
   const beganMs = trace.find(({ event }) => event === "log.created")?.time ?? -Infinity;
   const disks = new Disks(faults.filter(({ atMs }) => atMs >= beganMs));
   for (const event of trace) {
@@ -52,7 +52,7 @@ function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): 
     if (term === undefined) continue;
     const counts = (peer: NodeId) => forgetful.size === 0 || !forgetful.has(inItsTerm(event, peer));
     const holds = (peer: NodeId) => counts(peer) && synced.get(peer)?.has(index, term) === true;
-    // A majority of those who voted when it was committed, at some time since it was appended.
+    // The entry needs a majority of any one configuration that was in effect since it was appended.
     if (members.since(node, index).some((seen) => isMajority(seen, holds))) continue;
     const holders = [...synced.keys()].filter(holds);
     found.add(
@@ -64,9 +64,9 @@ function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): 
 }
 
 /**
- * A log that a starting process opens has every entry that an earlier process synced, unless its
- * last one is of a newer term: then a snapshot has replaced the log, and the process ended before
- * it could say so (seed 1987 of the mix `members`).
+ * Follows a node's syncs, and checks that a starting process finds every entry that an earlier
+ * process synced. The exception is a log whose last entry has a newer term: a snapshot replaced
+ * that log, and the process ended before it could trace this (seed 1987 of the mix `members`).
  */
 function followSyncs(
   event: TraceEvent,
@@ -92,7 +92,10 @@ function inItsTerm({ node, term }: TraceEvent, peer: unknown): string {
   return `${String(peer)} of ${node} in ${term}`;
 }
 
-/** A leader needs one proof that a follower lost data. After a second one it still counted it. */
+/**
+ * Checks that a leader learns only once per term that a follower lost data. A second proof means
+ * that the leader still counted the follower.
+ */
 function checkProvenTwice({ trace }: RunRecord, found: Findings): void {
   const proofs = new Map<string, number>();
   for (const { event, node, term, time, facts } of trace) {
@@ -122,7 +125,7 @@ function checkForgotten({ trace, faults = [] }: RunRecord, found: Findings): voi
   }
 }
 
-/** Whether a fault before that time explains that entries are missing on the node's disk. */
+/** Returns true if a fault before `timeMs` explains missing entries on the node's disk. */
 function mayLoseData(node: string, timeMs: number, faults: readonly Fault[]): boolean {
   return faults.some(
     ({ atMs, kind, wiped, mayHalt }) =>
@@ -132,13 +135,13 @@ function mayLoseData(node: string, timeMs: number, faults: readonly Fault[]): bo
 }
 
 /**
- * Whose disks have lost their data. Later syncs do not count, because the node is not a voter any
- * more, until it was removed and may be added again. Earlier ones still do, because the others
- * cannot know of the loss (seed 239).
+ * Tracks which nodes have lost their disks. Later syncs of such a node do not count, because it
+ * cannot vote until it is removed and added again. Its earlier syncs still count, because the other
+ * nodes cannot know of the loss (seed 239).
  */
 class Disks {
   readonly #faults: readonly Fault[];
-  /** When each node was last seen not to vote. */
+  /** The last time at which each node was seen outside the set of voters. */
   readonly #removedMs = new Map<NodeId, number>();
 
   constructor(faults: readonly Fault[]) {
@@ -170,12 +173,12 @@ const SYNCING: ReadonlySet<string> = new Set([
 /** The last entry of each term that one node has ever had on its disk. */
 class SyncedEntries {
   readonly #lastOfTerm = new Map<number, number>();
-  /** Entries up to here are counted, and none of them was replaced since. */
+  /** The entries up to this index are counted, and none of them was replaced since. */
   #counted = 0;
   /** The lowest entry that was truncated since the last sync of the current log. */
   #cutFrom = Infinity;
 
-  /** The last entry on the disk of the log as it is now. */
+  /** The index of the last synced entry of the current log. */
   get upTo(): number {
     return this.#counted;
   }

@@ -181,7 +181,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     await this.#within(timeoutMs, async (signal) => {
       while (!signal.aborted)
         try {
-          const { highWatermark } = await node.log().reader.offsets("linearizable");
+          const { highWatermark } = await node.replica().reader.offsets("linearizable");
           if (highWatermark === 0) return;
           return await this.#applied.wait(Offset(highWatermark - 1), { signal });
         } catch (thrown) {
@@ -207,7 +207,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     while (!this.#isStopped)
       try {
         const { signal } = this.#leadership;
-        const answer = await node.log().reader.read(this.#position, READ_BYTES, "local");
+        const answer = await node.replica().reader.read(this.#position, READ_BYTES, "local");
         this.#readError = undefined;
         this.#logStart = Math.max(answer.logStartOffset, answer.compactedTo ?? 0);
         if (this.#position < this.#logStart) {
@@ -220,7 +220,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         await this.#save();
         if (this.#position < answer.highWatermark) continue;
         if (this.#isOlder) await this.#checkLost();
-        await node.log().reader.waitBeyond(this.#position, { signal });
+        await node.replica().reader.waitBeyond(this.#position, { signal });
       } catch (thrown) {
         if (thrown instanceof MachineError) {
           this.stop();
@@ -256,7 +256,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const logStart = this.#logStart;
     // A snapshot is committed before the trim that needs it, but this node may not have it yet.
     if (this.#search?.logStart !== logStart) {
-      const { highWatermark } = await this.#options.node.log().reader.offsets("linearizable");
+      const { highWatermark } = await this.#options.node.replica().reader.offsets("linearizable");
       this.#search = { logStart, end: highWatermark };
     }
     if (this.#position < this.#search.end) return;
@@ -357,7 +357,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     try {
       // Only what this node has read again is certain to be complete for all others.
       if (content !== undefined) await this.#applied.wait(await this.#append(covered, content));
-      await node.log().maintenance.trim(Offset(this.#newest.covered));
+      await node.replica().maintenance.trim(Offset(this.#newest.covered));
     } catch {
       if (!this.#isStopped) await pause(scheduler, SAVE_AGAIN_MS);
     }
@@ -373,7 +373,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
       const headers = [snapshotHeader(covered, id, piece, pieces)];
       const payload = encodeRecordBatch([{ key: undefined, value, headers }]);
       const ack = await new Promise<AppendAck | LogError>((settle) =>
-        node.log().proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
+        node.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
       );
       if (ack instanceof LogError) throw ack;
       if (piece + 1 === pieces) return ack.offset;

@@ -12,7 +12,7 @@ const READ_BYTES = 1 << 20;
 /** Interval between reads while the log cannot be read. */
 const RETRY_MS = 10;
 
-type LocalNode = Pick<NodeApi, "log">;
+type LocalNode = Pick<NodeApi, "replica">;
 
 interface CatchUp {
   readonly upTo: Offset;
@@ -88,7 +88,7 @@ export class CommandApplier {
   async #follow(): Promise<void> {
     while (!this.#stopped) {
       try {
-        const { reader } = this.#node.log();
+        const { reader } = this.#node.replica();
         await reader.waitBeyond(this.#next);
         const { run } = await reader.read(this.#next, READ_BYTES, "local");
         const [only, ...more] = run.chunks;

@@ -9,7 +9,7 @@ import type { PeerCalls } from "./peer-calls.ts";
 import { base64, fromJson, toJson } from "./peer-codec.ts";
 
 /** The part of a node that this adapter uses. */
-export type AdaptedNode = Pick<NodeApi, "log" | "nodeId" | "status">;
+export type AdaptedNode = Pick<NodeApi, "replica" | "nodeId" | "status">;
 
 /** The result of one attempt: done, refused without effect, or not known. */
 export type Attempt = "done" | "unknown" | LogError;
@@ -65,7 +65,7 @@ export class LeaderCalls {
   async #appendHere(payload: Uint8Array): Promise<Attempt> {
     const batch = { payload, recordCount: 1, producer: undefined };
     try {
-      const { proposals } = this.#node.log();
+      const { proposals } = this.#node.replica();
       const result = await new Promise((settle) => proposals.append(batch, settle));
       return result instanceof LogError ? attemptOf(result) : "done";
     } catch (thrown) {
@@ -75,7 +75,7 @@ export class LeaderCalls {
 
   async #changeHere(changes: Partial<LogSettings>): Promise<Attempt> {
     try {
-      await this.#node.log().maintenance.changeSettings(changes);
+      await this.#node.replica().maintenance.changeSettings(changes);
       return "done";
     } catch (thrown) {
       return attemptOf(LogError.from(thrown));

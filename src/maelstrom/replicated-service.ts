@@ -10,14 +10,14 @@ import { type Command, encodeCommand, type StateMachines } from "./state-machine
  * ends at `endMs` at the latest.
  */
 export class ReplicatedService {
-  readonly #node: Pick<AdaptedNode, "log">;
+  readonly #node: Pick<AdaptedNode, "replica">;
   readonly #applier: CommandApplier;
   readonly #leader: LeaderCalls;
   readonly #patience: Patience;
   readonly #endMs: number;
 
   constructor(
-    node: Pick<AdaptedNode, "log">,
+    node: Pick<AdaptedNode, "replica">,
     applier: CommandApplier,
     leader: LeaderCalls,
     patience: Patience,
@@ -68,7 +68,7 @@ export class ReplicatedService {
   }
 
   async #offsets(): Promise<LogOffsets> {
-    return this.#node.log().reader.offsets("linearizable");
+    return this.#node.replica().reader.offsets("linearizable");
   }
 
   /** Sets `segment.bytes`. @throws WorkbenchError (rejects) */

@@ -10,11 +10,11 @@ import type { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import { asFatal, logContext } from "./log-context.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
-import type { NodeLogApi, NodeStatus } from "./node-api.ts";
+import type { LogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
 import { addProblemGauge, type Problem } from "./problems.ts";
 import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
-import type { LogApi, LogStatus } from "./replica/log-api.ts";
+import type { LogStatus } from "./replica/replica-api.ts";
 import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
 import { Replica } from "./replica/replica.ts";
 
@@ -26,7 +26,7 @@ export interface LogHost {
   /** The disk is getting another id: nothing may be sent until that is durable. */
   isSilent(): boolean;
   /** Why the node as a whole does not take part, although it runs. */
-  apartBecause(): string | undefined;
+  whyNotParticipating(): string | undefined;
   /** Gives the disk another id, and resolves when that is durable. */
   diskForgot(reason: string): Promise<void>;
   /** The offsets of a log, with "" for the default one; absent: it is not open here. */
@@ -53,7 +53,7 @@ export interface LocalLogParts
  * One log on this node, from the opening of its directory to its end: its members, the marks of
  * their disks, and its replica once that is recovered. Earlier calls fail with the reason.
  */
-export class LocalLog implements NodeLogApi {
+export class LocalLog implements LogApi {
   readonly nodeId: NodeId;
   readonly named: NamedLog | undefined;
   readonly registry: NodeMetrics;
@@ -120,17 +120,13 @@ export class LocalLog implements NodeLogApi {
     return this.#replica?.behind;
   }
 
-  /** Absent before the log is recovered. */
-  get replica(): Replica | undefined {
-    return this.#replica;
-  }
-
-  get recoveredLog(): LogApi | undefined {
+  /** Undefined until the log is recovered. */
+  get recoveredReplica(): Replica | undefined {
     return this.#replica;
   }
 
   /** @throws LogError UNAVAILABLE before the log is recovered, LOG_NOT_FOUND once it is deleted */
-  log(): Replica {
+  replica(): Replica {
     this.deleted.throwIfAborted();
     if (this.#replica !== undefined) return this.#replica;
     throw new LogError("UNAVAILABLE", `${this.nodeId} is not ready: ${this.#waiting}`, {
@@ -143,7 +139,7 @@ export class LocalLog implements NodeLogApi {
     const replica = this.#replica;
     return {
       clusterId: this.#directory.identity.current.cluster?.clusterId,
-      waiting: this.#waiting ?? this.#apartBecause(),
+      waiting: this.#waiting ?? this.#whyNotParticipating(),
       clusterVersion: this.validation.clusterVersion,
       uptimeMs: clock.nowMs() - this.#host.startedAtMs,
       clientAddresses: members.addresses((nodeId) => members.clientAddress(nodeId)),
@@ -269,22 +265,22 @@ export class LocalLog implements NodeLogApi {
         return Promise.resolve({ ...validation.handshake(nodeId), wallMs, standing, ...ofLogs });
       },
       fetch: (from, request) => this.#fetch(from, request),
-      piece: async (from, request) => this.log().fileServer.piece(from, request),
-      snapshotStaged: async () => this.log().snapshotReceiver.staged(),
-      snapshotOffered: async (from, offer) => this.log().snapshotReceiver.offered(from, offer),
+      piece: async (from, request) => this.replica().fileServer.piece(from, request),
+      snapshotStaged: async () => this.replica().snapshotReceiver.staged(),
+      snapshotOffered: async (from, offer) => this.replica().snapshotReceiver.offered(from, offer),
     };
   }
 
   async #fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer> {
     const { diskId } = this.validation.ours();
-    const answer = await this.log().fetch(from, request);
+    const answer = await this.replica().fetch(from, request);
     // The peer takes the answer as one of the disk that this node had when it was asked.
     if (!this.#host.isSilent() && this.validation.ours().diskId === diskId) return answer;
     throw new LogError("UNAVAILABLE", `${this.nodeId} has another disk id now`);
   }
 
   /** Why this node does not take part in the log, or not fully, although it runs. */
-  #apartBecause(): string | undefined {
+  #whyNotParticipating(): string | undefined {
     const { forgot } = this.#directory.identity.current;
     const { members } = this.context;
     const { stoppedBy } = this.#replica?.leader ?? {};
@@ -293,7 +289,7 @@ export class LocalLog implements NodeLogApi {
       const reason = forgot ?? "its disk is not the one that the cluster knows";
       return `does not vote: ${reason}; \`balsa members replace ${this.nodeId}\` changes that`;
     }
-    return this.#host.apartBecause();
+    return this.#host.whyNotParticipating();
   }
 }
 

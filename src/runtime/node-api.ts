@@ -5,7 +5,7 @@ import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type { Problem } from "./problems.ts";
-import type { LogApi, LogStatus } from "./replica/log-api.ts";
+import type { ReplicaApi, LogStatus } from "./replica/replica-api.ts";
 
 /** The status of a node and of one of its logs. */
 export interface NodeStatus extends LogStatus {
@@ -23,7 +23,7 @@ export interface NodeStatus extends LogStatus {
 }
 
 /** One log of a node, as the service sees it. */
-export interface NodeLogApi {
+export interface LogApi {
   readonly nodeId: NodeId;
   /** Absent: the default log. */
   readonly named: NamedLog | undefined;
@@ -32,9 +32,9 @@ export interface NodeLogApi {
   /** Aborts with `LOG_NOT_FOUND` when the log is deleted. */
   readonly deleted: AbortSignal;
   /** @throws LogError UNAVAILABLE before the log is recovered, LOG_NOT_FOUND once it is deleted */
-  log(): LogApi;
+  replica(): ReplicaApi;
   /** The same for callers that can do without it: absent before the log is recovered. */
-  readonly recoveredLog: LogApi | undefined;
+  readonly recoveredReplica: ReplicaApi | undefined;
   status(): NodeStatus;
   /** What needs a person. Those of the default log include the problems of the node. */
   problems(): readonly Problem[];
@@ -47,14 +47,14 @@ export interface NodeLogApi {
 }
 
 /** The node as its service sees it. What concerns one log means the default log. */
-export interface NodeApi extends NodeLogApi {
+export interface NodeApi extends LogApi {
   /**
    * The log with this id; absent: the default log.
    * @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here
    */
-  of(logId: LogId | undefined): NodeLogApi;
+  of(logId: LogId | undefined): LogApi;
   /** The logs that are open here, the default log first. */
-  logs(): readonly NodeLogApi[];
+  logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
   /** Why the cluster cannot rely on this node in every log; absent: it can. */
   whyNotReady(): string | undefined;

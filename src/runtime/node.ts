@@ -20,11 +20,11 @@ import { NamedLogs } from "./logs/named-logs.ts";
 import { RemoteEraser } from "./logs/remote-eraser.ts";
 import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics.ts";
 import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
-import type { CatalogueApi, NodeApi, NodeLogApi, NodeStatus } from "./node-api.ts";
+import type { CatalogueApi, NodeApi, LogApi, NodeStatus } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { type Problem, problemsOf } from "./problems.ts";
 import { whyNotReady } from "./readiness.ts";
-import type { LogApi } from "./replica/log-api.ts";
+import type { ReplicaApi } from "./replica/replica-api.ts";
 import type { Replica } from "./replica/replica.ts";
 
 /** A node that waits to be added says so again after this. */
@@ -57,7 +57,7 @@ export class LogNode implements NodeApi {
   #waitingSaidMs = 0;
   #halted = false;
   /** Present while the disk gets another id: the node sends nothing until that is durable. */
-  #disowning: Promise<void> | undefined;
+  #diskIdReplacement: Promise<void> | undefined;
   #isUnreached = false;
   /** What to do about a log that came from a leader which lost the entry that added this node. */
   #notAdded: string | undefined;
@@ -76,12 +76,12 @@ export class LogNode implements NodeApi {
       ports,
       budgets,
       startedAtMs: clock.nowMs(),
-      isSilent: () => this.#disowning !== undefined,
-      apartBecause: () => this.#apartBecause(),
+      isSilent: () => this.#diskIdReplacement !== undefined,
+      whyNotParticipating: () => this.#whyNotParticipating(),
       diskForgot: (reason) => this.#diskForgot(reason),
-      rangeOf: (id) => (id === "" ? this.#default : this.#named.find(id))?.replica?.state,
+      rangeOf: (id) => (id === "" ? this.#default : this.#named.find(id))?.recoveredReplica?.state,
       isDeleted: (id) => {
-        const { catalogue } = this.#default.replica?.state ?? {};
+        const { catalogue } = this.#default.recoveredReplica?.state ?? {};
         return id !== "" && catalogue !== undefined && hasDeleted(catalogue, id);
       },
       fail: (thrown) => this.#halt(thrown),
@@ -115,7 +115,7 @@ export class LogNode implements NodeApi {
     this.catalogue = new CatalogueChanges(this.#default);
     this.#space = new DiskSpaceMonitor(context, directory.space, (low) => {
       budgets.diskSpaceChanged(low);
-      this.#default.replica?.diskSpaceChanged(low);
+      this.#default.recoveredReplica?.diskSpaceChanged(low);
       this.#named.diskSpaceChanged(low);
     });
     this.registry.gauge("balsa_node_info", "Always 1; the label has the name of the node.", () => [
@@ -166,11 +166,11 @@ export class LogNode implements NodeApi {
     return node;
   }
 
-  of(logId: LogId | undefined): NodeLogApi {
+  of(logId: LogId | undefined): LogApi {
     return logId === undefined ? this : this.#named.get(logId);
   }
 
-  logs(): readonly NodeLogApi[] {
+  logs(): readonly LogApi[] {
     return [this, ...this.#named.all()];
   }
 
@@ -187,7 +187,7 @@ export class LogNode implements NodeApi {
   }
 
   whyNotReady(): string | undefined {
-    const { logs = [] } = this.#default.replica?.state.catalogue ?? {};
+    const { logs = [] } = this.#default.recoveredReplica?.state.catalogue ?? {};
     return whyNotReady(this.#default, logs, ({ id }) => this.#named.find(id));
   }
 
@@ -195,12 +195,12 @@ export class LogNode implements NodeApi {
     return this.#default.problems();
   }
 
-  log(): LogApi {
-    return this.#default.log();
+  replica(): ReplicaApi {
+    return this.#default.replica();
   }
 
-  get recoveredLog(): LogApi | undefined {
-    return this.#default.recoveredLog;
+  get recoveredReplica(): ReplicaApi | undefined {
+    return this.#default.recoveredReplica;
   }
 
   status(): NodeStatus {
@@ -305,12 +305,13 @@ export class LogNode implements NodeApi {
       isMember: (peer) => members.isMember(peer),
       // No log is newer than the leader's.
       addressOf: (peer) =>
-        this.#default.replica?.leader.role === "leader"
+        this.#default.recoveredReplica?.leader.role === "leader"
           ? members.peerAddress(peer)
           : members.likelyAddress(peer),
       strangerCalled: () => validation.handshakes.askAll(),
       checkPeer: (peer, answered) => {
-        if (this.#disowning !== undefined) return `${this.nodeId} is getting another disk id`;
+        if (this.#diskIdReplacement !== undefined)
+          return `${this.nodeId} is getting another disk id`;
         const refusal = validation.refusal(peer);
         if (refusal !== undefined) {
           if (validation.isNews(peer, refusal))
@@ -327,22 +328,22 @@ export class LogNode implements NodeApi {
 
   #diskForgot(reason: string): Promise<void> {
     if (this.#closed || this.#halted) return this.#saveNewDisk(reason);
-    this.#disowning ??= this.#disown(reason);
-    return this.#disowning;
+    this.#diskIdReplacement ??= this.#replaceDiskId(reason);
+    return this.#diskIdReplacement;
   }
 
   /** Gives the disk another id before anything else leaves this node (docs/internals/repair.md). */
-  async #disown(reason: string): Promise<void> {
+  async #replaceDiskId(reason: string): Promise<void> {
     const { tracer, metrics } = this.#context;
-    for (const { replica } of this.#all()) replica?.core.hold();
+    for (const log of this.#all()) log.recoveredReplica?.core.hold();
     await this.#saveNewDisk(reason);
     if (this.#closed || this.#halted) return;
     metrics.peers.steppedDown();
     this.#ports.transport.introduceAgain();
-    this.#disowning = undefined;
+    this.#diskIdReplacement = undefined;
     tracer.trace("disk.forgot", { reason });
     for (const log of this.#all()) {
-      log.replica?.core.release({ type: "disowned" });
+      log.recoveredReplica?.core.release({ type: "disowned" });
       log.changed();
     }
   }
@@ -354,12 +355,12 @@ export class LogNode implements NodeApi {
 
   /** `leader`, which was elected in `term`, says that this node is no member: it ends or waits. */
   #removed(leader: NodeId, term: Term): void {
-    const { lastIndex = 0, lastTerm = 0 } = this.#default.replica?.core.status() ?? {};
+    const { lastIndex = 0, lastTerm = 0 } = this.#default.recoveredReplica?.core.status() ?? {};
     // One without a log waits anyway. And a later leader than this one may have added it again.
     if (lastIndex === 0 || term < lastTerm) return;
     const { peerAddress = "HOST:PORT" } = this.#context.options;
     const add = `balsa members add ${this.nodeId} ${peerAddress}`;
-    if (this.#default.replica?.wasMember === false) {
+    if (this.#default.recoveredReplica?.wasMember === false) {
       this.#notAdded = `is not added yet: run \`${add}\``;
       return;
     }
@@ -381,7 +382,7 @@ export class LogNode implements NodeApi {
     tracer.trace("node.unreached", { peer, address, repair });
   }
 
-  #apartBecause(): string | undefined {
+  #whyNotParticipating(): string | undefined {
     if (this.#notAdded !== undefined) return this.#notAdded;
     const [refused] = this.#refusedBy;
     if (refused === undefined) return undefined;

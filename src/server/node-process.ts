@@ -85,7 +85,7 @@ export async function runNode(
     embedded,
   });
   if (embedded !== undefined)
-    addEmbeddedGauges(metrics, embedded, () => node.recoveredLog?.maintenance.settings());
+    addEmbeddedGauges(metrics, embedded, () => node.recoveredReplica?.maintenance.settings());
   await addDiskSize(metrics, config.node.dataDirectory);
   const open: { close(): Promise<void> }[] = [compactionWorkers, node];
   const close = async () => {

@@ -1,7 +1,7 @@
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { settingText } from "../runtime/config/quantity.ts";
-import type { ImmutableFile } from "../runtime/replica/log-api.ts";
+import type { ImmutableFile } from "../runtime/replica/replica-api.ts";
 import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type {
@@ -15,65 +15,66 @@ import type { ServiceContext } from "./context.ts";
 import { metricsText } from "./metrics-text.ts";
 import type * as admin from "../wire/messages/admin-messages.ts";
 
-export function getSettings({ node }: ServiceContext): Promise<admin.GetSettingsResponse> {
-  const settings = node.recoveredLog?.maintenance.settings();
+export function getSettings({ log }: ServiceContext): Promise<admin.GetSettingsResponse> {
+  const settings = log.recoveredReplica?.maintenance.settings();
   return Promise.resolve({ settings: settings === undefined ? null : toWireSettings(settings) });
 }
 
 export async function changeSettings(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   request: admin.ChangeSettingsRequest,
 ): Promise<admin.GetSettingsResponse> {
-  const changed = await node.log().maintenance.changeSettings(requestedChanges(request));
+  const changed = await log.replica().maintenance.changeSettings(requestedChanges(request));
   return { settings: toWireSettings(changed) };
 }
 
 export async function trim(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   { beforeOffset }: admin.TrimRequest,
 ): Promise<admin.TrimResponse> {
-  return { logStartOffset: await node.log().maintenance.trim(beforeOffset as Offset) };
+  return { logStartOffset: await log.replica().maintenance.trim(beforeOffset as Offset) };
 }
 
 export async function triggerSnapshot({
-  node,
+  log,
 }: ServiceContext): Promise<admin.TriggerSnapshotResponse> {
-  const { maintenance } = node.log();
+  const { maintenance } = log.replica();
   const index = await maintenance.triggerSnapshot();
   const ends = maintenance.retentionStatus().find(({ segment }) => segment.lastIndex === index);
   // A segment that is deleted by now ended at the log start.
-  return { index, offset: ends?.segment.nextOffset ?? node.status().logStartOffset };
+  return { index, offset: ends?.segment.nextOffset ?? log.status().logStartOffset };
 }
 
 export async function roll(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   { withoutRecords }: admin.RollRequest,
 ): Promise<admin.RollResponse> {
-  return { firstIndex: await node.log().maintenance.roll(withoutRecords) };
+  return { firstIndex: await log.replica().maintenance.roll(withoutRecords) };
 }
 
-export async function upgrade({ node }: ServiceContext): Promise<admin.UpgradeResponse> {
-  return { clusterVersion: await node.log().maintenance.upgrade() };
+export async function upgrade({ log }: ServiceContext): Promise<admin.UpgradeResponse> {
+  return { clusterVersion: await log.replica().maintenance.upgrade() };
 }
 
 export async function transferLeadership(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   { to }: admin.TransferLeadershipRequest,
 ): Promise<admin.TransferLeadershipResponse> {
-  const { voters = [] } = node.status().raft?.configuration.membership ?? {};
+  const { voters = [] } = log.status().raft?.configuration.membership ?? {};
   // This node may have missed a new voter. Other transfers must not wait: its disk may hang.
-  if (to !== "" && !voters.includes(to)) await node.log().reader.offsets("linearizable");
-  return node.log().transfer.request(to === "" ? undefined : to);
+  if (to !== "" && !voters.includes(to)) await log.replica().reader.offsets("linearizable");
+  return log.replica().transfer.request(to === "" ? undefined : to);
 }
 
 export function segments(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   page: SegmentsRequest,
 ): Promise<admin.SegmentsResponse> {
-  const { logStartOffset, highWatermark } = node.status();
-  const statuses = node.recoveredLog?.maintenance.retentionStatus((all) => pageOf(all, page)) ?? [];
+  const { logStartOffset, highWatermark } = log.status();
+  const statuses =
+    log.recoveredReplica?.maintenance.retentionStatus((all) => pageOf(all, page)) ?? [];
   return Promise.resolve({
-    nodeId: node.nodeId,
+    nodeId: log.nodeId,
     logStartOffset,
     highWatermark,
     segments: statuses.map(({ segment, goesAtWallMs, keyIds = [], object = "", ...why }) => ({
@@ -88,11 +89,11 @@ export function segments(
   });
 }
 
-export function snapshots({ node }: ServiceContext): Promise<admin.SnapshotsResponse> {
-  const status = node.recoveredLog?.maintenance.snapshots() ?? NO_SNAPSHOTS;
+export function snapshots({ log }: ServiceContext): Promise<admin.SnapshotsResponse> {
+  const status = log.recoveredReplica?.maintenance.snapshots() ?? NO_SNAPSHOTS;
   const { index, checkpoints, corrupt, transfers } = status;
   return Promise.resolve({
-    nodeId: node.nodeId,
+    nodeId: log.nodeId,
     index,
     checkpoints: checkpoints.map(({ corruption = "", ...one }) => ({ ...one, damage: corruption })),
     transfers,
@@ -101,17 +102,17 @@ export function snapshots({ node }: ServiceContext): Promise<admin.SnapshotsResp
 }
 
 export async function readFile(
-  { host, node }: ServiceContext,
+  { node, log }: ServiceContext,
   request: admin.ReadFileRequest,
 ): Promise<admin.ReadFileResponse> {
-  const isUnaware = !request.knowsLogs && node.named === undefined;
-  if (isUnaware && (host.logs().length > 1 || (await host.catalogue.list("local")).length > 0))
+  const isUnaware = !request.knowsLogs && log.named === undefined;
+  if (isUnaware && (node.logs().length > 1 || (await node.catalogue.list("local")).length > 0))
     throw new LogError(
       "INVALID_ARGUMENT",
       "the cluster has several logs, and this program would copy only one: use a newer Balsa",
     );
   const file = fileOf(request);
-  const piece = await node.log().fileServer.read(file, request.position);
+  const piece = await log.replica().fileServer.read(file, request.position);
   return piece === undefined
     ? { content: new Uint8Array(0) }
     : { totalBytes: piece.totalBytes, content: piece.bytes };
@@ -119,12 +120,12 @@ export async function readFile(
 
 /** Never reads the disk: it answers also when that hangs. */
 export function diagnostics({
-  host,
+  node,
   configuration,
 }: ServiceContext): Promise<admin.DiagnosticsResponse> {
   return Promise.resolve({
-    nodeId: host.nodeId,
-    metrics: metricsText(host.metrics()),
+    nodeId: node.nodeId,
+    metrics: metricsText(node.metrics()),
     configuration: configuration.map((one) => ({
       ...one,
       // A command may have a token of a key service in it, or the keys themselves.

@@ -1,14 +1,14 @@
 import type { Offset, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
-import type { NodeLogApi } from "../runtime/node-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 import type {
   AppendAck,
   AppendBatch,
   Expectation,
   Settle,
 } from "../runtime/replica/appends/append-api.ts";
-import type { LogApi } from "../runtime/replica/log-api.ts";
+import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   AppendFailure,
@@ -48,18 +48,18 @@ export async function append(
 }
 
 /** A node that is not ready refuses an append as its log does: by `settle`. */
-function appendOrRefuse(node: NodeLogApi, batch: AppendBatch, settle: Settle): void {
-  let log: LogApi;
+function appendOrRefuse(log: LogApi, batch: AppendBatch, settle: Settle): void {
+  let replica: ReplicaApi;
   try {
-    log = node.log();
+    replica = log.replica();
   } catch (thrown) {
     return settle(LogError.from(thrown));
   }
-  log.proposals.append(batch, settle);
+  replica.proposals.append(batch, settle);
 }
 
 async function submit(
-  { node, metrics, continueSpan }: ServiceContext,
+  { log, metrics, continueSpan }: ServiceContext,
   pending: PendingAppends,
   request: AppendRequest,
 ): Promise<AppendAck | LogError> {
@@ -70,16 +70,16 @@ async function submit(
     throw new LogError("BACKPRESSURE", "too many bytes wait for a majority", {
       hint: "send again a little later",
     });
-  if (producerId !== 0) node.log().proposals.openProducer(producerId, producerEpoch);
+  if (producerId !== 0) log.replica().proposals.openProducer(producerId, producerEpoch);
   const producer =
     producerId === 0
       ? undefined
       : { id: producerId, epoch: producerEpoch, sequence: producerSequence };
   const bytes = batch.length + APPEND_OVERHEAD_BYTES;
   pending.add(bytes);
-  const span = continueSpan?.(request.traceparent, node.named?.name);
+  const span = continueSpan?.(request.traceparent, log.named?.name);
   const result = await new Promise<AppendAck | LogError>((resolve) => {
-    appendOrRefuse(node, { payload: batch, recordCount, producer, expect, span }, resolve);
+    appendOrRefuse(log, { payload: batch, recordCount, producer, expect, span }, resolve);
   });
   pending.remove(bytes);
   span?.end(result instanceof LogError ? result : undefined);
@@ -150,8 +150,8 @@ class AppendStream {
         this.#proceed();
       },
     });
-    const { calls, node } = this.#context;
-    const unsubscribe = node.onChange(() => this.#checkLeadership());
+    const { calls, log } = this.#context;
+    const unsubscribe = log.onChange(() => this.#checkLeadership());
     this.#stopWatching = () => {
       unsubscribe();
       this.#allPending.forget(this.#proceed);
@@ -187,11 +187,11 @@ class AppendStream {
       throw new LogError("INVALID_ARGUMENT", "the first message must open a producer", {
         hint: "send open { producer_id, producer_epoch } with an id that is not 0",
       });
-    const { node } = this.#context;
-    const { proposals } = node.log();
+    const { log } = this.#context;
+    const { proposals } = log.replica();
     const { term, barrier } = proposals.openProducer(open.producerId, open.producerEpoch);
     this.#opened = { ...open, term };
-    this.#write({ opened: { term, barrier, leaderId: node.nodeId }, acks: null, failures: [] });
+    this.#write({ opened: { term, barrier, leaderId: log.nodeId }, acks: null, failures: [] });
   }
 
   #append(append: StreamedAppend): void {
@@ -214,10 +214,10 @@ class AppendStream {
     this.#pending++;
     this.#pendingBytes += bytes;
     this.#allPending.add(bytes);
-    const { continueSpan, node } = this.#context;
-    const { proposals } = node.log();
+    const { continueSpan, log } = this.#context;
+    const { proposals } = log.replica();
     const producer = { id: producerId, epoch: producerEpoch, sequence };
-    const span = continueSpan?.(traceparent, node.named?.name);
+    const span = continueSpan?.(traceparent, log.named?.name);
     const expect = expectationOf(append);
     const waiting = { sequence, recordCount, bytes: length, span };
     proposals.append({ payload: batch, recordCount, producer, expect, span }, (result) =>
@@ -254,7 +254,7 @@ class AppendStream {
 
   #checkLeadership(): void {
     if (this.#opened === undefined || this.#ending !== undefined) return;
-    const lost = leadershipLost(this.#context.node, this.#opened.term);
+    const lost = leadershipLost(this.#context.log, this.#opened.term);
     if (lost !== undefined) this.#refuse(lost);
   }
 
@@ -400,12 +400,12 @@ function expectationOf({
 }
 
 /** Why this node no longer leads `term`; undefined while it does. */
-function leadershipLost(node: NodeLogApi, term: Term): LogError | undefined {
-  const { raft, clientAddresses } = node.status();
+function leadershipLost(log: LogApi, term: Term): LogError | undefined {
+  const { raft, clientAddresses } = log.status();
   if (raft?.role === "leader" && raft.currentTerm === term) return undefined;
-  const leaderId = raft?.leaderId === node.nodeId ? undefined : raft?.leaderId;
+  const leaderId = raft?.leaderId === log.nodeId ? undefined : raft?.leaderId;
   const known = leaderId === undefined ? "no leader is known yet" : `the leader is ${leaderId}`;
-  return new LogError("NOT_LEADER", `${node.nodeId} leads no more; ${known}`, {
+  return new LogError("NOT_LEADER", `${log.nodeId} leads no more; ${known}`, {
     term: raft?.currentTerm,
     leader: leaderId === undefined ? undefined : clientAddresses.get(leaderId),
   });

@@ -2,7 +2,7 @@
 // that something is absent needs a majority, and a list says whether it has one.
 import type { Scheduler } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
-import type { NodeLogApi } from "../runtime/node-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 
 /** A list is wanted most when something is wrong, so it waits no longer for a majority. */
 const LIST_PATIENCE_MS = 300;
@@ -12,12 +12,12 @@ const LIST_PATIENCE_MS = 300;
  * @returns the logs for which a majority has confirmed it
  */
 export async function confirmedLogs(
-  logs: readonly NodeLogApi[],
+  logs: readonly LogApi[],
   scheduler: Scheduler,
-): Promise<ReadonlySet<NodeLogApi>> {
-  const confirmed = new Set<NodeLogApi>();
+): Promise<ReadonlySet<LogApi>> {
+  const confirmed = new Set<LogApi>();
   const asked = logs.map(async (log) => {
-    await log.log().reader.offsets("linearizable");
+    await log.replica().reader.offsets("linearizable");
     confirmed.add(log);
   });
   const { promise, resolve } = deferred<void>();
@@ -32,6 +32,6 @@ export async function confirmedLogs(
  * because they refuse such calls anyway.
  * @throws LogError when no majority follows this leader
  */
-export async function confirmLeader(node: NodeLogApi): Promise<void> {
-  if (node.status().raft?.role === "leader") await node.log().reader.offsets("linearizable");
+export async function confirmLeader(log: LogApi): Promise<void> {
+  if (log.status().raft?.role === "leader") await log.replica().reader.offsets("linearizable");
 }

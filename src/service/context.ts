@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../runtime/metrics/metrics.ts";
-import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
+import type { NodeApi, LogApi } from "../runtime/node-api.ts";
 import type { KeyReads } from "../runtime/replica/reads/read-newest.ts";
 import type { ServerCall } from "../wire/call-network.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
@@ -11,9 +11,9 @@ import type { MemberStatusClient } from "./member-status.ts";
 /** What the handlers of one log share. */
 export interface ServiceContext {
   /** This log on this node. */
-  readonly node: NodeLogApi;
+  readonly log: LogApi;
   /** The node with all its logs. */
-  readonly host: NodeApi;
+  readonly node: NodeApi;
   readonly version: string;
   /** The settings with which the node was started. */
   readonly configuration: readonly ResolvedSetting[];

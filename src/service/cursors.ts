@@ -24,25 +24,25 @@ const MAX_LEASE_MS = 3_600_000;
 
 /** `OpenName`: the program gets the name, and where it continues. */
 export async function openName(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   { holder, name, resumes }: OpenNameRequest,
 ): Promise<OpenNameResponse> {
-  const opened = await node.log().cursors.open("producer", name, { holder, resumes });
+  const opened = await log.replica().cursors.open("producer", name, { holder, resumes });
   const { id, epoch, next, term, barrier } = opened;
   return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier };
 }
 
 /** `Names`: the producers and groups, and the log's offsets, from which a group's lag follows. */
 export async function names(
-  { host, node, scheduler }: ServiceContext,
+  { node, log, scheduler }: ServiceContext,
   { local = false }: NamesRequest,
   _signal: AbortSignal,
   call: ServerCall,
 ): Promise<NamesResponse> {
-  const isConfirmed = !local && (await confirmedLogs([node], scheduler)).has(node);
-  const { highWatermark, logStartOffset } = node.status();
-  const cursors = node.log().cursors.all();
-  const sources = await describeSources(host, cursors, call);
+  const isConfirmed = !local && (await confirmedLogs([log], scheduler)).has(log);
+  const { highWatermark, logStartOffset } = log.status();
+  const cursors = log.replica().cursors.all();
+  const sources = await describeSources(node, cursors, call);
   const found = cursors.map(({ epoch, id, kind, name, next, usedMs }) => ({
     kind,
     ...(name !== undefined && { name }),
@@ -68,19 +68,19 @@ export async function seekGroup(
   call: ServerCall,
 ): Promise<object> {
   const source = checkedSource(context, group, sourceId, call);
-  await context.node.log().cursors.seek(group, nextOffset as Offset, source);
+  await context.log.replica().cursors.seek(group, nextOffset as Offset, source);
   return {};
 }
 
 /** `ForgetName`. */
 export async function forgetName(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   { kind, name }: ForgetNameRequest,
 ): Promise<object> {
   if (kind !== "producer" && kind !== "group")
     throw new LogError("INVALID_ARGUMENT", `kind is "${kind}": give "producer" or "group"`);
-  await confirmLeader(node);
-  await node.log().cursors.forget(kind, name);
+  await confirmLeader(log);
+  await log.replica().cursors.forget(kind, name);
   return {};
 }
 
@@ -138,7 +138,7 @@ class GroupStream {
       throw new LogError("INVALID_ARGUMENT", `lease_ms is ${leaseMs}`, {
         hint: `give a number from ${MIN_LEASE_MS} to ${MAX_LEASE_MS}`,
       });
-    this.#place = this.#context.node.log().cursors.join(group, {
+    this.#place = this.#context.log.replica().cursors.join(group, {
       leaseMs: leaseMs || DEFAULT_LEASE_MS,
       epoch,
       first: firstOffset as Offset,
@@ -171,7 +171,7 @@ class GroupStream {
       while (this.#wanted !== undefined && !this.#ended) {
         const { mayGoBack, next: committed } = this.#wanted;
         this.#wanted = undefined;
-        await this.#context.node.log().cursors.move(id, epoch, committed, mayGoBack);
+        await this.#context.log.replica().cursors.move(id, epoch, committed, mayGoBack);
         if (!this.#ended && !this.#call.write({ active: null, committed })) this.#call.pause();
       }
     } catch (thrown) {

@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import { deletedSource } from "../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
-import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
+import type { NodeApi, LogApi } from "../runtime/node-api.ts";
 import type { CursorStatus } from "../runtime/replica/appends/append-api.ts";
 import type { SourceId } from "../statemachine/cursors.ts";
 import type { ServerCall } from "../wire/call-network.ts";
@@ -16,16 +16,16 @@ import { denied } from "./logs.ts";
  *   LOG_NOT_FOUND when either is deleted
  */
 export function checkedSource(
-  { host, node }: ServiceContext,
+  { node, log }: ServiceContext,
   group: string,
   given: SourceId | undefined,
   { rights = ALL_RIGHTS }: ServerCall,
 ): SourceId | undefined {
-  const stored = node.log().cursors.find("group", group)?.source;
-  const other = given === (node.named?.id ?? "") ? undefined : given;
+  const stored = log.replica().cursors.find("group", group)?.source;
+  const other = given === (log.named?.id ?? "") ? undefined : given;
   for (const id of new Set([stored, other])) {
     if (id === undefined) continue;
-    const source = sourceLog(host, id);
+    const source = sourceLog(node, id);
     if (source === undefined) throw deletedSource(group);
     const name = nameOf(source);
     if (!grants(rights, "inspect", name))
@@ -36,7 +36,7 @@ export function checkedSource(
 
 /** The sources of the groups that have one, by the id of the group. */
 export async function describeSources(
-  host: NodeApi,
+  node: NodeApi,
   cursors: readonly CursorStatus[],
   { rights = ALL_RIGHTS }: ServerCall,
 ): Promise<ReadonlyMap<number, WireGroupSource>> {
@@ -45,7 +45,7 @@ export async function describeSources(
   );
   // The reads of one log share one confirmation.
   const described = groups.map(async ({ id, source, stopped = false }) => {
-    const log = sourceLog(host, source);
+    const log = sourceLog(node, source);
     const found = log && (await factsOf(log, rights));
     return [id, { id: source, highWatermark: 0, stopped, ...found }] as const;
   });
@@ -53,11 +53,11 @@ export async function describeSources(
 }
 
 async function factsOf(
-  log: NodeLogApi,
+  log: LogApi,
   rights: readonly string[],
 ): Promise<Pick<WireGroupSource, "highWatermark" | "logStartOffset" | "name" | "unconfirmed">> {
   if (!isShown(log, rights)) return { name: "", highWatermark: 0 };
-  const asked = log.log().reader.offsets("linearizable");
+  const asked = log.replica().reader.offsets("linearizable");
   const confirmed = await asked.catch(() => undefined);
   const { highWatermark, logStartOffset } = confirmed ?? log.status();
   const facts = { name: nameOf(log), highWatermark, logStartOffset };
@@ -65,20 +65,20 @@ async function factsOf(
 }
 
 /** As in a list of the logs. */
-function isShown({ named }: NodeLogApi, rights: readonly string[]): boolean {
+function isShown({ named }: LogApi, rights: readonly string[]): boolean {
   return named === undefined || grants(rights, "any", named.name);
 }
 
 /** Absent: it is deleted. @throws LogError UNAVAILABLE while it is not open here */
-function sourceLog(host: NodeApi, id: SourceId): NodeLogApi | undefined {
+function sourceLog(node: NodeApi, id: SourceId): LogApi | undefined {
   try {
-    return host.of(id || undefined);
+    return node.of(id || undefined);
   } catch (thrown) {
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") return undefined;
     throw thrown;
   }
 }
 
-function nameOf({ named }: NodeLogApi): string {
+function nameOf({ named }: LogApi): string {
   return named?.name ?? DEFAULT_LOG_NAME;
 }

@@ -71,10 +71,10 @@ export class NodeService {
   readonly #network: CallNetwork;
   #clusterId: string | undefined;
 
-  constructor({ metrics, network, node: host, ...options }: NodeServiceOptions) {
+  constructor({ metrics, network, node, ...options }: NodeServiceOptions) {
     const members = new MemberStatusClient(network, options.scheduler);
     const keyReads = new KeyReads(options.scheduler);
-    this.logs = new ServedLogs({ ...options, host, members, keyReads, http: {} }, metrics);
+    this.logs = new ServedLogs({ ...options, node, members, keyReads, http: {} }, metrics);
     this.context = this.logs.first;
     this.handlers = handlersOf(this.logs, this.pending);
     this.#network = network;
@@ -83,7 +83,7 @@ export class NodeService {
   /** What a handler gets of a request whose caller expects the cluster `expected`. */
   admit<Request>(request: Received<Request>, expected: string | undefined): Received<Request> {
     // A process never changes its cluster, and a status costs more than an append.
-    this.#clusterId ??= this.context.node.status().clusterId;
+    this.#clusterId ??= this.context.log.status().clusterId;
     return clusterMismatch(this.#clusterId, expected) ?? request;
   }
 
@@ -168,8 +168,8 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
 }
 
 /** Clients in other languages show an error as it comes, so the node names the log in it. */
-function ofLog({ node }: ServiceContext, thrown: unknown): unknown {
-  return isOwnError(thrown) ? errorAbout(node.named?.name, thrown) : thrown;
+function ofLog({ log }: ServiceContext, thrown: unknown): unknown {
+  return isOwnError(thrown) ? errorAbout(log.named?.name, thrown) : thrown;
 }
 
 /** Makes a stream name its log in the error that ends it. */
@@ -177,7 +177,7 @@ function endingWithLog<Call extends ServerStream<never>>(
   context: ServiceContext,
   call: Call,
 ): Call {
-  if (context.node.named === undefined) return call;
+  if (context.log.named === undefined) return call;
   const end = call.end.bind(call);
   call.end = (thrown) => end(ofLog(context, thrown));
   return call;

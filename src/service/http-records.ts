@@ -183,16 +183,16 @@ export class HttpRecords {
     const { access, context, logs } = this.#options;
     const query = request.method === "POST" ? undefined : queryOf(request);
     const cluster = request.headers[CLUSTER_ID_KEY]?.toString();
-    const mismatch = cluster && clusterMismatch(context.node.status().clusterId, cluster);
+    const mismatch = cluster && clusterMismatch(context.log.status().clusterId, cluster);
     if (mismatch) throw mismatch;
     const rights = access?.rightsOf(call);
     const consistency = query?.consistency ?? "linearizable";
     const expected = [query?.logId, request.headers[LOG_ID_KEY]];
-    let id = await idOfLog(context.host, log, consistency, { rights });
+    let id = await idOfLog(context.node, log, consistency, { rights });
     const isOther = () => expected.some((given) => given !== undefined && given !== id);
     // A node that is behind may still have an earlier log of this name.
     if (isOther() && consistency === "local")
-      id = await idOfLog(context.host, log, "linearizable", { rights });
+      id = await idOfLog(context.node, log, "linearizable", { rights });
     if (isOther() && id === undefined)
       throw new LogError("LOG_NOT_FOUND", "the request has the id of a named log", {
         hint: "/records is the default log; a named one is at /logs/NAME/records",
@@ -252,15 +252,15 @@ export class HttpRecords {
   #isOwnName(name: string): boolean {
     const { context, scheme } = this.#options;
     if (scheme === "https" || name === "localhost" || isIP(name) > 0) return true;
-    const own = context.node.status().clientAddresses.get(context.node.nodeId);
+    const own = context.log.status().clientAddresses.get(context.log.nodeId);
     return own !== undefined && hostOf(own).toLowerCase() === name;
   }
 
   async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
     const { request, response } = exchange;
-    const { leaderId } = context.node.status().raft ?? {};
+    const { leaderId } = context.log.status().raft ?? {};
     // Before the client sends megabytes to the wrong node.
-    if (leaderId !== undefined && leaderId !== context.node.nodeId)
+    if (leaderId !== undefined && leaderId !== context.log.nodeId)
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
     const name = parametersOf(request, ["producer"]).get("producer");
     const decode = bodyDecoder(request.headers["content-encoding"]);
@@ -302,7 +302,7 @@ export class HttpRecords {
     if (warning !== undefined) response.setHeader("balsa-warning", warning);
     const signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     if (follows && consistency === "linearizable") context.calls.needLeader(signal);
-    const ends = await context.node.log().reader.offsets(consistency, { signal });
+    const ends = await context.log.replica().reader.offsets(consistency, { signal });
     const from = await this.#offsetOf(context, wanted, ends);
     const end = follows ? Number.POSITIVE_INFINITY : ends.highWatermark;
     if (from > end)
@@ -313,7 +313,7 @@ export class HttpRecords {
       response,
       signal,
       follows ? scheduler : undefined,
-      context.node.named?.id,
+      context.log.named?.id,
     );
     // What a majority had to confirm, it has confirmed.
     const tail = { ...LOCAL_TAIL, fromOffset: from };
@@ -337,7 +337,7 @@ export class HttpRecords {
   }
 
   async #offsetOf(
-    { node }: ServiceContext,
+    { log }: ServiceContext,
     from: ReadFrom,
     { logStartOffset, highWatermark }: LogOffsets,
   ): Promise<number> {
@@ -345,7 +345,7 @@ export class HttpRecords {
     if (from === "end") return highWatermark;
     if ("offset" in from) return from.offset;
     if ("last" in from) return Math.max(logStartOffset, highWatermark - from.last);
-    return node.log().reader.offsetAtTime(from.timestamp);
+    return log.replica().reader.offsetAtTime(from.timestamp);
   }
 
   /** Answers an error. An append that only the leader can serve is led there. */
@@ -383,9 +383,9 @@ export class HttpRecords {
   async #leaderUrl({ context, request }: Exchange): Promise<string | undefined> {
     if (context === undefined) return undefined;
     const { scheme } = this.#options;
-    const { raft, clientAddresses, clusterId } = context.node.status();
+    const { raft, clientAddresses, clusterId } = context.log.status();
     const { leaderId } = raft ?? {};
-    if (leaderId === undefined || leaderId === context.node.nodeId) return undefined;
+    if (leaderId === undefined || leaderId === context.log.nodeId) return undefined;
     const address = clientAddresses.get(leaderId);
     const { httpAddress } = await context.members.ask(leaderId, address, clusterId);
     return httpAddress === "" ? undefined : `${scheme}://${httpAddress}${request.url}`;

@@ -44,7 +44,7 @@ interface Written {
 
 /** Appends the lines of a request, one batch after the other. */
 export class Upload {
-  readonly #log: AppendHandlers;
+  readonly #handlers: AppendHandlers;
   /** Present: the lines are JSON. */
   readonly #json: JsonRecords | undefined;
   readonly #splitter: LineSplitter;
@@ -63,7 +63,7 @@ export class Upload {
   #written: Written = { records: 0 };
 
   /** @throws HttpError 415 */
-  constructor(log: AppendHandlers, headers: IncomingHttpHeaders) {
+  constructor(handlers: AppendHandlers, headers: IncomingHttpHeaders) {
     const { "content-type": contentType = "" } = headers;
     const { type, parameters } = mediaTypeIn(contentType);
     // `curl -F` adds its boundary to any type that the user gives.
@@ -74,7 +74,7 @@ export class Upload {
         hint: "send the file itself as the body: curl --data-binary @FILE, not -F",
       });
     const charset = parameters.get("charset") ?? "utf-8";
-    this.#log = log;
+    this.#handlers = handlers;
     this.#isForm = type === FORM_TYPE;
     this.#otherCharset = /^utf-?8$/.test(charset) ? undefined : charset;
     this.#warnings = new Set(ignoredHeaders(headers));
@@ -102,7 +102,7 @@ export class Upload {
   /** Continues after the lines that earlier requests with this name have appended. */
   async open(name: string): Promise<void> {
     this.#isNamed = true;
-    this.#producer = await this.#log.context.node.log().cursors.open("producer", name);
+    this.#producer = await this.#handlers.context.log.replica().cursors.open("producer", name);
   }
 
   /** Whether the same request can be sent again, and no record is written twice. */
@@ -183,7 +183,7 @@ export class Upload {
   }
 
   async #send(): Promise<void> {
-    const { context, pending } = this.#log;
+    const { context, pending } = this.#handlers;
     const recordCount = this.#batch.length;
     const batch = encodeRecordBatch(this.#batch);
     this.#batch = [];

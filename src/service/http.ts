@@ -45,7 +45,7 @@ export async function startHttp(
   options: HttpOptions = {},
 ): Promise<HttpService> {
   const { limits = portLimits().http, scheduler = systemScheduler, tls } = options;
-  const node = log.context.host;
+  const node = log.context.node;
   const connections = new Connections(limits, scheduler, tls !== undefined);
   const connectionOf = new WeakMap<Socket, Connection>();
   const records = new HttpRecords({

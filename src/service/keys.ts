@@ -9,23 +9,29 @@ import { frameBytes, offsetAfterFrames, readConsistency, type SelectedAnswer } f
 
 /** `Get`: the newest record of a key. */
 export async function getKey(
-  { node, keyReads, metrics }: ServiceContext,
+  { log, keyReads, metrics }: ServiceContext,
   { key, consistency, minHighWatermark: bound }: GetRequest,
   signal: AbortSignal,
 ): Promise<GetResponse> {
   const minHighWatermark = bound as Offset | undefined;
   const options = { signal, minHighWatermark };
-  const found = await readNewest(node.log(), keyReads, key, readConsistency(consistency), options);
+  const found = await readNewest(
+    log.replica(),
+    keyReads,
+    key,
+    readConsistency(consistency),
+    options,
+  );
   const { frame, highWatermark } = found;
   const [record = null] = frame === undefined ? [] : frameRecords(frame);
   metrics.fetched(1, record?.value?.length ?? 0);
-  const leader = consistency === "CONSISTENCY_LOCAL" ? undefined : leaderOf(node);
+  const leader = consistency === "CONSISTENCY_LOCAL" ? undefined : leaderOf(log);
   return { record, highWatermark, leader };
 }
 
 /** As `GetResponse.leader`. */
-function leaderOf(node: ServiceContext["node"]): string | undefined {
-  const { raft, clientAddresses } = node.status();
+function leaderOf(log: ServiceContext["log"]): string | undefined {
+  const { raft, clientAddresses } = log.status();
   if (raft?.role === "leader") return "";
   return raft?.leaderId && clientAddresses.get(raft.leaderId);
 }

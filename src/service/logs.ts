@@ -10,7 +10,7 @@ import {
 } from "../common/log-id.ts";
 import { nearest } from "../common/nearest.ts";
 import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";
-import type { CatalogueConsistency, NodeApi, NodeLogApi } from "../runtime/node-api.ts";
+import type { CatalogueConsistency, NodeApi, LogApi } from "../runtime/node-api.ts";
 import type {
   CreateLogRequest,
   CreateLogResponse,
@@ -59,12 +59,12 @@ function may({ rights = ALL_RIGHTS }: Caller, need: RightKind | "any", log: stri
  * start, the catalogue lacks its newest entries until a leader says that they are committed.
  */
 async function namedLogs(
-  host: NodeApi,
+  node: NodeApi,
   consistency: CatalogueConsistency,
 ): Promise<readonly NamedLog[]> {
-  const listed = await host.catalogue.list(consistency);
+  const listed = await node.catalogue.list(consistency);
   if (consistency === "linearizable") return listed;
-  const open = host.logs().flatMap(({ named }) => named ?? []);
+  const open = node.logs().flatMap(({ named }) => named ?? []);
   const all = [...listed, ...open].sort((a, b) => sequenceOf(a.id) - sequenceOf(b.id));
   // Of two logs with one name, the earlier one was deleted.
   return all.filter((log) => all.findLast(({ name }) => name === log.name) === log);
@@ -76,31 +76,31 @@ async function namedLogs(
  * @throws LogError LOG_NOT_FOUND only if a majority confirms it, also for a `local` caller
  */
 export async function idOfLog(
-  host: NodeApi,
+  node: NodeApi,
   name: string,
   consistency: CatalogueConsistency,
   caller: Caller,
 ): Promise<LogId | undefined> {
   if (checkLogName(name) === DEFAULT_LOG_NAME) return undefined;
   if (!may(caller, "any", name)) throw denied("any", name);
-  const logs = await namedLogs(host, consistency).catch((thrown: unknown) => {
+  const logs = await namedLogs(node, consistency).catch((thrown: unknown) => {
     throw unconfirmedLog(name, LogError.from(thrown));
   });
   const found = logs.find((log) => log.name === name);
   if (found !== undefined) return found.id;
-  if (consistency === "local") return idOfLog(host, name, "linearizable", caller);
+  if (consistency === "local") return idOfLog(node, name, "linearizable", caller);
   const known = logs.map((log) => log.name).filter((other) => may(caller, "any", other));
   throw unknownLog(name, nearest(name, [DEFAULT_LOG_NAME, ...known]));
 }
 
 /** `ResolveLog`. */
 export async function resolveLog(
-  { host }: ServiceContext,
+  { node }: ServiceContext,
   { consistency, name }: ResolveLogRequest,
   _signal: AbortSignal,
   caller: Caller,
 ): Promise<ResolveLogResponse> {
-  return { id: (await idOfLog(host, name, readConsistency(consistency), caller)) ?? "" };
+  return { id: (await idOfLog(node, name, readConsistency(consistency), caller)) ?? "" };
 }
 
 /** `ListLogs`. Everybody sees the default log, as everybody gets its status. */
@@ -110,11 +110,11 @@ export async function listLogs(
   _signal: AbortSignal,
   caller: Caller,
 ): Promise<ListLogsResponse> {
-  const { host, scheduler } = context;
+  const { node, scheduler } = context;
   const isLocal = readConsistency(consistency) === "local";
-  const all = await namedLogs(host, readConsistency(consistency));
+  const all = await namedLogs(node, readConsistency(consistency));
   const shown = all.filter(({ name }) => may(caller, "any", name));
-  const asked = isLocal ? [] : shown.flatMap(({ id }) => openHere(host, id) ?? []);
+  const asked = isLocal ? [] : shown.flatMap(({ id }) => openHere(node, id) ?? []);
   const confirmed = [...(await confirmedLogs(asked, scheduler))].map(({ named }) => named?.id);
   const logs = [{ id: "", name: DEFAULT_LOG_NAME }, ...shown].map((log) => {
     // The read of the catalogue has confirmed the default log.
@@ -125,16 +125,16 @@ export async function listLogs(
 }
 
 function listed(context: ServiceContext, { id, name }: NamedLog, brief: boolean): WireListedLog {
-  const node = openHere(context.host, id);
-  if (node === undefined) return { id, name, status: null, bytes: 0 };
-  const status = node.status();
-  const bytes = brief ? 0 : bytesOnDisk(node);
-  return { id, name, status: ownStatus({ ...context, node }, status, []), bytes };
+  const log = openHere(context.node, id);
+  if (log === undefined) return { id, name, status: null, bytes: 0 };
+  const status = log.status();
+  const bytes = brief ? 0 : bytesOnDisk(log);
+  return { id, name, status: ownStatus({ ...context, log }, status, []), bytes };
 }
 
 /** The status has only the segments that are not compacted. */
-function bytesOnDisk({ recoveredLog }: NodeLogApi): number {
-  const local = recoveredLog?.maintenance.retentionStatus((all) =>
+function bytesOnDisk({ recoveredReplica }: LogApi): number {
+  const local = recoveredReplica?.maintenance.retentionStatus((all) =>
     all.filter(({ state }) => state !== "remote"),
   );
   return (local ?? []).reduce(
@@ -143,8 +143,8 @@ function bytesOnDisk({ recoveredLog }: NodeLogApi): number {
   );
 }
 
-function openHere(host: NodeApi, id: string): NodeLogApi | undefined {
-  return host.logs().find(({ named }) => (named?.id ?? "") === id);
+function openHere(node: NodeApi, id: string): LogApi | undefined {
+  return node.logs().find(({ named }) => (named?.id ?? "") === id);
 }
 
 /** `CreateLog`. */
@@ -157,7 +157,7 @@ export async function createLog(
   const { name, settings: changes, token, unlimited } = request;
   if (!may(caller, "admin", checkLogName(name))) throw denied("admin", name);
   const settings = requestedChanges({ changes, unlimited });
-  const { id } = await context.host.catalogue.create(name, settings, token || undefined);
+  const { id } = await context.node.catalogue.create(name, settings, token || undefined);
   await untilLed(context, id, signal).catch((thrown: unknown) => {
     // The log is created, so no error may say that nothing was done.
     const { code, message } = LogError.from(thrown);
@@ -172,14 +172,14 @@ const LAST_PAUSE_MS = 100;
 
 /** Waits until the new log takes appends, as far as this node knows, or is deleted again. */
 async function untilLed(
-  { host, scheduler }: ServiceContext,
+  { node, scheduler }: ServiceContext,
   id: string,
   signal: AbortSignal,
 ): Promise<void> {
   let pauseMs = FIRST_PAUSE_MS;
-  while (openHere(host, id)?.healthy !== true) {
+  while (openHere(node, id)?.healthy !== true) {
     signal.throwIfAborted();
-    if (!(await host.catalogue.list("local")).some((log) => log.id === id)) return;
+    if (!(await node.catalogue.list("local")).some((log) => log.id === id)) return;
     await new Promise<void>((resolve) => scheduler.after(pauseMs, resolve));
     pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
   }
@@ -187,7 +187,7 @@ async function untilLed(
 
 /** `DeleteLog`. */
 export async function deleteLog(
-  { host }: ServiceContext,
+  { node }: ServiceContext,
   { id }: DeleteLogRequest,
   _signal: AbortSignal,
   caller: Caller,
@@ -197,10 +197,10 @@ export async function deleteLog(
     throw new LogError("INVALID_ARGUMENT", "this is not the id of a log", {
       hint: "ResolveLog gives the id for a name",
     });
-  const found = (await host.catalogue.list("linearizable")).find((log) => log.id === id);
+  const found = (await node.catalogue.list("linearizable")).find((log) => log.id === id);
   if (found === undefined) throw deletedLog();
   if (!may(caller, "admin", found.name))
     throw denied("admin", may(caller, "any", found.name) ? found.name : undefined);
-  await host.catalogue.delete(id);
+  await node.catalogue.delete(id);
   return {};
 }

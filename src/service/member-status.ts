@@ -2,7 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import { afterCongestion, type Scheduler } from "../common/ports.ts";
-import type { NodeLogApi } from "../runtime/node-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 import type { CallNetwork } from "../wire/call-network.ts";
 import type { StatusRequest, WireNodeStatus } from "../wire/messages/log-messages.ts";
 
@@ -19,12 +19,12 @@ export class MemberStatusClient {
   }
 
   /** The status of all members but `node`. One that does not answer is `down`, with the reason. */
-  others(node: NodeLogApi, request: StatusRequest): Promise<WireNodeStatus[]> {
-    const { clientAddresses, clusterId } = node.status();
-    const others = [...clientAddresses].filter(([nodeId]) => nodeId !== node.nodeId);
+  others(log: LogApi, request: StatusRequest): Promise<WireNodeStatus[]> {
+    const { clientAddresses, clusterId } = log.status();
+    const others = [...clientAddresses].filter(([nodeId]) => nodeId !== log.nodeId);
     return Promise.all(
       others.map(([nodeId, address]) =>
-        this.ask(nodeId, address, clusterId, request, node.named?.id),
+        this.ask(nodeId, address, clusterId, request, log.named?.id),
       ),
     );
   }

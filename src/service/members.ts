@@ -29,8 +29,8 @@ export async function members(
   context: ServiceContext,
   { local = false }: MembersRequest,
 ): Promise<MembersResponse> {
-  const { node, scheduler } = context;
-  const isConfirmed = !local && (await confirmedLogs([node], scheduler)).has(node);
+  const { log, scheduler } = context;
+  const isConfirmed = !local && (await confirmedLogs([log], scheduler)).has(log);
   const known = await knownMembers(context);
   if (isConfirmed) return known;
   return { members: known.members.map((member) => ({ ...member, unconfirmed: true })) };
@@ -40,14 +40,14 @@ export async function members(
  * The members by the newest configuration of this node's log, committed or not. Those of the
  * default log are the cluster's: a change has ended when it has ended in every log.
  */
-function knownMembers({ host, node }: ServiceContext): Promise<MembersResponse> {
-  const { clientAddresses, peerAddresses, raft } = node.status();
+function knownMembers({ node, log }: ServiceContext): Promise<MembersResponse> {
+  const { clientAddresses, peerAddresses, raft } = log.status();
   if (raft === undefined)
-    throw new LogError("UNAVAILABLE", `${node.nodeId} has not recovered its log yet`);
+    throw new LogError("UNAVAILABLE", `${log.nodeId} has not recovered its log yet`);
   const { membership } = raft.configuration;
   const { learners = [], outgoing = [], preferred = [], promotions = [], voters } = membership;
   const catchUps = new Map<string, WireCatchUp>();
-  for (const { nodeId, isClose: close, ...progress } of node.log().members.learners())
+  for (const { nodeId, isClose: close, ...progress } of log.replica().members.learners())
     catchUps.set(nodeId, { ...progress, close });
   const roleOf = (nodeId: string, isAwaited: boolean): string => {
     const votesAlready = !isAwaited && (outgoing.length === 0 || outgoing.includes(nodeId));
@@ -58,7 +58,7 @@ function knownMembers({ host, node }: ServiceContext): Promise<MembersResponse> 
   return Promise.resolve({
     members: [...membersOf(membership)].sort().map((nodeId) => {
       const promotion = promotions.find((one) => one.nodeId === nodeId);
-      const awaitedBy = node.named === undefined ? host.logsAwaiting(nodeId) : [];
+      const awaitedBy = log.named === undefined ? node.logsAwaiting(nodeId) : [];
       return {
         nodeId,
         role: roleOf(nodeId, awaitedBy.length > 0),
@@ -76,16 +76,16 @@ function knownMembers({ host, node }: ServiceContext): Promise<MembersResponse> 
 
 /** Changes one member, or says what that would do. */
 export async function changeMember(
-  { host, node }: ServiceContext,
+  { node, log }: ServiceContext,
   request: ChangeMemberRequest,
 ): Promise<ChangeMemberResponse> {
-  const log = node.log();
-  await confirmLeader(node);
-  const isLost = await losesVoter(log.members, request);
-  const present = log.members.present();
-  const down = new Set(log.members.unavailable());
+  const replica = log.replica();
+  await confirmLeader(log);
+  const isLost = await losesVoter(replica.members, request);
+  const present = replica.members.present();
+  const down = new Set(replica.members.unavailable());
   if (isLost) down.add(request.nodeId);
-  const isRepeated = isNewDisk(request) && isBecomingVoter(host, present, request.nodeId, down);
+  const isRepeated = isNewDisk(request) && isBecomingVoter(node, present, request.nodeId, down);
   const wanted = isRepeated ? undefined : withChange(present, request, down);
   const { refusal, ...effect } = effectOf(present, wanted ?? present, down);
   const earlier = earlierPromotions(present, wanted ?? present, request);
@@ -93,17 +93,17 @@ export async function changeMember(
     // The log has no addresses before the first change, but the node knows those of the founders.
     const nodeId = request.by || request.nodeId;
     if (request.change !== "update" && request.peerAddress !== "")
-      refuseOtherAddress(nodeId, node.status().peerAddresses.get(nodeId), request.peerAddress);
+      refuseOtherAddress(nodeId, log.status().peerAddresses.get(nodeId), request.peerAddress);
     return { ...effect, changes: false, warnings: earlier };
   }
   const response = { ...effect, changes: true, warnings: [...effect.warnings, ...earlier] };
   if (request.dryRun) return response;
   if (refusal !== undefined) throw isLost ? notThere(request) : refusal;
   // A leader that is removed hands over first: the next one makes the change, and no client waits.
-  if (!wanted.voters.includes(node.nodeId)) await log.transfer.request();
-  await log.members.change(wanted);
+  if (!wanted.voters.includes(log.nodeId)) await replica.transfer.request();
+  await replica.members.change(wanted);
   // Until then another log may need its vote.
-  if (request.change === "remove") await log.members.left(request.nodeId);
+  if (request.change === "remove") await replica.members.left(request.nodeId);
   return response;
 }
 
@@ -113,12 +113,12 @@ function isNewDisk({ by, change, nodeId }: ChangeMemberRequest): boolean {
 
 /** Whether its disk votes in the default log, and the named logs have not all followed yet. */
 function isBecomingVoter(
-  host: ServiceContext["host"],
+  node: ServiceContext["node"],
   { voters }: Membership,
   nodeId: string,
   down: ReadonlySet<string>,
 ): boolean {
-  return voters.includes(nodeId) && !down.has(nodeId) && host.logsAwaiting(nodeId).length > 0;
+  return voters.includes(nodeId) && !down.has(nodeId) && node.logsAwaiting(nodeId).length > 0;
 }
 
 /**
@@ -145,18 +145,18 @@ export async function preferLeaders(
   context: ServiceContext,
   { nodeIds }: PreferLeadersRequest,
 ): Promise<MembersResponse> {
-  const { node } = context;
-  await confirmLeader(node);
-  const present = node.log().members.present();
+  const { log } = context;
+  await confirmLeader(log);
+  const present = log.replica().members.present();
   const { preferred = [], voters } = present;
   const stranger = nodeIds.find((nodeId) => !voters.includes(nodeId));
   if (stranger !== undefined)
     throw new LogError("INVALID_ARGUMENT", `there is no voter ${stranger}`, {
       hint: `voters: ${voters.join(", ")}`,
     });
-  const wanted = node.named === undefined ? [...new Set(nodeIds)] : chosenLeaders(nodeIds);
+  const wanted = log.named === undefined ? [...new Set(nodeIds)] : chosenLeaders(nodeIds);
   if (wanted.join() !== preferred.join())
-    await node.log().members.change({ ...present, preferred: wanted });
+    await log.replica().members.change({ ...present, preferred: wanted });
   return knownMembers(context);
 }
 
@@ -174,7 +174,7 @@ export function withChange(
   const { autoPromote, change, nodeId } = request;
   switch (change) {
     case "add": {
-      const known = present.nodes?.find((node) => node.nodeId === nodeId)?.peerAddress;
+      const known = present.nodes?.find((member) => member.nodeId === nodeId)?.peerAddress;
       refuseOtherAddress(nodeId, known, request.peerAddress);
       if (voters.includes(nodeId)) return undefined;
       if (present.leaving?.includes(nodeId) === true)
@@ -231,9 +231,9 @@ function withAddress(
 ): Membership | undefined {
   if (!membersOf(present).has(nodeId)) throw noMember(nodeId);
   const { nodes = [] } = present;
-  const known = nodes.find((node) => node.nodeId === nodeId);
+  const known = nodes.find((member) => member.nodeId === nodeId);
   if (known?.peerAddress === peerAddress) return undefined;
-  const others = nodes.filter((node) => node !== known);
+  const others = nodes.filter((member) => member !== known);
   const moved = { ...known, nodeId, peerAddress: newAddress(others, peerAddress) };
   return { ...present, nodes: [...others, moved] };
 }
@@ -242,7 +242,7 @@ function withAddress(
 function newAddress(others: readonly Member[], peerAddress: string): string {
   if (peerAddress === "") throw invalid("a new member needs the host:port of its peer port");
   const address = valid(() => parseAddress(peerAddress));
-  const there = others.find((node) => node.peerAddress === address);
+  const there = others.find((member) => member.peerAddress === address);
   if (there !== undefined)
     throw invalid(
       `${there.nodeId} is at ${address} already`,

@@ -32,7 +32,7 @@ export function readBytes(asked: number): number {
 
 /** `Read`: committed records from an offset on; none at the high watermark. */
 export async function read(
-  { node, metrics }: ServiceContext,
+  { log, metrics }: ServiceContext,
   request: ReadRequest,
   signal: AbortSignal,
 ): Promise<ReadResponse> {
@@ -40,7 +40,7 @@ export async function read(
   const from = request.fromOffset as Offset;
   const maxBytes = readBytes(request.maxBytes);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
-  const { reader } = node.log();
+  const { reader } = log.replica();
   const answer = await reader.read(from, maxBytes, consistency, { signal, minHighWatermark });
   const ends = endsOf(answer);
   if (answer.run.byteLength === 0)
@@ -66,13 +66,13 @@ export async function read(
  * known to be missing only when everything below it is committed.
  */
 export async function findAppends(
-  { node, calls }: ServiceContext,
+  { log, calls }: ServiceContext,
   { fromOffset, producerId }: FindAppendsRequest,
   signal: AbortSignal,
 ): Promise<FindAppendsResponse> {
   const from = fromOffset as Offset;
   calls.needLeader(signal);
-  const { reader } = node.log();
+  const { reader } = log.replica();
   await reader.waitBeyond(from, { signal });
   const answer = await reader.read(from, MAX_READ_BYTES, "local", { signal });
   const { compactedTo = 0, nextOffset = from } = answer;
@@ -89,13 +89,13 @@ export async function findAppends(
 
 /** `Offsets`: the start and the end of the log, and the offset at a time. */
 export async function offsets(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   request: OffsetsRequest,
   signal: AbortSignal,
 ): Promise<OffsetsResponse> {
   const consistency = readConsistency(request.consistency);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
-  const { reader } = node.log();
+  const { reader } = log.replica();
   const ends = await reader.offsets(consistency, { signal, minHighWatermark });
   const { logStartOffset, highWatermark, term } = ends;
   const answer = { logStartOffset, highWatermark, term };
@@ -105,19 +105,19 @@ export async function offsets(
 
 /** `Entry`: the bytes of a committed entry, and their place on this node. */
 export async function entry(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   { index }: EntryRequest,
 ): Promise<EntryResponse> {
-  return node.log().reader.entry(index as LogIndex);
+  return log.replica().reader.entry(index as LogIndex);
 }
 
 /** `Locate`: the file and the position of a committed record on this node. */
 export async function locate(
-  { node }: ServiceContext,
+  { log }: ServiceContext,
   { offset, explain, atTimestamp: timestamp }: LocateRequest,
 ): Promise<LocateResponse> {
-  const { nodeId } = node;
-  const { reader } = node.log();
+  const { nodeId } = log;
+  const { reader } = log.replica();
   if (explain !== true) return { nodeId, ...(await reader.locate(offset as Offset)), steps: [] };
   const target = timestamp === undefined ? { offset: offset as Offset } : { timestamp };
   return { nodeId, ...(await reader.explain(target)) };

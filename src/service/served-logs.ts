@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { Cancel } from "../common/ports.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
-import type { NodeLogApi } from "../runtime/node-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 import {
   LEADERLESS_PATIENCE_MS,
   OpenCalls,
@@ -11,7 +11,7 @@ import {
   shuttingDown,
 } from "./context.ts";
 
-type Shared = Omit<ServiceContext, "node" | "calls" | "metrics">;
+type Shared = Omit<ServiceContext, "log" | "calls" | "metrics">;
 
 interface Served {
   readonly context: ServiceContext;
@@ -23,21 +23,21 @@ export class ServedLogs {
   /** That of the default log. */
   readonly first: ServiceContext;
   readonly #shared: Shared;
-  readonly #served = new Map<NodeLogApi, Served>();
+  readonly #served = new Map<LogApi, Served>();
   #isClosed = false;
 
   constructor(shared: Shared, metrics: NodeMetrics) {
     this.#shared = shared;
-    this.first = this.#serve(shared.host, metrics);
+    this.first = this.#serve(shared.node, metrics);
   }
 
   /** @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here */
   of(logId: LogId | undefined): ServiceContext {
     if (logId === undefined) return this.first;
     if (this.#isClosed) throw shuttingDown();
-    const node = this.#shared.host.of(logId);
-    node.deleted.throwIfAborted();
-    return this.#served.get(node)?.context ?? this.#serve(node, node.registry);
+    const log = this.#shared.node.of(logId);
+    log.deleted.throwIfAborted();
+    return this.#served.get(log)?.context ?? this.#serve(log, log.registry);
   }
 
   /** Ends open calls with `CLOSED`, and every later one at once. */
@@ -46,17 +46,17 @@ export class ServedLogs {
     for (const { end } of this.#served.values()) end(shuttingDown());
   }
 
-  #serve(node: NodeLogApi, registry: NodeMetrics): ServiceContext {
+  #serve(log: LogApi, registry: NodeMetrics): ServiceContext {
     const calls = new OpenCalls();
-    const context = { ...this.#shared, node, calls, metrics: new ServiceMetrics(registry, calls) };
+    const context = { ...this.#shared, log, calls, metrics: new ServiceMetrics(registry, calls) };
     const endWatch = watchLeader(context);
     const end = (reason: LogError): void => {
-      this.#served.delete(node);
+      this.#served.delete(log);
       endWatch();
       calls.close(reason);
     };
-    node.deleted.addEventListener("abort", () => end(LogError.from(node.deleted.reason)));
-    this.#served.set(node, { context, end });
+    log.deleted.addEventListener("abort", () => end(LogError.from(log.deleted.reason)));
+    this.#served.set(log, { context, end });
     return context;
   }
 }
@@ -66,10 +66,10 @@ export class ServedLogs {
  * tail on a node that is cut off would not get the records that the other nodes commit.
  * @returns how to stop
  */
-function watchLeader({ node, scheduler, calls }: ServiceContext): () => void {
+function watchLeader({ log, scheduler, calls }: ServiceContext): () => void {
   let cancel: Cancel | undefined;
   const check = (): void => {
-    if (node.healthy) {
+    if (log.healthy) {
       cancel?.();
       cancel = undefined;
       return;
@@ -77,7 +77,7 @@ function watchLeader({ node, scheduler, calls }: ServiceContext): () => void {
     cancel ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
       cancel = undefined;
       calls.leaderLost(
-        new LogError("NO_QUORUM", `${node.nodeId} has no contact with a leader`, {
+        new LogError("NO_QUORUM", `${log.nodeId} has no contact with a leader`, {
           hint: "tail from another node, or with consistency local",
         }),
       );
@@ -85,7 +85,7 @@ function watchLeader({ node, scheduler, calls }: ServiceContext): () => void {
       check();
     });
   };
-  const unsubscribe = node.onChange(check);
+  const unsubscribe = log.onChange(check);
   check();
   return () => {
     unsubscribe();

@@ -2,7 +2,7 @@ import { hostOf, isLoopback, portOf } from "../common/address.ts";
 import { CLUSTER_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
-import type { NodeLogApi, NodeStatus } from "../runtime/node-api.ts";
+import type { LogApi, NodeStatus } from "../runtime/node-api.ts";
 import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
 import type { ServerStream } from "../wire/call-network.ts";
 import type {
@@ -24,11 +24,11 @@ export async function status(
   context: ServiceContext,
   request: StatusRequest,
 ): Promise<StatusResponse> {
-  const now = context.node.status();
+  const now = context.log.status();
   const segments = request.brief === true ? [] : pageOf(now.segments, request);
   const own = ownStatus(context, now, segments);
   if (!request.cluster) return { nodes: [own] };
-  const others = await context.members.others(context.node, request);
+  const others = await context.members.others(context.log, request);
   const nodes = [own, ...others].toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
   return { nodes };
 }
@@ -45,12 +45,12 @@ export function ownStatus(
   status: NodeStatus,
   segments: WireNodeStatus["segments"],
 ): WireNodeStatus {
-  const { node, version } = context;
+  const { log, version } = context;
   const httpAddress = context.http.address;
   const { raft } = status;
-  const clientAddress = status.clientAddresses.get(node.nodeId) ?? "";
+  const clientAddress = status.clientAddresses.get(log.nodeId) ?? "";
   const { index: snapshotIndex, transfers } =
-    node.recoveredLog?.maintenance.snapshots() ?? NO_SNAPSHOTS;
+    log.recoveredReplica?.maintenance.snapshots() ?? NO_SNAPSHOTS;
   return {
     term: raft?.currentTerm ?? 0,
     leaderId: raft?.leaderId ?? "",
@@ -63,7 +63,7 @@ export function ownStatus(
       lastContactUs: microseconds(lastContactMs),
       ...progress,
     })),
-    nodeId: node.nodeId,
+    nodeId: log.nodeId,
     clusterId: status.clusterId ?? "",
     role: roleOf(status),
     logStartOffset: status.logStartOffset,
@@ -73,7 +73,7 @@ export function ownStatus(
     uptimeMs: Math.floor(status.uptimeMs),
     waiting: status.waiting ?? "",
     corruption: status.corruption,
-    problems: node.problems(),
+    problems: log.problems(),
     clientAddress,
     httpAddress: httpAddress === undefined ? "" : reachable(httpAddress, clientAddress),
     version,
@@ -121,10 +121,10 @@ export function watch(
     // A slow reader gets fewer pictures, and costs no memory.
     if (isWriting) return;
     isWriting = true;
-    const status = context.node.status();
+    const status = context.log.status();
     const view = viewOf(context, status, afterSeq);
     afterSeq = view.events.at(-1)?.seq ?? afterSeq;
-    const maintenance = context.node.recoveredLog?.maintenance;
+    const maintenance = context.log.recoveredReplica?.maintenance;
     const newest = maintenance?.retentionStatus((all) => all.slice(-MAX_WATCHED_SEGMENTS)) ?? [];
     const segments = newest.map(({ segment, reason }) => ({ ...segment, reason }));
     toldSegments = segments.length;
@@ -143,11 +143,11 @@ const MAX_TERM_RUNS = 1000;
 
 /** What a page draws beside the rest of the status. */
 function viewOf(
-  { node, calls, clock }: ServiceContext,
+  { log, calls, clock }: ServiceContext,
   { raft }: NodeStatus,
   afterSeq: number,
 ): WireNodeView {
-  const { prev, runs } = node.recoveredLog?.terms() ?? { prev: { index: 0 }, runs: [] };
+  const { prev, runs } = log.recoveredReplica?.terms() ?? { prev: { index: 0 }, runs: [] };
   let next = prev.index + 1;
   const terms = runs.map(({ term, count }) => {
     const firstIndex = next;
@@ -160,11 +160,11 @@ function viewOf(
     ready: raft?.ready ?? false,
     firstIndex: raft?.firstIndex ?? 0,
     firstFaulty: raft?.firstFaulty,
-    segmentBytes: node.recoveredLog?.maintenance.settings()?.segmentBytes,
+    segmentBytes: log.recoveredReplica?.maintenance.settings()?.segmentBytes,
     terms: terms.slice(-MAX_TERM_RUNS),
     electionDueUs: microseconds(raft?.electionDeadlineMs),
     readers: calls.readers(),
-    events: eventsAfter(node, afterSeq),
+    events: eventsAfter(log, afterSeq),
     members: membersOf(raft),
   };
 }
@@ -182,8 +182,8 @@ function microseconds(timeMs: number | undefined): number | undefined {
   return timeMs === undefined ? undefined : Math.max(0, Math.round(timeMs * 1000));
 }
 
-function eventsAfter(node: NodeLogApi, seq: number): readonly WireTraceEvent[] {
-  return node.trace(seq).map(({ time, facts, ...event }) => ({
+function eventsAfter(log: LogApi, seq: number): readonly WireTraceEvent[] {
+  return log.trace(seq).map(({ time, facts, ...event }) => ({
     ...event,
     timeUs: microseconds(time),
     facts: JSON.stringify(facts),
@@ -192,10 +192,10 @@ function eventsAfter(node: NodeLogApi, seq: number): readonly WireTraceEvent[] {
 
 /** `Trace`: the newest trace events of this node. */
 export function trace(
-  { node, clock }: ServiceContext,
+  { log, clock }: ServiceContext,
   request: TraceRequest,
 ): Promise<TraceResponse> {
-  const events = eventsAfter(node, request.afterSeq);
+  const events = eventsAfter(log, request.afterSeq);
   const clockZeroUs = Math.round((clock.wallMs() - clock.nowMs()) * 1000);
-  return Promise.resolve({ nodeId: node.nodeId, events, clockZeroUs });
+  return Promise.resolve({ nodeId: log.nodeId, events, clockZeroUs });
 }

@@ -62,14 +62,14 @@ export async function* tailMessages(
   request: TailRequest,
   signal: AbortSignal,
 ): AsyncGenerator<TailMessage, never> {
-  const { node } = context;
+  const { log } = context;
   const consistency = readConsistency(request.consistency);
   if (consistency === "linearizable") context.calls.needLeader(signal);
   let position = request.fromOffset as Offset;
 
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
-  const log = node.log();
-  const ends = await log.reader.offsets(consistency, { signal, minHighWatermark });
+  const replica = log.replica();
+  const ends = await replica.reader.offsets(consistency, { signal, minHighWatermark });
   const { highWatermark, logStartOffset } = ends;
   if (position < logStartOffset)
     throw new LogError("OFFSET_TRIMMED", `offset ${position} is gone`, {
@@ -78,16 +78,16 @@ export async function* tailMessages(
     });
   yield withoutRecords({ highWatermark, logStartOffset, compactedTo: 0, nextOffset: position });
 
-  const selection = KeySelection.of(log.keyIndex, request, highWatermark);
+  const selection = KeySelection.of(replica.keyIndex, request, highWatermark);
   const askedBytes = readBytes(request.maxBytes);
   const maxBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
   const reader = context.calls.reader(signal, position);
   for (;;) {
     reader.nextOffset = position;
     // Past the end that this node knows, a tail waits.
-    await log.reader.waitBeyond(position, { signal });
+    await replica.reader.waitBeyond(position, { signal });
     const from = selection?.skip(position) ?? position;
-    const found = await log.reader.read(from, maxBytes, "local", { signal });
+    const found = await replica.reader.read(from, maxBytes, "local", { signal });
     const answer = selection === undefined ? found : await selection.select(found, signal);
     const before = position;
     for (const next of messagesOf(answer, position, request.rawFrames, maxBytes)) {

@@ -1,4 +1,4 @@
-import type { NodeLogApi } from "../runtime/node-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 import type { Workload } from "./clients/workload.ts";
 import type {
   Fault,
@@ -84,7 +84,7 @@ export class NamedLogs {
   }
 
   async #heldBy({ disk, node, nodeId }: SimHost): Promise<readonly HeldLogs[]> {
-    if (node?.recoveredLog === undefined) return [];
+    if (node?.recoveredReplica === undefined) return [];
     const listed = (await node.catalogue.list("local")).map(({ id }) => id);
     const open = node
       .logs()
@@ -94,7 +94,7 @@ export class NamedLogs {
   }
 }
 
-function membersIn(log: NodeLogApi): KnownMembers {
+function membersIn(log: LogApi): KnownMembers {
   const { raft, voter } = log.status();
   return { roles: rolesText(raft?.configuration.membership ?? { voters: [] }), votes: voter };
 }

@@ -185,8 +185,8 @@ export async function repairAll(simulation: Simulation): Promise<readonly string
 
 function corruptFiles(simulation: Simulation): readonly string[] {
   const logs = simulation.running.flatMap(({ node }) => node?.logs() ?? []);
-  return logs.flatMap(({ named, nodeId, recoveredLog }) =>
-    (recoveredLog?.maintenance.snapshots().corrupt ?? []).map(
+  return logs.flatMap(({ named, nodeId, recoveredReplica }) =>
+    (recoveredReplica?.maintenance.snapshots().corrupt ?? []).map(
       ({ file }) => `${nodeId}: ${file}${named === undefined ? "" : ` of the log ${named.id}`}`,
     ),
   );

@@ -1,7 +1,7 @@
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { membersOf } from "../common/membership.ts";
-import type { NodeApi, NodeLogApi } from "../runtime/node-api.ts";
+import type { NodeApi, LogApi } from "../runtime/node-api.ts";
 import { FaultInjection, type Nemesis } from "./faults/nemesis.ts";
 import { hasBackup, restoreBackup } from "./faults/operator-backup.ts";
 import type { Refusal } from "./observations/history.ts";
@@ -26,7 +26,7 @@ export function mayHaveOnlyCopy({ options }: Simulation): boolean {
 
 /** Two voters elect no leader if the longer log ends in an entry that may name other members. */
 export function isStoppedPair({ logs, running }: Simulation): boolean {
-  const isUncommittedLoss = (log: NodeLogApi): boolean => {
+  const isUncommittedLoss = (log: LogApi): boolean => {
     const { firstFaulty = 0, commitIndex = 0 } = log.status().raft ?? {};
     return isStopped(log) && firstFaulty > commitIndex;
   };
@@ -76,7 +76,7 @@ export async function surviveLosses(
   return refusals;
 }
 
-function isStopped(node: NodeLogApi | undefined): boolean {
+function isStopped(node: LogApi | undefined): boolean {
   const { isLost = false, stopsLog = false } = node?.status().corruption ?? {};
   return isLost && stopsLog;
 }
@@ -133,7 +133,10 @@ export async function refusalsWithoutMajority(simulation: Simulation): Promise<r
     if (node?.status().raft === undefined) continue;
     const { healthy } = node;
     const append = await outcomeOf(simulation, appendTo(node));
-    const read = await outcomeOf(simulation, node.log().reader.read(Offset(0), 1, "linearizable"));
+    const read = await outcomeOf(
+      simulation,
+      node.replica().reader.read(Offset(0), 1, "linearizable"),
+    );
     refusals.push({ nodeId, cause: "no majority", healthy, append, read });
   }
   return refusals;
@@ -141,7 +144,7 @@ export async function refusalsWithoutMajority(simulation: Simulation): Promise<r
 
 function appendTo(node: NodeApi): Promise<void> {
   const batch = { payload: payloadOf("refused"), recordCount: 1, producer: undefined };
-  const { proposals } = node.log();
+  const { proposals } = node.replica();
   return new Promise((resolve, reject) =>
     proposals.append(batch, (result) => (result instanceof LogError ? reject(result) : resolve())),
   );

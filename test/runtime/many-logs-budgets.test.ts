@@ -94,7 +94,7 @@ describe("a node with many logs", () => {
       disk.fault({ operation: "sync", effect: "slow", delayMs: 80, times: Infinity });
     simulation.crash(cluster.host("n1"), ALL_LOST);
     const led = () =>
-      cluster.nodes.flatMap((node) => node.logs().filter((log) => log.log().proposals.open));
+      cluster.nodes.flatMap((node) => node.logs().filter((log) => log.replica().proposals.open));
     await cluster.until("every log has a leader", () => led().length === count + 1, 15_000);
     await append(1, 5000);
     // Also when the preferred leaders take over, hardly a vote is lost.

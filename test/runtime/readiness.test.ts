@@ -81,7 +81,7 @@ describe("a node is ready", () => {
     const [id = ""] = ids;
     for (const value of ["first", "second"]) await cluster.appendTo(id, value.repeat(20));
     await cluster.simulation.runFor(1000);
-    const { reader } = (await cluster.leaderOf(id)).log();
+    const { reader } = (await cluster.leaderOf(id)).replica();
     const { index } = await cluster.result(reader.locate(Offset(0)));
     const { file, position } = await cluster.result(reader.entry(LogIndex(index)));
     await stopCleanly(cluster.simulation);

@@ -6,9 +6,9 @@ const LOG = { id: "1-9f2c4be01a7d3355", name: "orders" };
 
 /** At a node that creates the log and never opens it. */
 function create(list) {
-  const host = { catalogue: { create: async () => LOG, list }, logs: () => [] };
+  const node = { catalogue: { create: async () => LOG, list }, logs: () => [] };
   const request = { name: LOG.name, settings: null, unlimited: [], token: "" };
-  return createLog({ host }, request, new AbortController().signal, {});
+  return createLog({ node }, request, new AbortController().signal, {});
 }
 
 describe("the creation of a log that has no leader yet", () => {

@@ -11,7 +11,7 @@ import type {
   AppendBatch,
   ProducerOpened,
 } from "../../src/runtime/replica/appends/append-api.ts";
-import type { ImmutableFile, LogApi } from "../../src/runtime/replica/log-api.ts";
+import type { ImmutableFile, ReplicaApi } from "../../src/runtime/replica/replica-api.ts";
 import type {
   LearnerProgress,
   MembersApi,
@@ -117,7 +117,7 @@ export class FakeNode implements NodeApi {
     this.membership = { voters: [nodeId] };
   }
 
-  log(): LogApi {
+  replica(): ReplicaApi {
     return {
       proposals: this,
       cursors: this.cursors,
@@ -131,8 +131,8 @@ export class FakeNode implements NodeApi {
     };
   }
 
-  get recoveredLog(): LogApi {
-    return this.log();
+  get recoveredReplica(): ReplicaApi {
+    return this.replica();
   }
 
   get listeners(): number {

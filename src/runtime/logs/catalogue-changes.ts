@@ -63,7 +63,7 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   async list(consistency: CatalogueConsistency): Promise<readonly NamedLog[]> {
-    const { reader, state } = this.#defaultLog.log();
+    const { reader, state } = this.#defaultLog.replica();
     if (consistency === "linearizable") await reader.gate.pass();
     return state.catalogue.logs.map(namedOf);
   }
@@ -71,7 +71,7 @@ export class CatalogueChanges implements CatalogueApi {
   /** A refusal must be as true as a change: a leader that was replaced may not give one. */
   #change<T>(decide: (replica: Replica) => Promise<T>): Promise<T> {
     return this.#turns.run(async () => {
-      const replica = this.#defaultLog.log();
+      const replica = this.#defaultLog.replica();
       const { leader, proposals, reader } = replica;
       if (proposals.open) await reader.gate.pass();
       if (!proposals.open) throw leader.refusal();

@@ -32,7 +32,7 @@ export class LogMembers {
 
   /** The members or the logs of the cluster have changed. */
   wake(): void {
-    const hasLogs = this.#defaultLog.replica?.state.catalogue.created !== 0;
+    const hasLogs = this.#defaultLog.recoveredReplica?.state.catalogue.created !== 0;
     // A member may be leaving because of a first log whose creation was lost.
     if (hasLogs || this.#cluster?.leaving !== undefined) this.#lookAfter(0);
   }
@@ -49,9 +49,9 @@ export class LogMembers {
     const isLeaving = cluster.leaving?.includes(nodeId) === true;
     if (!isLeaving && !cluster.voters.includes(nodeId)) return [];
     const isDone = isLeaving ? hasLeft : votes;
-    const { logs } = this.#defaultLog.log().state.catalogue;
+    const { logs } = this.#defaultLog.replica().state.catalogue;
     return logs.flatMap((log) => {
-      const replica = this.#named.find(log.id)?.replica;
+      const replica = this.#named.find(log.id)?.recoveredReplica;
       const { voters = [] } = replica?.core.status().configuration.membership ?? {};
       if (replica !== undefined && voters.length > 0)
         return isDone(replica, nodeId, cluster) ? [] : [log.name];
@@ -62,7 +62,7 @@ export class LogMembers {
 
   /** The members by the applied entries; absent while the voters change, or are the founders. */
   get #cluster(): Membership | undefined {
-    const { membership } = this.#defaultLog.replica?.state.configuration ?? {};
+    const { membership } = this.#defaultLog.recoveredReplica?.state.configuration ?? {};
     return membership?.outgoing === undefined ? membership : undefined;
   }
 
@@ -75,8 +75,8 @@ export class LogMembers {
   #look(): void {
     const cluster = this.#cluster;
     if (cluster === undefined) return;
-    const defaultReplica = this.#defaultLog.log();
-    const replicas = this.#named.all().flatMap(({ replica }) => replica ?? []);
+    const defaultReplica = this.#defaultLog.replica();
+    const replicas = this.#named.all().flatMap((log) => log.recoveredReplica ?? []);
     const behind = replicas.filter((replica) => !isSettled(replica, cluster));
     for (const replica of behind)
       if (this.#next(replica) !== undefined) this.#change(replica, () => this.#step(replica));
@@ -107,8 +107,8 @@ export class LogMembers {
     const { index, membership } = configuration;
     const isChanging = index > commitIndex || membership.outgoing !== undefined;
     if (cluster === undefined || !proposals.open || isChanging) return undefined;
-    const { logs } = this.#defaultLog.log().state.catalogue;
-    const log = logs.find(({ id }) => this.#named.find(id)?.replica === replica);
+    const { logs } = this.#defaultLog.replica().state.catalogue;
+    const log = logs.find(({ id }) => this.#named.find(id)?.recoveredReplica === replica);
     if (log === undefined) return undefined;
     return nextMembers(membership, cluster, {
       log,
@@ -121,7 +121,7 @@ export class LogMembers {
 
   async #step(replica: Replica): Promise<void> {
     // With an old copy of the default log, this leader would undo what an earlier one did.
-    await this.#defaultLog.log().reader.gate.pass();
+    await this.#defaultLog.replica().reader.gate.pass();
     const next = this.#next(replica);
     if (next === undefined) return;
     const { members, transfer } = replica;
@@ -135,8 +135,8 @@ export class LogMembers {
 
   /** This node's replicas may be behind: each must catch up before its word counts. */
   async #drop(nodeId: NodeId): Promise<void> {
-    const { members, state } = this.#defaultLog.log();
-    const replicas = state.catalogue.logs.map(({ id }) => this.#named.get(id).log());
+    const { members, state } = this.#defaultLog.replica();
+    const replicas = state.catalogue.logs.map(({ id }) => this.#named.get(id).replica());
     await Promise.all(replicas.map(({ reader }) => reader.gate.pass()));
     if (this.awaitedBy(nodeId).length === 0) await members.drop(nodeId);
   }

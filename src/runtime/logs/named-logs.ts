@@ -114,7 +114,7 @@ export class NamedLogs {
 
   diskSpaceChanged(low: boolean): void {
     this.#isDiskLow = low;
-    for (const log of this.all()) log.replica?.diskSpaceChanged(low);
+    for (const log of this.all()) log.recoveredReplica?.diskSpaceChanged(low);
     // Logs that were created meanwhile have waited for this.
     if (!low) this.#followed = undefined;
     this.catalogueChanged();
@@ -135,7 +135,7 @@ export class NamedLogs {
   }
 
   get #catalogue(): Catalogue {
-    return this.#defaultLog.replica?.state.catalogue ?? EMPTY_CATALOGUE;
+    return this.#defaultLog.recoveredReplica?.state.catalogue ?? EMPTY_CATALOGUE;
   }
 
   /**
@@ -192,7 +192,7 @@ export class NamedLogs {
     };
     const ask = (): void => {
       if (!isUndecided()) return;
-      const { gate } = this.#defaultLog.log().reader;
+      const { gate } = this.#defaultLog.replica().reader;
       gate.pass().then(halt, () => isUndecided() && scheduler.after(VERDICT_RETRY_MS, ask));
     };
     this.#cancelVerdicts.push(scheduler.after(VERDICT_PATIENCE_MS, halt));
@@ -316,7 +316,7 @@ export class NamedLogs {
   }
 
   #keyIds(): readonly string[] {
-    return this.#defaultLog.replica?.state.encryptionKeys.map(({ keyId }) => keyId) ?? [];
+    return this.#defaultLog.recoveredReplica?.state.encryptionKeys.map(({ keyId }) => keyId) ?? [];
   }
 }
 
@@ -328,7 +328,7 @@ function deletionsIn({ created, logs }: CatalogueIds): number {
 /** Asks for votes until the other founders have opened the new log, or one of them campaigns. */
 function leadFirst(log: LocalLog, againMs: number): void {
   const { options, scheduler } = log.context;
-  if (log.replica?.leader.term !== 0 || againMs > options.electionTimeoutMsMin) return;
-  log.replica.core.post({ type: "firstElectionDue" });
+  if (log.recoveredReplica?.leader.term !== 0 || againMs > options.electionTimeoutMsMin) return;
+  log.recoveredReplica.core.post({ type: "firstElectionDue" });
   scheduler.after(againMs, () => leadFirst(log, 2 * againMs));
 }

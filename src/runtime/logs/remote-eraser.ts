@@ -50,7 +50,7 @@ export class RemoteEraser {
   }
 
   get #erasing(): readonly LogId[] {
-    return this.#defaultLog.replica?.state.catalogue.erasing ?? [];
+    return this.#defaultLog.recoveredReplica?.state.catalogue.erasing ?? [];
   }
 
   #lookAfter(delayMs: number): void {
@@ -81,7 +81,7 @@ export class RemoteEraser {
 
   async #erase(store: RemoteStore, id: LogId): Promise<void> {
     const { context, validation } = this.#defaultLog;
-    const { proposals } = this.#defaultLog.log();
+    const { proposals } = this.#defaultLog.replica();
     const emptiedMs = this.#emptiedMs.get(id);
     const isTooEarly =
       emptiedMs !== undefined && context.clock.nowMs() < emptiedMs + LATE_UPLOAD_MS;

@@ -4,7 +4,7 @@ import type { Cursor } from "../../statemachine/cursors.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
-import type { LogStatus } from "./log-api.ts";
+import type { LogStatus } from "./replica-api.ts";
 
 /** Adds the replica's status: its role, its positions in the log, and how far its followers are. */
 export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus): void {

@@ -24,7 +24,7 @@ import { awaitedKey, keysWith, needKeys } from "./encryption.ts";
 import { EntryRepair } from "./entry-repair.ts";
 import type { ReplicaStatistics } from "./gauges.ts";
 import { Leadership } from "./leadership.ts";
-import type { LogApi, LogStatus } from "./log-api.ts";
+import type { ReplicaApi, LogStatus } from "./replica-api.ts";
 import { LogTime } from "./log-time.ts";
 import type { RestoredState } from "./maintenance/checkpoints.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
@@ -49,7 +49,7 @@ import { Unrepaired } from "./unrepaired.ts";
  * One replicated log on this node: the consensus core, the log, and everything that connects them
  * with each other, with clients and with the replicas of the same log on other nodes.
  */
-export class Replica implements LogApi {
+export class Replica implements ReplicaApi {
   readonly core: CoreLoop;
   readonly leader: Leadership;
   /** The meaning of the entries that are applied. */

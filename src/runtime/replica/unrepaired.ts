@@ -12,7 +12,7 @@ import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { FaultyEntry, RecordLocation } from "../../storage/types.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
-import type { CorruptionStatus } from "./log-api.ts";
+import type { CorruptionStatus } from "./replica-api.ts";
 
 /** The result of a search for a corrupt entry that found no intact copy. */
 export interface FailedSearch {

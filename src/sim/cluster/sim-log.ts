@@ -4,7 +4,7 @@ import type { NamedLog } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Effect, RaftStatus } from "../../raft/index.ts";
 import type { Configuration } from "../../raft/types.ts";
-import type { NodeLogApi } from "../../runtime/node-api.ts";
+import type { LogApi } from "../../runtime/node-api.ts";
 import { join, LOGS_DIRECTORY, namedLogPath } from "../../storage/disk/layout.ts";
 import type { SimHost } from "./host.ts";
 
@@ -56,7 +56,7 @@ export class SimLog {
   }
 
   /** The log in the host's process; absent: it is not open there. */
-  on({ node }: SimHost): NodeLogApi | undefined {
+  on({ node }: SimHost): LogApi | undefined {
     const { named } = this;
     return named === undefined ? node : node?.logs().find((log) => log.named?.id === named.id);
   }

@@ -153,7 +153,7 @@ function loseLogList(injection: FaultInjection): void {
 function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefined {
   const { simulation, random } = injection;
   const host = pick(random, simulation.running);
-  const hasLog = (one: SimHost) => log.named === undefined || log.on(one)?.recoveredLog;
+  const hasLog = (one: SimHost) => log.named === undefined || log.on(one)?.recoveredReplica;
   if (host === undefined || !canLoseDisk(simulation) || !hasLog(host)) {
     injection.skip();
     return undefined;

@@ -49,7 +49,9 @@ function loseUnseenLog(injection: FaultInjection): void {
   if (start === undefined) return;
   injection.after(randomInteger(random, 1000, 3000), () => {
     const log = simulation.liveLogs.find((one) => !known.includes(one));
-    const writers = simulation.running.filter((host) => log?.on(host)?.recoveredLog !== undefined);
+    const writers = simulation.running.filter(
+      (host) => log?.on(host)?.recoveredReplica !== undefined,
+    );
     const [loser, witness] = random.next() < 0.5 ? writers : writers.toReversed();
     if (log !== undefined && loser !== undefined && witness !== undefined && isPossible()) {
       for (const host of [loser, witness]) injection.endProcess(host, "kill");

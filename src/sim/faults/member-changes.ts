@@ -66,7 +66,7 @@ function request(
   if (wanted === undefined) return done();
   if (!isPrudent(simulation, wanted)) return;
   // The leader may end before it answers: then nobody asks again.
-  const { members } = leader.log();
+  const { members } = leader.replica();
   members.change(wanted).then(() => injection.after(0, done), again);
 }
 
@@ -212,7 +212,7 @@ function removeMember(injection: FaultInjection): void {
 function remove(injection: FaultInjection, nodeId: NodeId, removed: () => void): void {
   // As `balsa members remove` does: the next leader makes the change.
   const leader = injection.simulation.running.find(isLeader);
-  const transfer = leader?.node?.recoveredLog?.transfer;
+  const transfer = leader?.node?.recoveredReplica?.transfer;
   if (leader?.nodeId === nodeId && injection.random.next() < 0.5)
     void transfer?.request().catch(() => undefined);
   const change = (present: Membership) =>

@@ -85,7 +85,7 @@ function transferLeadership(injection: FaultInjection): void {
   const log = injection.anyLog();
   const leader = simulation.running.find((host) => log.isLedBy(host));
   const to = random.next() < 0.5 ? undefined : pick(random, simulation.hosts)?.nodeId;
-  const transfer = leader && log.on(leader)?.recoveredLog?.transfer;
+  const transfer = leader && log.on(leader)?.recoveredReplica?.transfer;
   if (transfer === undefined) return injection.skip();
   // The leader may refuse, or end before it answers.
   void transfer.request(to).catch(() => undefined);

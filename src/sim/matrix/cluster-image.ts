@@ -185,7 +185,7 @@ async function acknowledged(simulation: Simulation, { value, key }: KeyedValue):
     const leader = simulation.running.find((host) => isLeader(host) && host.node?.healthy === true);
     let answered = leader === undefined;
     const batch = { payload: payloadOf(value, key), recordCount: 1, producer: undefined };
-    leader?.node?.log().proposals.append(batch, (result) => {
+    leader?.node?.replica().proposals.append(batch, (result) => {
       answered = true;
       done ||= !(result instanceof Error);
     });

@@ -47,7 +47,7 @@ export const RECIPES: Readonly<Record<ImageKind, ImageRecipe>> = {
     settings: { cleanupPolicy: "delete" },
     appendsBefore: 40,
     keyOf: () => undefined,
-    order: (node) => node.log().maintenance.trim(Offset(20)),
+    order: (node) => node.replica().maintenance.trim(Offset(20)),
     appendsAfter: 4,
   },
   compacted: {
@@ -55,7 +55,7 @@ export const RECIPES: Readonly<Record<ImageKind, ImageRecipe>> = {
     appendsBefore: 24,
     // Those without a key stay, so the prefix holds more than one record of each key.
     keyOf: (number) => (number % 4 === 0 ? undefined : `key-${number % KEYS}`),
-    order: (node) => node.log().maintenance.triggerSnapshot(),
+    order: (node) => node.replica().maintenance.triggerSnapshot(),
     appendsAfter: 24,
   },
   compressed: {

@@ -74,7 +74,8 @@ export function truncated({ simulation, image }: RestartedCluster): string | und
 function noCorruption(hosts: readonly SimHost[]): boolean {
   return hosts.every(({ node }) => {
     const raft = node?.status().raft;
-    const { checkpoints = [], corrupt = [] } = node?.recoveredLog?.maintenance.snapshots() ?? {};
+    const { checkpoints = [], corrupt = [] } =
+      node?.recoveredReplica?.maintenance.snapshots() ?? {};
     const beside =
       corrupt.length + checkpoints.filter(({ corruption }) => corruption !== undefined).length;
     return raft !== undefined && raft.firstFaulty === undefined && beside === 0;
@@ -195,7 +196,7 @@ export async function servedBy(simulation: Simulation, node: NodeApi): Promise<S
         run,
         highWatermark,
         nextOffset = 0,
-      } = await node.log().reader.read(Offset(from), READ_BYTES, "local");
+      } = await node.replica().reader.read(Offset(from), READ_BYTES, "local");
       const records = recordsOf(run.chunks);
       values.push(...records.map(({ value }) => value));
       from = Math.max((records.at(-1)?.offset ?? from - 1) + 1, nextOffset);

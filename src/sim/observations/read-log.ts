@@ -1,7 +1,7 @@
 import { type NodeId, Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { payloadOf } from "../../common/frame.ts";
-import type { NodeLogApi } from "../../runtime/node-api.ts";
+import type { LogApi } from "../../runtime/node-api.ts";
 import type { ReadAnswer } from "../../runtime/replica/reads/read-api.ts";
 import { iterateFrames } from "../../wire/records/frame-records.ts";
 import type { ReadResponse } from "../../wire/messages/log-messages.ts";
@@ -31,7 +31,7 @@ interface LogSource {
 }
 
 /** Reads the committed log of a simulated node. */
-export function readLog(node: NodeLogApi): Promise<ReadLog> {
+export function readLog(node: LogApi): Promise<ReadLog> {
   return readWholeLog({
     nodeId: node.nodeId,
     logStartOffset: async () => node.status().logStartOffset,
@@ -83,9 +83,9 @@ function fromOffset(entry: ReadEntry, from: number): ReadEntry {
   return { ...entry, baseOffset: from, values: values.slice(from - baseOffset) };
 }
 
-async function readFrom(node: NodeLogApi, from: number): Promise<LogPage | undefined> {
+async function readFrom(node: LogApi, from: number): Promise<LogPage | undefined> {
   try {
-    return pageOf(await node.log().reader.read(Offset(from), 1 << 20, "local"));
+    return pageOf(await node.replica().reader.read(Offset(from), 1 << 20, "local"));
   } catch (thrown) {
     if (thrown instanceof LogError && thrown.code === "OFFSET_TRIMMED") return undefined;
     throw thrown;

@@ -96,7 +96,7 @@ export function namesOf({ running }: Simulation, log: SimLog): readonly KnownNam
     const node = log.on(host);
     const { appliedIndex } = node?.status().raft ?? {};
     if (node === undefined || appliedIndex === undefined) return [];
-    const { cursors } = node.log();
+    const { cursors } = node.replica();
     const names = cursors.all().map(({ kind, name = "", next }) => ({ kind, name, next }));
     return [{ nodeId, appliedIndex, names }];
   });

@@ -93,7 +93,7 @@ export class RareStates {
 
   #checkRetention(leader: SimHost | undefined): void {
     const reasons = new Set(
-      leader?.node?.recoveredLog?.maintenance.retentionStatus().map(({ reason }) => reason),
+      leader?.node?.recoveredReplica?.maintenance.retentionStatus().map(({ reason }) => reason),
     );
     if (reasons.has("held back for a follower")) this.count("trim.heldBack");
     if (reasons.has("pinned by a transfer")) this.count("transfer.pinned");

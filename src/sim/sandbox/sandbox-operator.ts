@@ -96,7 +96,7 @@ export class SandboxOperator {
 
   #changeMembers(refusal: string, change: (present: Membership) => Membership): Promise<void> {
     return this.#atLeader(refusal, async ({ node }) => {
-      const members = node?.log().members;
+      const members = node?.replica().members;
       await members?.change(change(members.present()));
     });
   }

@@ -213,7 +213,7 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
   if (!process.alive) return { process: "down", reason: undefined };
   if (node === undefined) return { process: "starting" };
   const { waiting, voter, logStartOffset, highWatermark, raft } = node.status();
-  const maintenance = node.recoveredLog?.maintenance;
+  const maintenance = node.recoveredReplica?.maintenance;
   return {
     process: process.paused ? "paused" : "up",
     reason: waiting,

@@ -68,7 +68,7 @@ describe("the members of the cluster", () => {
     cluster.simulation.kill(dead);
     await cluster.changeMembers((present) => withoutMember(present, dead.nodeId));
     const late = await cluster.create("late");
-    await cluster.result((await cluster.leader()).log().members.left(dead.nodeId));
+    await cluster.result((await cluster.leader()).replica().members.left(dead.nodeId));
     await cluster.untilAllVote(3, ...cluster.nodes.map(({ nodeId }) => nodeId));
     expect(await cluster.appendTo(late, "y")).toBe(0);
   });

@@ -9,7 +9,7 @@ async function withSealedSegments() {
   const cluster = await LogsCluster.withLogs(1, { nodes: 1 });
   const id = await cluster.create("orders");
   const host = cluster.host("n1");
-  const { maintenance } = (await cluster.leaderOf(id)).log();
+  const { maintenance } = (await cluster.leaderOf(id)).replica();
   const files = (ending: string) => filesOf(host, id).filter((path) => path.endsWith(ending));
   for (const count of [1, 2, 3]) {
     await cluster.appendTo(id, `order number ${count}`);
@@ -49,7 +49,7 @@ describe("a fault of a named log", () => {
     const [path = ""] = files(".log").toSorted();
     host.disk.flip(path, Buffer.from(host.disk.readFile(path)).indexOf("order number"));
     await cluster.restarted(host);
-    const log = (await cluster.leaderOf(id)).log();
+    const log = (await cluster.leaderOf(id)).replica();
     log.reader.read(Offset(0), 4096, "local").catch(() => undefined);
     const corruption = () => logOn(host.node, id)?.status().corruption;
     await cluster.until("the corruption is found", () => corruption() !== undefined);

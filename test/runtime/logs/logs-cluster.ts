@@ -1,6 +1,6 @@
 import { LogError } from "../../../src/common/errors.ts";
 import { type Membership, membersOf } from "../../../src/common/membership.ts";
-import type { NodeLogApi } from "../../../src/runtime/node-api.ts";
+import type { LogApi } from "../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
@@ -8,10 +8,10 @@ import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
 
-export const logOn = (node: LogNode | undefined, id: string): NodeLogApi | undefined =>
+export const logOn = (node: LogNode | undefined, id: string): LogApi | undefined =>
   node?.logs().find(({ named }) => named?.id === id);
 
-export const membersIn = (log: NodeLogApi | undefined): Membership =>
+export const membersIn = (log: LogApi | undefined): Membership =>
   log?.status().raft?.configuration.membership ?? { voters: [] };
 
 export const filesOf = (host: SimHost, id: string) =>
@@ -41,14 +41,14 @@ export class LogsCluster extends SmallCluster {
         .map((node) => logOn(node, id))
         .find((log) => log?.status().raft?.role === "leader" && log.healthy);
     await this.until(`a node leads ${id}`, () => leading() !== undefined);
-    return leading() as NodeLogApi;
+    return leading() as LogApi;
   }
 
   /** @returns the offset of the record */
   async appendTo(id: string, value: string): Promise<number> {
     const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from(value), headers: [] }]);
     for (;;) {
-      const { proposals } = (await this.leaderOf(id)).log();
+      const { proposals } = (await this.leaderOf(id)).replica();
       const answer = await this.result(
         new Promise<{ offset: number } | LogError>((settle) =>
           proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
@@ -68,13 +68,13 @@ export class LogsCluster extends SmallCluster {
   }
 
   async changeMembers(next: (present: Membership) => Membership) {
-    const { members } = (await this.leader()).log();
+    const { members } = (await this.leader()).replica();
     await this.result(members.change(next(members.present())));
   }
 
   /** Until every log of these nodes has exactly them as its voters, and nobody else. */
   async untilAllVote(logs: number, ...voters: readonly string[]) {
-    const isDone = (log: NodeLogApi) => {
+    const isDone = (log: LogApi) => {
       const members = membersIn(log);
       const all = [...membersOf(members)];
       const allVote = members.outgoing === undefined && members.voters.length === all.length;

@@ -27,7 +27,7 @@ describe("a named log", () => {
     expect(await cluster.valuesOn("n3", orders, 2)).toEqual(["o1", "o2"]);
     expect(await cluster.valuesOn("n3", map, 1)).toEqual(["m1"]);
     const node = cluster.host("n3").node;
-    const policies = node?.logs().map((log) => log.log().maintenance.settings()?.cleanupPolicy);
+    const policies = node?.logs().map((log) => log.replica().maintenance.settings()?.cleanupPolicy);
     expect(policies).toEqual(["delete", "delete", "compact"]);
     await cluster.agreed();
     expect(node?.metrics().find(({ name }) => name === "balsa_raft_commit_offset")).toMatchObject({
@@ -53,7 +53,7 @@ describe("a named log", () => {
     await cluster.delete(first);
     const second = await cluster.create("orders");
     expect(await cluster.appendTo(second, "new")).toBe(0);
-    expect(() => handle.log()).toThrow("the log orders was deleted");
+    expect(() => handle.replica()).toThrow("the log orders was deleted");
     await cluster.restarted(away);
     expect(await cluster.valuesOn(away.nodeId, second, 1)).toEqual(["new"]);
     for (const host of cluster.simulation.hosts) {
@@ -149,7 +149,10 @@ describe("a disk that has lost", () => {
     cluster.simulation.kill(host);
     await cluster.result(Promise.resolve(losses[loss]?.(host, orders)));
     const node = await cluster.restarted(host);
-    await cluster.until("it has all logs", () => logOn(node, orders)?.recoveredLog !== undefined);
+    await cluster.until(
+      "it has all logs",
+      () => logOn(node, orders)?.recoveredReplica !== undefined,
+    );
     await cluster.simulation.runFor(2000);
     expect(node.logs().map((log) => log.status().voter)).toEqual([false, false, false]);
 

@@ -26,7 +26,7 @@ describe("the encryption of a named log", () => {
     });
     await cluster.on(map).fill(20);
     const leader = await cluster.leaderOf(map);
-    const index = await cluster.result(leader.log().maintenance.triggerSnapshot());
+    const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
     await cluster.until("it is compacted", () => leader.status().raft?.prev.index === index);
     await cluster.on(map).fill(1);
     expect(await cluster.counts(map)).toEqual([8]);
@@ -71,7 +71,7 @@ describe("the remote objects of a named log", () => {
     objects.set(`${folderOf(orders)}${"7".padStart(20, "0")}-0123456789abcdef`, new Uint8Array(1));
     cluster.stop();
     const node: LogNode = await cluster.restarted(cluster.host("n1"));
-    const erasing = () => (node.log() as Replica).state.catalogue.erasing;
+    const erasing = () => (node.replica() as Replica).state.catalogue.erasing;
     await cluster.until("the next leader has looked", () => count(orders) === 0);
     await cluster.simulation.runFor(6000);
     expect(erasing()).toEqual([orders.id]);

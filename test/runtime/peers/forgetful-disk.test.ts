@@ -34,7 +34,7 @@ const hasForgotten = ({ simulation }: SmallCluster) =>
 /** Makes the node a learner, and waits until it votes with the disk that it has. */
 async function admit(cluster: SmallCluster, host: SimHost): Promise<void> {
   const { nodeId } = host;
-  const { members } = (await cluster.leader()).log();
+  const { members } = (await cluster.leader()).replica();
   const rest = withoutMember(members.present(), nodeId);
   const nodes = [...(rest.nodes ?? []), { nodeId, peerAddress: nodeId }];
   const promotions = [{ nodeId }];
@@ -52,8 +52,8 @@ describe("a voter that has joined later, and alone has the entry that removes it
     const cluster = await SmallCluster.started(5, {}, { nodes: 2, founders: 1 });
     const [stays, leaves] = [cluster.host("n1"), cluster.host("n2")];
     await admit(cluster, leaves);
-    await cluster.result((await cluster.leader()).log().transfer.request("n2"));
-    const { members } = (await cluster.leader()).log();
+    await cluster.result((await cluster.leader()).replica().transfer.request("n2"));
+    const { members } = (await cluster.leader()).replica();
     stays.disk.fault({ operation: "write", effect: "slow", delayMs: 50, times: 100 });
     members.change(withoutMember(members.present(), "n2")).catch(() => undefined);
     await cluster.until("n2 ends the change", () => membersOn(leaves)?.nodes?.length === 1);

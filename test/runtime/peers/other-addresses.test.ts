@@ -26,7 +26,7 @@ function withAddresses(transport: PeerTransport): PeerTransport {
 }
 
 async function change(cluster: SmallCluster, wanted: Membership): Promise<void> {
-  await cluster.result((await cluster.leader()).log().members.change(wanted));
+  await cluster.result((await cluster.leader()).replica().members.change(wanted));
 }
 
 /** A cluster of n1 alone whose log has the old address of n1, and many records after it. */

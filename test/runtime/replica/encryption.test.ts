@@ -74,8 +74,8 @@ class EncryptedCluster extends SmallCluster {
     for (const offset of offsets) {
       const flags = await Promise.all(
         this.nodes.map(async (node) => {
-          const { index } = await this.result(node.log().reader.locate(Offset(offset)));
-          const { frame } = await this.result(node.log().reader.entry(LogIndex(index)));
+          const { index } = await this.result(node.replica().reader.locate(Offset(offset)));
+          const { frame } = await this.result(node.replica().reader.entry(LogIndex(index)));
           return headerFlagsAt(viewOf(frame), 0) & ENCRYPTED_FLAG;
         }),
       );
@@ -216,7 +216,7 @@ describe("a corrupt encrypted entry", () => {
     await cluster.append("key", "secret 1");
     await cluster.agreed();
     const n2 = cluster.host("n2").node as LogNode;
-    const { file, length, position } = await cluster.result(n2.log().reader.locate(Offset(0)));
+    const { file, length, position } = await cluster.result(n2.replica().reader.locate(Offset(0)));
     await cluster.until("its segment is sealed", () =>
       n2.status().segments.some((segment) => segment.file === file && segment.state === "sealed"),
     );
@@ -231,7 +231,7 @@ describe("a corrupt encrypted entry", () => {
     await cluster.agreed();
     await cluster.result(
       restarted
-        ?.log()
+        ?.replica()
         .reader.read(Offset(0), 1000, "local")
         .catch(() => undefined) as never,
     );
@@ -255,7 +255,7 @@ describe("a key that is added", () => {
     const expected = ["plain 0", "plain 1", "secret 2"];
     for (const node of cluster.nodes) {
       expect(await valuesOf(cluster, node)).toEqual(expected);
-      expect(node.log().maintenance.retentionStatus()[0]?.keyIds).toEqual(["plain", idOf(OLD)]);
+      expect(node.replica().maintenance.retentionStatus()[0]?.keyIds).toEqual(["plain", idOf(OLD)]);
     }
   });
 
@@ -333,7 +333,7 @@ describe("a keyed log that is encrypted", () => {
     );
     expect(compacted.length).toBeGreaterThanOrEqual(3);
 
-    const segments = cluster.nodes.flatMap((node) => node.log().maintenance.retentionStatus());
+    const segments = cluster.nodes.flatMap((node) => node.replica().maintenance.retentionStatus());
     const needed = new Set(segments.flatMap(({ keyIds }) => keyIds));
     expect(needed).toEqual(new Set([idOf(NEW)]));
     const n1 = await cluster.restartWith("n1", [NEW]);

@@ -34,7 +34,7 @@ class Bench extends SmallCluster {
     await this.simulation.runFor(1000);
     const leader = await this.leader();
     for (const index of indexes) {
-      const { file, position } = await this.result(leader.log().reader.entry(LogIndex(index)));
+      const { file, position } = await this.result(leader.replica().reader.entry(LogIndex(index)));
       this.#places.push({ file: `data/log/${file}`, byte: position + byte });
     }
     await stopCleanly(this.simulation);
@@ -47,7 +47,7 @@ class Bench extends SmallCluster {
   }
 
   async indexOf(offset: number): Promise<number> {
-    return (await this.result((await this.leader()).log().reader.locate(Offset(offset)))).index;
+    return (await this.result((await this.leader()).replica().reader.locate(Offset(offset)))).index;
   }
 
   async lost(): Promise<void> {
@@ -63,14 +63,14 @@ class Bench extends SmallCluster {
   }
 
   read(node: LogNode, offset: number): Promise<unknown> {
-    return this.result(node.log().reader.read(Offset(offset), 4096, "linearizable"));
+    return this.result(node.replica().reader.read(Offset(offset), 4096, "linearizable"));
   }
 
   appendOnce(node: LogNode, producer?: ProducerStamp): Promise<AppendAck | LogError> {
     const value = Buffer.from("x".repeat(150));
     const payload = encodeRecordBatch([{ key: undefined, value, headers: [] }]);
     const batch = { payload, recordCount: 1, producer };
-    return this.result(new Promise((settle) => node.log().proposals.append(batch, settle)));
+    return this.result(new Promise((settle) => node.replica().proposals.append(batch, settle)));
   }
 }
 
@@ -108,7 +108,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
       await bench.lost();
       const leader = await bench.leader();
       const [, before] = /--before-offset (\d+)/.exec(leader.status().corruption?.fix ?? "") ?? [];
-      await bench.result(leader.log().maintenance.trim(Offset(Number(before))));
+      await bench.result(leader.replica().maintenance.trim(Offset(Number(before))));
       await bench.whole();
       expect(await bench.records(leader)).toHaveLength(60 - Number(before));
     },
@@ -155,7 +155,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     const bench = await Bench.of(1);
     await bench.fill(3);
     await bench.result(
-      (await bench.leader()).log().maintenance.changeSettings({ segmentBytes: 2000 }),
+      (await bench.leader()).replica().maintenance.changeSettings({ segmentBytes: 2000 }),
     );
     await bench.fill(57);
     await bench.corrupt([(await bench.indexOf(2)) + 1]);
@@ -165,24 +165,24 @@ describe("an entry of a sealed segment that no node has intact", () => {
     expect(await bench.records(leader)).toHaveLength(60);
     // The state after a lost control entry is known from a checkpoint only.
     await bench.fill(60);
-    await bench.result(leader.log().maintenance.trim(Offset(70)));
+    await bench.result(leader.replica().maintenance.trim(Offset(70)));
     await bench.whole();
   });
 
   it("of a named producer keeps its sequence, and is deleted by a trim", async () => {
     const bench = await Bench.of(1);
     let leader = await bench.leader();
-    const { id, epoch } = await bench.result(leader.log().cursors.open("producer", "import"));
-    leader.log().proposals.openProducer(id, epoch);
+    const { id, epoch } = await bench.result(leader.replica().cursors.open("producer", "import"));
+    leader.replica().proposals.openProducer(id, epoch);
     for (let sequence = 0; sequence < 60; sequence++)
       await bench.appendOnce(leader, { id, epoch, sequence });
     await bench.corrupt([await bench.indexOf(3)]);
     await bench.startAll();
     await bench.lost();
     leader = await bench.leader();
-    await bench.result(leader.log().maintenance.trim(Offset(20)));
+    await bench.result(leader.replica().maintenance.trim(Offset(20)));
     await bench.whole();
-    expect(leader.log().cursors.find("producer", "import")).toMatchObject({ next: 60 });
+    expect(leader.replica().cursors.find("producer", "import")).toMatchObject({ next: 60 });
   });
 
   it("fails reads by key with its place, until it is trimmed", async () => {
@@ -191,13 +191,13 @@ describe("an entry of a sealed segment that no node has intact", () => {
     await bench.lost();
     const leader = await bench.leader();
     await bench.simulation.runFor(1000);
-    await expect(bench.result(leader.log().keyIndex.reached(Offset(60)))).rejects.toMatchObject(
+    await expect(bench.result(leader.replica().keyIndex.reached(Offset(60)))).rejects.toMatchObject(
       CORRUPT,
     );
-    await bench.result(leader.log().maintenance.trim(Offset(20)));
+    await bench.result(leader.replica().maintenance.trim(Offset(20)));
     await bench.simulation.runFor(1000);
-    await bench.result(leader.log().keyIndex.reached(Offset(60)));
-    expect(leader.log().keyIndex.newest(Buffer.from("k3"))).toMatchObject({ offset: 59 });
+    await bench.result(leader.replica().keyIndex.reached(Offset(60)));
+    expect(leader.replica().keyIndex.newest(Buffer.from("k3"))).toMatchObject({ offset: 59 });
   });
 });
 
@@ -254,10 +254,10 @@ describe("a last entry with a corrupt header that only one of two voters has", (
     const bench = await Bench.of(2);
     const leader = await bench.leader();
     // In a log with names, a start reads the headers of data entries too.
-    await bench.result(leader.log().cursors.open("producer", "import"));
+    await bench.result(leader.replica().cursors.open("producer", "import"));
     await bench.agreed();
     const { nodeId, lastIndex } = leader.status().raft!;
-    const { file, position, frame } = await bench.result(leader.log().reader.entry(lastIndex));
+    const { file, position, frame } = await bench.result(leader.replica().reader.entry(lastIndex));
     bench.simulation.kill(bench.host(nodeId === "n1" ? "n2" : "n1"));
     write(leader);
     await bench.simulation.runFor(3000);
@@ -272,7 +272,7 @@ describe("a last entry with a corrupt header that only one of two voters has", (
     const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from("x"), headers: [] }]);
     const batch = { payload, recordCount: 1, producer: undefined };
     const { bench } = await withLastEntry((leader) =>
-      leader.log().proposals.append(batch, () => {}),
+      leader.replica().proposals.append(batch, () => {}),
     );
     expect(await bench.append("k", "v")).toMatchObject({ offset: 0 });
   });
@@ -280,7 +280,7 @@ describe("a last entry with a corrupt header that only one of two voters has", (
   it("stops the log with the way out if it may name other members", async () => {
     const { bench, node } = await withLastEntry((leader) => {
       leader
-        .log()
+        .replica()
         .maintenance.changeSettings({ retentionMs: 60_000 })
         .catch(() => {});
     });

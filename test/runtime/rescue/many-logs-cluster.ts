@@ -2,7 +2,7 @@ import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import type { NamedLog } from "../../../src/common/log-id.ts";
 import type { Membership } from "../../../src/common/membership.ts";
-import type { NodeLogApi } from "../../../src/runtime/node-api.ts";
+import type { LogApi } from "../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
@@ -38,16 +38,16 @@ export class ManyLogsCluster extends SmallCluster {
   }
 
   /** The replicas of a log on the running nodes. */
-  replicas(log: NamedLog | undefined): readonly NodeLogApi[] {
+  replicas(log: NamedLog | undefined): readonly LogApi[] {
     const all = this.nodes.flatMap((node) => node.logs());
-    return all.filter(({ named, recoveredLog }) => named?.id === log?.id && recoveredLog);
+    return all.filter(({ named, recoveredReplica }) => named?.id === log?.id && recoveredReplica);
   }
 
-  async leaderOf(log: NamedLog | undefined): Promise<NodeLogApi> {
+  async leaderOf(log: NamedLog | undefined): Promise<LogApi> {
     const leading = () =>
       this.replicas(log).find((one) => one.status().raft?.role === "leader" && one.healthy);
     await this.until(`${log?.name} has a leader`, () => leading() !== undefined);
-    return leading() as NodeLogApi;
+    return leading() as LogApi;
   }
 
   /** The same cluster, whose other methods mean this log. */
@@ -69,12 +69,12 @@ export class ManyLogsCluster extends SmallCluster {
 
   /** Gives `output` a group that has read `source` up to `next`. */
   async seek(output: NamedLog, source: NamedLog, next: number): Promise<void> {
-    const { cursors } = (await this.leaderOf(output)).log();
+    const { cursors } = (await this.leaderOf(output)).replica();
     await this.result(cursors.seek("billing", Offset(next), source.id));
   }
 
   async groupsOf(log: NamedLog) {
-    return (await this.leaderOf(log)).log().cursors.all();
+    return (await this.leaderOf(log)).replica().cursors.all();
   }
 
   /** Adds a node with an empty disk, and waits until it votes in every log. */
@@ -94,7 +94,7 @@ export class ManyLogsCluster extends SmallCluster {
 
   async #change(wanted: Membership): Promise<void> {
     for (;;) {
-      const changing = (await this.leader()).log().members.change(wanted);
+      const changing = (await this.leader()).replica().members.change(wanted);
       const error = await this.result(changing).catch((thrown: unknown) => LogError.from(thrown));
       if (error === undefined) return;
       if (error.code !== "UNAVAILABLE") throw error;

@@ -200,7 +200,7 @@ describe.each(["default", "orders"])("a rescue of the log %s without checkpoints
     const options = { nodes: 1, scrubBytesPerSecond: 1 << 20 };
     const cluster = await new ManyLogsCluster(21, {}, options).start();
     const log = name === "default" ? undefined : await cluster.create(name);
-    const { cursors } = (await cluster.leaderOf(log)).log();
+    const { cursors } = (await cluster.leaderOf(log)).replica();
     if (hasGroup) await cluster.result(cursors.seek("billing", Offset(0)));
     await cluster.on(log).fill(30);
     await cluster.simulation.runFor(1000);

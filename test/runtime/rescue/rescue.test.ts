@@ -27,7 +27,7 @@ async function rescued(disk: SimDisk, paths: readonly string[]) {
   return { ...plan, clusterId };
 }
 
-const begin = (leader: LogNode, wanted: Membership) => leader.log().members.change(wanted);
+const begin = (leader: LogNode, wanted: Membership) => leader.replica().members.change(wanted);
 
 /** Changes the members; tries again while the disk of a new voter is not known yet. */
 async function change(cluster: SmallCluster, wanted: Membership): Promise<void> {
@@ -344,7 +344,7 @@ describe("a rescue", () => {
     const { hosts } = cluster.simulation;
     await cluster.fill(60);
     const leader = await cluster.leader();
-    const index = await cluster.result(leader.log().maintenance.triggerSnapshot());
+    const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
     await cluster.until("all are compacted", () =>
       cluster.nodes.every((node) => (node.status().raft?.prev.index ?? 0) >= index),
     );

@@ -54,10 +54,10 @@ function toCopy(cluster: ManyLogsCluster, named?: NamedLog, before?: () => Promi
   const sources = async (): Promise<BackupSources> => {
     await before?.();
     const node = await cluster.leaderOf(named);
-    const firstIndex = await cluster.result(node.log().maintenance.roll(true));
+    const firstIndex = await cluster.result(node.replica().maintenance.roll(true));
     const open = () => node.status().segments.find(({ state }) => state !== "sealed");
     await cluster.until("all is sealed", () => open()?.firstIndex === firstIndex);
-    const { fileServer } = node.log();
+    const { fileServer } = node.replica();
     const segments = async () => node.status().segments;
     return [
       { nodeId: node.nodeId, segments, read: (...at) => cluster.result(fileServer.read(...at)) },
@@ -136,7 +136,7 @@ describe("a backup of many logs", () => {
     const { cluster: old, orders, disk } = await shop(2);
     await backUpAll(old, disk);
     expect(filesOf(await backUpAll(old, disk))).toHaveLength(disk.files().length - 2);
-    await old.result((await old.leaderOf(orders)).log().maintenance.trim(Offset(3)));
+    await old.result((await old.leaderOf(orders)).replica().maintenance.trim(Offset(3)));
     const empty = await old.create("empty");
     const backup = await backUpAll(old, disk);
     expect(backup.logs?.map(({ newBytes }) => newBytes > 0)).toEqual([true, false, true]);
@@ -265,7 +265,7 @@ describe("a restore from several backups", () => {
   /** Lets every node delete or compact the sealed segments; with `before` after a trim. */
   async function clean(cluster: ManyLogsCluster, log: NamedLog | undefined, before?: number) {
     const leader = await cluster.leaderOf(log);
-    const { maintenance } = leader.log();
+    const { maintenance } = leader.replica();
     if (before !== undefined) await cluster.result(maintenance.trim(Offset(before)));
     const start = () => leader.status().raft?.prev.index ?? 0;
     const [was, index] = [start(), await cluster.result(maintenance.triggerSnapshot())];
@@ -334,8 +334,8 @@ describe("a restore from several backups", () => {
     await old.seek(bills, orders, 20);
     const to = await now(old);
     const leader = await old.leaderOf(bills);
-    await old.result(leader.log().maintenance.trim(Offset(5)));
-    const next = await old.result(leader.log().maintenance.roll(true));
+    await old.result(leader.replica().maintenance.trim(Offset(5)));
+    const next = await old.result(leader.replica().maintenance.roll(true));
     await old.until("it is cleaned", () => leader.status().raft?.prev.index === next - 1);
     await backUpAll(old, disk);
     const { missing } = await restoredFromAll(disk, { to });
@@ -402,7 +402,7 @@ describe("a restore from several backups", () => {
     expect(missing["orders"]).toEqual([expect.stringContaining("the log was deleted")]);
     expect(await cluster.counts(orders)).toEqual([25, 25, 25]);
     expect(await cluster.counts(young)).toEqual([0, 0, 0]);
-    expect((await cluster.leaderOf(young)).log().state.settings?.cleanupPolicy).toBe("compact");
+    expect((await cluster.leaderOf(young)).replica().state.settings?.cleanupPolicy).toBe("compact");
     const named = await restoredFromAll(disk, { to, log: "orders" });
     expect(await named.cluster.logs()).toEqual([orders, bills, young]);
     expect(await named.cluster.counts(young)).toEqual([3, 3, 3]);

@@ -59,7 +59,7 @@ describe("a fault that has not struck when all faults end", () => {
     nemesis.faults.push({ kind: "write-error", atMs: 0, mayHalt: [leader.nodeId] });
     const operations = disk.operationCount;
     leader
-      .log()
+      .replica()
       .maintenance.changeSettings({ segmentMs: 60_000 })
       .catch(() => undefined);
     while (disk.operationCount === operations) await simulation.runFor(0.01);

@@ -64,7 +64,7 @@ describe("corruption that is found in a running cluster", () => {
     let text: string | undefined;
     const read = async (): Promise<void> => {
       try {
-        const { run } = (await host.node?.log().reader.read(offset, 1, "local")) ?? {};
+        const { run } = (await host.node?.replica().reader.read(offset, 1, "local")) ?? {};
         text = Buffer.concat(run?.chunks ?? []).toString("latin1");
       } catch (thrown) {
         refusals.push(thrown instanceof LogError ? thrown.code : String(thrown));

@@ -33,7 +33,7 @@ function sourceOf(node: NodeApi): BackupSource {
   return {
     nodeId: node.nodeId,
     segments: async () => node.status().segments,
-    read: (file, position) => node.log().fileServer.read(file, position),
+    read: (file, position) => node.replica().fileServer.read(file, position),
   };
 }
 
@@ -42,7 +42,7 @@ async function backUp(simulation: Simulation, disk: SimDisk) {
   const leading = () => simulation.running.find((host) => isLeader(host) && host.node?.healthy);
   expect(await simulation.runUntil(() => leading() !== undefined, LIMIT_MS)).toBe(true);
   const leader = leading()?.node as NodeApi;
-  const firstIndex = await during(simulation, leader.log().maintenance.roll());
+  const firstIndex = await during(simulation, leader.replica().maintenance.roll());
   const follower = simulation.running.find(({ node }) => node !== leader)?.node as NodeApi;
   const isSealed = () =>
     (follower.status().segments.find(({ state }) => state !== "sealed")?.firstIndex ?? 0) >=

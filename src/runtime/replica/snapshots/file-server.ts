@@ -11,7 +11,7 @@ import { isAbsent, withFile } from "../../../storage/disk/file-system.ts";
 import { readAt, unlessDeleted } from "../../../storage/disk/files.ts";
 import { join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
 import type { FilePiece, FileWanted, PieceRequest } from "../../../transport/peer-transport.ts";
-import type { ImmutableFile } from "../log-api.ts";
+import type { ImmutableFile } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /** How long exported files stay after a peer's last request. */

@@ -53,12 +53,12 @@ describe("compaction", () => {
     const [ours, theirs] = [await cluster.records(node), await cluster.records(leader)];
     const newest = (records: typeof ours) => new Map(records.map(({ key, value }) => [key, value]));
     expect(newest(ours)).toEqual(newest(theirs));
-    expect(node.log().maintenance.retentionStatus()[0]).toMatchObject({ reason: "compacted" });
+    expect(node.replica().maintenance.retentionStatus()[0]).toMatchObject({ reason: "compacted" });
   });
 
   it("waits for room on a disk that is low, and then goes on", async () => {
     const cluster = await SmallCluster.started(17, { ...settings, minCleanableDirtyRatio: 0.01 });
-    const { maintenance } = (await cluster.leader()).log();
+    const { maintenance } = (await cluster.leader()).replica();
     await cluster.result(maintenance.changeSettings({ snapshotMaxRecordBytes: 1e9 }));
     for (let i = 0; i < 100; i++) await cluster.append(`k${i}`, "x".repeat(1000));
     await cluster.agreed();
@@ -89,16 +89,20 @@ describe("compaction", () => {
     const cluster = await SmallCluster.started(16, { ...settings, snapshotMaxRecordBytes: 1e6 });
     const leader = await cluster.leader();
     await cluster.fill(100);
-    const compacted = await cluster.result(leader.log().maintenance.triggerSnapshot());
+    const compacted = await cluster.result(leader.replica().maintenance.triggerSnapshot());
     const firstIndex = () => leader.status().segments[0]?.firstIndex ?? 0;
     await cluster.until("the log is compacted", () => firstIndex() > compacted);
-    await cluster.result(leader.log().maintenance.changeSettings({ minCleanableDirtyRatio: 0.9 }));
+    await cluster.result(
+      leader.replica().maintenance.changeSettings({ minCleanableDirtyRatio: 0.9 }),
+    );
     await cluster.append("one more", "x");
-    const waiting = await cluster.result(leader.log().maintenance.triggerSnapshot());
+    const waiting = await cluster.result(leader.replica().maintenance.triggerSnapshot());
     expect(waiting).toBeGreaterThan(compacted);
     await cluster.simulation.runFor(10_000);
     expect(firstIndex()).toBe(compacted + 1);
-    await cluster.result(leader.log().maintenance.changeSettings({ minCleanableDirtyRatio: 0 }));
+    await cluster.result(
+      leader.replica().maintenance.changeSettings({ minCleanableDirtyRatio: 0 }),
+    );
     await cluster.until("the rest is compacted too", () => firstIndex() > waiting);
   });
 
@@ -131,10 +135,12 @@ describe("compaction", () => {
     const leader = await cluster.leader();
     const [first] = await cluster.records(leader);
     const offset = Offset(first?.offset ?? -1);
-    const place = await cluster.result(leader.log().reader.locate(Offset(0)));
+    const place = await cluster.result(leader.replica().reader.locate(Offset(0)));
     expect(place).toMatchObject({ baseOffset: offset });
     expect(place.file).toMatch(/\.compacted$/);
-    expect(await cluster.result(leader.log().reader.offsetAtTime(place.timestamp))).toBe(offset);
+    expect(await cluster.result(leader.replica().reader.offsetAtTime(place.timestamp))).toBe(
+      offset,
+    );
   });
 
   it("continues after a crash of all nodes, and a trim deletes compacted segments", async () => {
@@ -150,13 +156,13 @@ describe("compaction", () => {
     await cluster.simulation.runFor(5000);
     const leader = await cluster.leader();
     const { highWatermark } = leader.status();
-    expect(await cluster.result(leader.log().maintenance.trim(Offset(highWatermark + 50)))).toBe(
-      highWatermark,
-    );
+    expect(
+      await cluster.result(leader.replica().maintenance.trim(Offset(highWatermark + 50))),
+    ).toBe(highWatermark);
     await cluster.until("nothing is compacted any more", () =>
       cluster.nodes.every((node) =>
         node
-          .log()
+          .replica()
           .maintenance.retentionStatus()
           .every(({ reason }) => reason !== "compacted"),
       ),

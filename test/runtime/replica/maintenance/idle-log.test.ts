@@ -52,11 +52,11 @@ describe("a log without appends", () => {
     await cluster.simulation.runFor(20_000);
     const node = await cluster.leader();
     // The node remembers where this read ended: before entries without records.
-    await cluster.result(node.log().reader.read(Offset(19), 1, "local"));
-    await cluster.result(node.log().maintenance.trim(Offset(20)));
+    await cluster.result(node.replica().reader.read(Offset(19), 1, "local"));
+    await cluster.result(node.replica().maintenance.trim(Offset(20)));
     await cluster.simulation.runFor(5000);
     const { index } = await cluster.append("k", "after the trim");
-    const { run } = await cluster.result(node.log().reader.read(Offset(20), 4096, "local"));
+    const { run } = await cluster.result(node.replica().reader.read(Offset(20), 4096, "local"));
     expect(run.first).toBe(index);
   });
 });

@@ -11,7 +11,7 @@ describe("an operator", () => {
     const cluster = await SmallCluster.started(15, {});
     await cluster.fill(5);
     const leader = await cluster.leader();
-    const { maintenance } = leader.log();
+    const { maintenance } = leader.replica();
     const first = await cluster.result(maintenance.roll());
     expect(await cluster.result(maintenance.roll())).toBe(first);
     expect(await cluster.result(maintenance.triggerSnapshot())).toBe(first - 1);
@@ -24,18 +24,18 @@ describe("an operator", () => {
     expect(await cluster.result(maintenance.trim(Offset(2)))).toBe(5);
     const other = (await cluster.follower()).node as LogNode;
     const asks: readonly Promise<number>[] = [
-      other.log().maintenance.trim(Offset(7)),
-      other.log().maintenance.roll(),
-      other.log().maintenance.triggerSnapshot(),
+      other.replica().maintenance.trim(Offset(7)),
+      other.replica().maintenance.roll(),
+      other.replica().maintenance.triggerSnapshot(),
     ];
     for (const asked of asks)
       await expect(cluster.result(asked)).rejects.toMatchObject({ code: "NOT_LEADER" });
-    expect(other.log().maintenance.settings()).toEqual(maintenance.settings());
+    expect(other.replica().maintenance.settings()).toEqual(maintenance.settings());
   });
 
   it("cannot set values that contradict each other", async () => {
     const cluster = await SmallCluster.started(16, {});
-    const { maintenance } = (await cluster.leader()).log();
+    const { maintenance } = (await cluster.leader()).replica();
     await expect(
       cluster.result(maintenance.changeSettings({ retentionBytes: 100 })),
     ).rejects.toMatchObject({
@@ -85,7 +85,7 @@ describe("a full disk", () => {
       new Promise<AppendAck | LogError>((settle) => {
         const record = { key: undefined, value: Buffer.from("v"), headers: [] };
         const payload = encodeRecordBatch([record]);
-        leader.log().proposals.append({ payload, recordCount: 1, producer: undefined }, settle);
+        leader.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, settle);
       });
     await cluster.until("all disks are low", () =>
       cluster.simulation.hosts.every(({ nodeId }) =>
@@ -93,7 +93,7 @@ describe("a full disk", () => {
       ),
     );
     expect(await cluster.result(refused())).toMatchObject({ code: "STORAGE_FULL" });
-    expect(await cluster.result(leader.log().maintenance.trim(Offset(55)))).toBe(55);
+    expect(await cluster.result(leader.replica().maintenance.trim(Offset(55)))).toBe(55);
     await cluster.until("what was trimmed is gone, and appends go on", () => {
       const recovered = cluster.simulation.trace.filter(({ event }) => event === "disk.recovered");
       return new Set(recovered.map(({ node }) => node)).size === 3;

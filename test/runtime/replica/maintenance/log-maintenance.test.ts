@@ -34,7 +34,7 @@ describe("retention by bytes", () => {
     }
     const leader = await cluster.leader();
     await expect(
-      cluster.result(leader.log().reader.read(Offset(0), 100, "local")),
+      cluster.result(leader.replica().reader.read(Offset(0), 100, "local")),
     ).rejects.toMatchObject({
       code: "OFFSET_TRIMMED",
       logStartOffset: first,
@@ -61,7 +61,7 @@ describe("retention by bytes", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
     for (const host of cluster.simulation.hosts) {
-      const { checkpoints, index } = host.node?.recoveredLog?.maintenance.snapshots() ?? {};
+      const { checkpoints, index } = host.node?.recoveredReplica?.maintenance.snapshots() ?? {};
       expect(checkpoints).toHaveLength(3);
       expect(checkpoints?.[0]?.index).toBe(index);
       expect(checkpointFiles(host)).toHaveLength(3);
@@ -82,7 +82,7 @@ describe("segments without records, before the first record", () => {
       for (let i = 0; i < entries; i++) {
         const leader = await cluster.leader();
         const changes = { snapshotMaxIntervalMs: 1_000_000 + i };
-        await cluster.result(leader.log().maintenance.changeSettings(changes));
+        await cluster.result(leader.replica().maintenance.changeSettings(changes));
       }
       await cluster.agreed();
       await cluster.simulation.runFor(3000);
@@ -173,7 +173,7 @@ describe("a restart", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(3000);
     const [start] = cluster.starts;
-    expect((await cluster.leader()).log().maintenance.settings()?.retentionBytes).toBe(6000);
+    expect((await cluster.leader()).replica().maintenance.settings()?.retentionBytes).toBe(6000);
     for (const host of cluster.simulation.hosts) cluster.simulation.crash(host, ALL_LOST);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     await cluster.leader();
@@ -236,7 +236,7 @@ describe("a follower that was away while the log shrank", () => {
     await cluster.fill(50);
     const leader = await cluster.leader();
     const held = leader
-      .log()
+      .replica()
       .maintenance.retentionStatus()
       .filter(({ reason }) => reason.startsWith("held back"));
     expect(held[0]?.explanation).toMatch(/^n\d does not have it yet; 16 KiB wait at most$/);

@@ -43,7 +43,7 @@ export class RemoteCluster extends SmallCluster {
   /** The segments in the store, as the leader reports them. */
   remote(): { readonly segments: readonly object[] } {
     const [node] = this.nodes;
-    const statuses = node?.recoveredLog?.maintenance.retentionStatus() ?? [];
+    const statuses = node?.recoveredReplica?.maintenance.retentionStatus() ?? [];
     return { segments: statuses.filter(({ object }) => object !== undefined) };
   }
 

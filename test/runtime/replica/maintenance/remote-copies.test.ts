@@ -25,7 +25,7 @@ async function filled(seed: number, count: number): Promise<RemoteCluster> {
 
 async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
   const leader = await cluster.leader();
-  await cluster.result(leader.log().maintenance.roll());
+  await cluster.result(leader.replica().maintenance.roll());
   const closed = () => leader.status().segments.filter(({ state }) => state === "closed").length;
   await cluster.until("all is sealed", () => closed() === 0);
   const { clusterId = "", clusterVersion } = leader.status();
@@ -42,10 +42,10 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
               nodeId: leader.nodeId,
               segments: async () =>
                 leader
-                  .log()
+                  .replica()
                   .maintenance.retentionStatus()
                   .map(({ segment }) => segment),
-              read: (file, position) => leader.log().fileServer.read(file, position),
+              read: (file, position) => leader.replica().fileServer.read(file, position),
             },
           ],
         },
@@ -114,7 +114,7 @@ describe("a log whose old part is in the remote storage", () => {
     await cluster.fill(60);
     const ownObjects = () =>
       node
-        .log()
+        .replica()
         .maintenance.retentionStatus()
         .filter(({ object }) => object?.startsWith(newId));
     await cluster.until("all others are copied", () => ownObjects().length > before.length);
@@ -126,7 +126,7 @@ describe("a log whose old part is in the remote storage", () => {
     cluster.simulation.kill(n1);
     node = await cluster.restarted(n1);
     await cluster.until("the new cluster has copies of its own", () =>
-      node.log().maintenance.retentionStatus().every(copied),
+      node.replica().maintenance.retentionStatus().every(copied),
     );
     expect(objectsOf(cluster, clusterId).toSorted()).toEqual(before.toSorted());
     for (const name of before) cluster.store.objects.delete(name);

@@ -28,11 +28,11 @@ describe("a log with remote storage", () => {
     await cluster.moved();
     const [node] = cluster.nodes as [LogNode];
     for (const offset of [0, 7, 40]) {
-      const found = await cluster.result(node.log().reader.locate(Offset(offset)));
+      const found = await cluster.result(node.replica().reader.locate(Offset(offset)));
       expect(found).toMatchObject({ baseOffset: offset, recordCount: 1 });
       expect(cluster.store.objects.has(found.file)).toBe(true);
       const { timestamp } = found;
-      expect(await cluster.result(node.log().reader.offsetAtTime(timestamp))).toBe(offset);
+      expect(await cluster.result(node.replica().reader.offsetAtTime(timestamp))).toBe(offset);
     }
   });
 
@@ -92,7 +92,7 @@ describe("a log with remote storage", () => {
     }
     const [node] = cluster.nodes as [LogNode];
     await expect(
-      cluster.result(node.log().reader.read(Offset(0), 100, "local")),
+      cluster.result(node.replica().reader.read(Offset(0), 100, "local")),
     ).rejects.toMatchObject({
       code: "OFFSET_TRIMMED",
     });
@@ -107,9 +107,9 @@ describe("a log with remote storage", () => {
     await cluster.fill(60);
     const [node] = cluster.nodes as [LogNode];
     // Not in the first object, which a store that gives old objects would get right.
-    const old = cluster.result(node.log().reader.read(Offset(15), 100, "local"));
+    const old = cluster.result(node.replica().reader.read(Offset(15), 100, "local"));
     await expect(old).rejects.toMatchObject({ code: "UNAVAILABLE" });
-    const newest = await cluster.result(node.log().reader.read(Offset(119), 100, "local"));
+    const newest = await cluster.result(node.replica().reader.read(Offset(119), 100, "local"));
     expect(newest.run.byteLength).toBeGreaterThan(100);
     // Nothing leaves a node that the store has not confirmed.
     const after = cluster.nodes.map((one) => one.status().segments.length);
@@ -174,7 +174,7 @@ describe("a log with remote storage", () => {
     await cluster.until("most segments are in the store", () => cluster.store.objects.size > 3);
     const [lost = ""] = cluster.store.objects.keys();
     cluster.store.objects.delete(lost);
-    const { maintenance } = (await cluster.leader()).log();
+    const { maintenance } = (await cluster.leader()).replica();
     await cluster.result(maintenance.changeSettings({ localRetentionBytes: 4096 }));
     await cluster.fill(60);
     await cluster.moved();
@@ -187,11 +187,11 @@ describe("a log with remote storage", () => {
     const cluster = await RemoteCluster.with(10, { remoteStorageEnable: true });
     await cluster.fill(60);
     const leader = await cluster.leader();
-    const index = await cluster.result(leader.log().maintenance.triggerSnapshot());
+    const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
     expect(index).toBeGreaterThan(60);
     await cluster.until("the store has all of it", () =>
       leader
-        .log()
+        .replica()
         .maintenance.retentionStatus()
         .some(({ object, segment }) => segment.lastIndex === index && object !== undefined),
     );
@@ -226,14 +226,14 @@ describe("a log with remote storage", () => {
     await cluster.fill(60);
     await cluster.moved();
     const change = async (changes: Partial<LogSettings>) =>
-      cluster.result((await cluster.leader()).log().maintenance.changeSettings(changes));
+      cluster.result((await cluster.leader()).replica().maintenance.changeSettings(changes));
     await expect(change({ cleanupPolicy: "compact" })).rejects.toThrow("compacted by key");
     await change({ remoteStorageEnable: false });
     await expect(change({ cleanupPolicy: "compact" })).rejects.toThrow(
       "cannot be compacted by key",
     );
     const { highWatermark } = (await cluster.leader()).status();
-    await cluster.result((await cluster.leader()).log().maintenance.trim(highWatermark));
+    await cluster.result((await cluster.leader()).replica().maintenance.trim(highWatermark));
     await change({ cleanupPolicy: "compact" });
     await expect(change({ remoteStorageEnable: true })).rejects.toThrow("compacted by key");
   });

@@ -100,7 +100,9 @@ export class SmallCluster {
       const leader = await this.leader();
       const answer = await this.result(
         new Promise<AppendAck | LogError>((settle) =>
-          leader.log().proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
+          leader
+            .replica()
+            .proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
         ),
       );
       if (!(answer instanceof LogError)) return answer;
@@ -146,7 +148,7 @@ export class SmallCluster {
         run,
         nextOffset = from,
         highWatermark,
-      } = await this.result(node.log().reader.read(from, 4096, "local"));
+      } = await this.result(node.replica().reader.read(from, 4096, "local"));
       for (const chunk of run.chunks)
         for (const frame of iterateFrames(chunk)) {
           if (frame.header.type !== "data") continue;

@@ -92,7 +92,7 @@ describe.each(POLICIES)("a storm under %s", (_policy, settings) => {
       expect(newest[2], `seed ${seed}`).toEqual(newest[0]);
       if (settings.cleanupPolicy === "compact")
         expect(newest[0], `seed ${seed}`).toEqual(storm.newest);
-      const kept = nodes.map((node) => node.log().maintenance.retentionStatus().length);
+      const kept = nodes.map((node) => node.replica().maintenance.retentionStatus().length);
       expect(Math.max(...kept), `seed ${seed}`).toBeLessThan(20);
     }
   });

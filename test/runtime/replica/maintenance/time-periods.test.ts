@@ -27,11 +27,11 @@ class Clocks extends SmallCluster {
 
   async stampOf(offset: number): Promise<number> {
     const node = await this.leader();
-    return (await this.result(node.log().reader.locate(offset as never))).timestamp;
+    return (await this.result(node.replica().reader.locate(offset as never))).timestamp;
   }
 
   async offsetAt(node: LogNode, timestamp: number): Promise<number> {
-    return this.result(node.log().reader.offsetAtTime(timestamp));
+    return this.result(node.replica().reader.offsetAtTime(timestamp));
   }
 
   periods(): number {
@@ -91,11 +91,11 @@ describe("a log whose clocks were 30 days ahead", () => {
     await clocks.fill(24, 10);
     const compactedAll = (node: LogNode) =>
       (node.status().segments[0]?.baseOffset ?? 0) > 20 &&
-      node.log().maintenance.snapshots().index > 0;
+      node.replica().maintenance.snapshots().index > 0;
     await clocks.until("all have compacted", () => clocks.nodes.every(compactedAll));
     for (const node of clocks.nodes) {
       const files = node
-        .log()
+        .replica()
         .maintenance.retentionStatus()
         .map(({ segment }) => segment);
       expect(files.every((file) => file.firstTimestamp <= file.lastTimestamp)).toBe(true);

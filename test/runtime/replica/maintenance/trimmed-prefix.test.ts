@@ -28,12 +28,12 @@ describe("a node that receives compacted segments trimmed further than their che
     cut("cut");
     await cluster.fill(80, 1000);
     const leader = await cluster.leader();
-    const index = await cluster.result(leader.log().maintenance.triggerSnapshot());
+    const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
     const running = others.flatMap(({ node }) => node ?? []);
     await cluster.until("they are compacted", () =>
       running.every((node) => (node.status().raft?.prev.index ?? 0) >= index),
     );
-    const start = await cluster.result(leader.log().maintenance.trim(Offset(40)));
+    const start = await cluster.result(leader.replica().maintenance.trim(Offset(40)));
     expect(start).toBeGreaterThan(20);
     await cluster.simulation.runFor(3000);
     const { node } = host;
@@ -44,7 +44,7 @@ describe("a node that receives compacted segments trimmed further than their che
       traced: ({ event }, at) => {
         if (event !== "snapshot.installed" || at !== host) return;
         read = node
-          .log()
+          .replica()
           .reader.read(Offset(10), 4096, "local")
           .catch((thrown: unknown) => thrown);
       },

@@ -16,7 +16,7 @@ async function change(
   cluster: SmallCluster,
   next: (present: Membership) => Membership,
 ): Promise<void> {
-  const { members } = (await cluster.leader()).log();
+  const { members } = (await cluster.leader()).replica();
   await cluster.result(members.change(next(members.present())));
 }
 
@@ -72,7 +72,7 @@ describe("a learner that should vote", () => {
     await cluster.simulation.runFor(3000);
     const first = await cluster.leader();
     expect(membersOf(first).voters).toHaveLength(3);
-    expect(first.log().members.learners()).toMatchObject([{ nodeId: "n4", connected: false }]);
+    expect(first.replica().members.learners()).toMatchObject([{ nodeId: "n4", connected: false }]);
 
     cluster.simulation.kill(cluster.host(first.nodeId));
     await cluster.leader();
@@ -110,7 +110,7 @@ describe("a leader that another node's log does not name yet", () => {
     const promotions = [{ nodeId: "n4" }];
     await change(cluster, ({ voters }) => ({ voters, learners: ["n4"], nodes: [n4], promotions }));
     await untilVoters(cluster, "n1", "n2", "n3", "n4");
-    await cluster.result((await cluster.leader()).log().transfer.request("n4"));
+    await cluster.result((await cluster.leader()).replica().transfer.request("n4"));
     return cluster;
   }
 
@@ -134,7 +134,7 @@ describe("a leader that another node's log does not name yet", () => {
     await cluster.until("n4 votes", () =>
       cluster.nodes.every((node) => membersOf(node).voters.includes("n4")),
     );
-    await cluster.result((await cluster.leader()).log().transfer.request("n4"));
+    await cluster.result((await cluster.leader()).replica().transfer.request("n4"));
     await cluster.restarted(away);
     await cluster.agreed();
     // Three of four are needed.
@@ -149,13 +149,13 @@ describe("a change of the members", () => {
     const leader = await cluster.leader();
     const removed = (await cluster.follower()).nodeId;
     const voters = ["n1", "n2", "n3", "n4"].filter((nodeId) => nodeId !== removed);
-    const running = leader.log().members.change({ voters });
-    expect(() => leader.log().members.present()).toThrow(`${removed} is removed`);
+    const running = leader.replica().members.change({ voters });
+    expect(() => leader.replica().members.present()).toThrow(`${removed} is removed`);
     await cluster.result(running);
     const { commitIndex = 0, configuration } = leader.status().raft ?? {};
     expect(configuration?.membership.outgoing).toBeUndefined();
     expect(configuration?.index).toBeLessThanOrEqual(commitIndex);
-    expect(leader.log().members.present().voters).toEqual(voters);
+    expect(leader.replica().members.present().voters).toEqual(voters);
   });
 
   it("has an unknown outcome when the leader is cut off meanwhile", async () => {
@@ -164,10 +164,12 @@ describe("a change of the members", () => {
     const voters = ["n1", "n2", "n3", "n4"].slice(0, 3);
     for (const { nodeId } of cluster.nodes)
       if (nodeId !== leader.nodeId) cluster.simulation.kill(cluster.host(nodeId));
-    await expect(cluster.result(leader.log().members.change({ voters }))).rejects.toMatchObject({
-      outcome: "unknown",
-      hint: expect.stringContaining("balsa members list"),
-    });
+    await expect(cluster.result(leader.replica().members.change({ voters }))).rejects.toMatchObject(
+      {
+        outcome: "unknown",
+        hint: expect.stringContaining("balsa members list"),
+      },
+    );
   });
 });
 
@@ -180,7 +182,9 @@ describe("a new node whose leader fails before the others know of it", () => {
     const others = ["n1", "n2", "n3"].filter((nodeId) => nodeId !== leader.nodeId);
     for (const other of others) cluster.simulation.network.cut(leader.nodeId, other);
     const added = { learners: ["n4"], nodes: [n4] };
-    const adding = leader.log().members.change({ ...leader.log().members.present(), ...added });
+    const adding = leader
+      .replica()
+      .members.change({ ...leader.replica().members.present(), ...added });
     const { node } = cluster.host("n4");
     await cluster.until("it has some of the log", () => (node?.status().raft?.lastIndex ?? 0) > 0);
     await expect(cluster.result(adding)).rejects.toMatchObject({ outcome: "unknown" });

@@ -26,7 +26,7 @@ async function change(
 ): Promise<void> {
   for (;;) {
     const leader = await cluster.leader();
-    const changing = leader.log().members.change({ voters, learners, nodes });
+    const changing = leader.replica().members.change({ voters, learners, nodes });
     const error = await cluster.result(changing).catch((thrown: unknown) => LogError.from(thrown));
     if (error === undefined) break;
     // The log does not name the disk of a new voter yet.
@@ -95,7 +95,7 @@ async function turbulence(seed: number): Promise<void> {
       const leader = await cluster.leader();
       // Refused while another change is under way.
       leader
-        .log()
+        .replica()
         .members.change({ voters, learners })
         .catch(() => undefined);
       await cluster.simulation.runFor(draw(300));
@@ -200,7 +200,7 @@ describe("a cluster whose members change", () => {
     cluster.simulation.kill(cluster.host("n4"));
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
     const leader = await cluster.leader();
-    const refused = cluster.result(leader.log().members.change({ voters: ALL }));
+    const refused = cluster.result(leader.replica().members.change({ voters: ALL }));
     await expect(refused).rejects.toMatchObject({ code: "UNAVAILABLE" });
     await cluster.restarted(cluster.host("n4"));
     await cluster.agreed();
@@ -269,7 +269,7 @@ describe("a cluster whose members change", () => {
     const host = cluster.host(leader.nodeId);
     cluster.simulation.kill(await cluster.follower());
     leader
-      .log()
+      .replica()
       .maintenance.changeSettings({ retentionMs: 987_654_321 })
       .catch(() => undefined);
     await cluster.simulation.runFor(200);

@@ -21,12 +21,12 @@ describe("a leadership transfer", () => {
     const outcomes: (AppendAck | LogError)[] = [];
     const append = () =>
       old
-        .log()
+        .replica()
         .proposals.append({ payload, recordCount: 1, producer: undefined }, (said) =>
           outcomes.push(said),
         );
     for (let i = 0; i < 5; i++) append();
-    const moved = old.log().transfer.request();
+    const moved = old.replica().transfer.request();
     for (let i = 0; i < 5; i++) append();
     const { leaderId } = await cluster.result(moved);
     expect(leaderId).not.toBe(old.nodeId);
@@ -42,7 +42,7 @@ describe("a leadership transfer", () => {
     const leader = await cluster.leader();
     const { nodeId } = await cluster.follower();
     cluster.simulation.kill(cluster.host(nodeId));
-    const moved = leader.log().transfer.request(nodeId);
+    const moved = leader.replica().transfer.request(nodeId);
     const appended = cluster.append("k", "v");
     await expect(cluster.result(moved)).rejects.toMatchObject({ code: "ABORTED" });
     expect(await appended).toMatchObject({ term: 1 });

@@ -29,7 +29,7 @@ async function compacted(seed: number): Promise<SmallCluster> {
 
 async function compactMore(cluster: SmallCluster): Promise<void> {
   const leader = await cluster.leader();
-  const index = await cluster.result(leader.log().maintenance.triggerSnapshot());
+  const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
   await cluster.until("all are compacted", () =>
     cluster.nodes.every((node) => (node.status().raft?.prev.index ?? 0) >= index),
   );
@@ -69,7 +69,7 @@ describe("a node whose compacted log is corrupt", () => {
   it("repairs it also if it had no peers when it started", async () => {
     const options = { ...SCRUBBED, nodes: 2, founders: 1 };
     const cluster = await SmallCluster.started(41, COMPACTING, options);
-    const { members } = (await cluster.leader()).log();
+    const { members } = (await cluster.leader()).replica();
     const nodes = [{ nodeId: "n2", peerAddress: "n2" }];
     await cluster.result(members.change({ ...members.present(), learners: ["n2"], nodes }));
     await cluster.fill(60);
@@ -167,7 +167,7 @@ describe("a node whose compacted log is corrupt", () => {
     for (const host of cluster.simulation.hosts) {
       expect(host.halted).toBeUndefined();
       expect(told(cluster, host, "snapshot.mended")).toEqual([]);
-      const read = host.node?.log().reader.read(Offset(0), 4096, "local");
+      const read = host.node?.replica().reader.read(Offset(0), 4096, "local");
       if (read === undefined) throw new Error("it runs");
       await expect(cluster.result(read)).rejects.toMatchObject({ code: "CORRUPT" });
     }

@@ -8,7 +8,7 @@ import type { MembersApi, TransferApi } from "./members/members-api.ts";
 import type { KeyIndexApi, ReadApi } from "./reads/read-api.ts";
 
 /** One replicated log as the service sees it. All promises reject with LogError only. */
-export interface LogApi {
+export interface ReplicaApi {
   readonly proposals: AppendApi;
   /** Named producers and consumer groups. */
   readonly cursors: CursorsApi;

@@ -4,13 +4,13 @@ import { ENGINE_FLAGS } from "./scripts/local-cluster/engine-flags.ts";
 import { LONG_TESTS, LONGEST_TESTS } from "./test/long-tests.ts";
 import { builtSource } from "./test/support/built-source.ts";
 
-/** They install packages from PyPI: `npm run test:python`. */
+/** They install packages from PyPI: `npm run tool -- python`. */
 const PYTHON = ["test/examples/python.test.ts", "test/examples/s3.test.ts"];
 
-/** It needs Go and protoc: `npm run test:go`. */
+/** It needs Go and protoc: `npm run tool -- go`. */
 const GO = ["test/examples/go.test.ts"];
 
-/** What differs on macOS: locks, processes, open files. `npm run test:macos` imitates it. */
+/** What differs on macOS: locks, processes, open files. `npm run tool -- macos` imitates it. */
 const MACOS = [
   "test/cli/cluster.test.ts",
   "test/cli/few-files.test.ts",

@@ -6,8 +6,8 @@ import { pathToFileURL } from "node:url";
 import { repositoryPath } from "./local-cluster/repository-path.ts";
 
 /**
- * Makes the Grafana dashboard from the list of metrics that a node serves: `npm run dashboard`. A
- * test fails when the file is out of date.
+ * Makes the Grafana dashboard from the list of metrics that a node serves: `npm run tool --
+ * dashboard`. A test fails when the file is out of date.
  */
 export const DASHBOARD = "deploy/grafana/balsa.json";
 

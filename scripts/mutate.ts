@@ -8,7 +8,7 @@ import { JUDGES, type JudgeName } from "./mutate/judges.ts";
 import { changesOf, numbered } from "./mutate/plan.ts";
 import { type Finding, judge } from "./mutate/run.ts";
 
-const USAGE = `usage: npm run mutate -- [options] [FILE...]
+const USAGE = `usage: npm run tool -- mutate [options] [FILE...]
 
 Makes small changes to the core (src/raft), or to FILE..., one at a time, and lists those that no
 test finds.

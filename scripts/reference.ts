@@ -6,8 +6,8 @@ import { metricsOn, metricsPage } from "./dashboard.ts";
 import { repositoryPath } from "./local-cluster/repository-path.ts";
 
 /**
- * Writes the tables of the manual that come from the code: `npm run reference`. A test fails when a
- * page is out of date.
+ * Writes the tables of the manual that come from the code: `npm run tool -- reference`. A test
+ * fails when a page is out of date.
  */
 
 type Row = readonly string[];
@@ -54,7 +54,7 @@ export const GENERATED: Readonly<Record<string, () => string | Promise<string>>>
   "docs/internals/testing.md": checksTable,
 };
 
-const MARKED = /(<!-- npm run reference -->\n)[^]*?(<!-- end -->)/;
+const MARKED = /(<!-- npm run tool -- reference -->\n)[^]*?(<!-- end -->)/;
 
 /** The page with `tables` between its marks. */
 export function pageWith(path: string, tables: string): string {

@@ -24,11 +24,11 @@ import { LocalCluster } from "./local-cluster/local-cluster.ts";
 import { BALSA } from "./local-cluster/node-process.ts";
 
 /**
- * Shows that a log far larger than the nodes' disks is whole: `npm run remote-storage -- --help`.
- * Its old part is in a bucket of a real server, SeaweedFS. Nodes are killed all the time, and the
- * server is away once while records are written, and once while they are read.
+ * Shows that a log far larger than the nodes' disks is whole: `npm run tool -- remote-storage
+ * --help`. Its old part is in a bucket of a real server, SeaweedFS. Nodes are killed all the time,
+ * and the server is away once while records are written, and once while they are read.
  */
-const HELP = `npm run remote-storage -- [--size 1GiB] [--kept 100MiB] [--away 1m] [--plain]
+const HELP = `npm run tool -- remote-storage [--size 1GiB] [--kept 100MiB] [--away 1m] [--plain]
 
   --size   How much is appended
   --kept   What each node keeps on its own disk (local.retention.bytes)

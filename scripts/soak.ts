@@ -4,7 +4,7 @@ import { MAX_GROWTH_BYTES, soak } from "./soak/measure.ts";
 
 /**
  * Runs the loops that last as long as a program, and fails if the heap grows in one of them.
- * usage: npm run soak -- [--rounds N] [LOOP …]
+ * usage: npm run tool -- soak [--rounds N] [LOOP …]
  */
 async function main(): Promise<number> {
   const options = { rounds: { type: "string", default: "200000" } } as const;

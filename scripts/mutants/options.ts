@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 import { ALL_MUTANTS, findMutant } from "./all-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 
-export const USAGE = `usage: npm run mutants -- [options]
+export const USAGE = `usage: npm run tool -- mutants [options]
 
 Plants known bugs, one at a time, into a copy of the source and lets the simulator look for each:
 seed after seed until a check fails, and the same seed without the bug is clean.

@@ -4,7 +4,7 @@ import type { Mutant } from "./mutant.ts";
 /** The command that repeats a finding in seconds. */
 export function reproduction(outcome: Outcome): string {
   if (outcome.kind !== "found") return "";
-  return `npm run mutants -- --only ${outcome.mutant.name} --seed ${outcome.report.seed}`;
+  return `npm run tool -- mutants --only ${outcome.mutant.name} --seed ${outcome.report.seed}`;
 }
 
 /** One mutant as an object for `--json`. */

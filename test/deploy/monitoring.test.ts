@@ -264,8 +264,8 @@ describe("the rules for Prometheus", () => {
 describe("the dashboard for Grafana", () => {
   const text = readFileSync(DASHBOARD, "utf8");
 
-  it("is what `npm run dashboard` makes of the metrics that a node serves", () => {
-    expect(text === dashboardText(page), "run `npm run dashboard`").toBe(true);
+  it("is what `npm run tool -- dashboard` makes of the metrics that a node serves", () => {
+    expect(text === dashboardText(page), "run `npm run tool -- dashboard`").toBe(true);
   });
 
   it("shows a histogram for each log that the variable chooses, also for the default log", () => {

@@ -5,7 +5,7 @@ import { ERROR_CODES } from "../../src/common/errors.ts";
 
 describe("the tables of the manual", () => {
   it.each(Object.entries(GENERATED))("are current in %s", async (path, tables) => {
-    expect(readFileSync(path, "utf8"), "`npm run reference` writes them").toBe(
+    expect(readFileSync(path, "utf8"), "`npm run tool -- reference` writes them").toBe(
       pageWith(path, await tables()),
     );
   });

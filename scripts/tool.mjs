@@ -1,0 +1,87 @@
+// `npm run tool -- NAME [ARGUMENT...]` builds and runs one of the tools that are rarely needed.
+import { spawnSync } from "node:child_process";
+import { join, resolve } from "node:path";
+
+const root = resolve(import.meta.dirname, "..");
+const VITEST = ["node_modules/vitest/vitest.mjs", "run", "--project"];
+
+/**
+ * @typedef {object} Tool
+ * @property {string} summary
+ * @property {string[]} run The arguments of `node`.
+ * @property {string} [project] The TypeScript project that holds the tool.
+ * @property {Record<string, string>} [env]
+ */
+
+/** @type {Record<string, Tool>} */
+const TOOLS = {
+  reference: {
+    summary: "writes the manual's tables of settings, metrics and checks",
+    project: "scripts",
+    run: ["dist/scripts/reference.js"],
+  },
+  dashboard: {
+    summary: "writes the Grafana dashboard",
+    project: "scripts",
+    run: ["dist/scripts/dashboard.js"],
+  },
+  campaign: {
+    summary: "runs 20 000 seeds of the simulator",
+    project: "scripts",
+    run: ["dist/scripts/sim-campaign.js"],
+  },
+  soak: {
+    summary: "runs long loops of clients, and fails if the heap grows",
+    project: "scripts",
+    run: ["dist/scripts/soak.js"],
+  },
+  "remote-storage": {
+    summary: "sends gigabytes through an S3 server, with kills and outages",
+    project: "scripts",
+    run: ["dist/scripts/remote-storage.js"],
+  },
+  mutants: {
+    summary: "plants known bugs, and checks that the simulator finds them",
+    project: "scripts/mutants",
+    run: ["dist/scripts/mutants.js"],
+  },
+  mutate: {
+    summary: "makes small changes to the core, and lists those that no test finds",
+    project: "scripts/mutants",
+    run: ["dist/scripts/mutate.js"],
+  },
+  python: { summary: "tests the examples that need python3", run: [...VITEST, "python"] },
+  go: { summary: "tests the example that needs go and protoc", run: [...VITEST, "go"] },
+  macos: {
+    summary: "runs the tests of locks and processes on an imitation of macOS",
+    run: [...VITEST, "macos"],
+    env: { LIKE_MACOS: "1" },
+  },
+};
+
+/**
+ * Runs a command in the checkout, and ends this process if the command fails.
+ * @param {string} command
+ * @param {string[]} words
+ * @param {Record<string, string>} [variables]
+ */
+function run(command, words, variables) {
+  const env = { ...process.env, ...variables };
+  const { status, error } = spawnSync(command, words, { cwd: root, env, stdio: "inherit" });
+  if (error !== undefined) throw error;
+  if (status !== 0) process.exit(status ?? 1);
+}
+
+const [name = "", ...words] = process.argv.slice(2);
+const tool = Object.hasOwn(TOOLS, name) ? TOOLS[name] : undefined;
+if (tool === undefined) {
+  const wantsHelp = ["", "-h", "--help"].includes(name);
+  if (!wantsHelp) console.error(`There is no tool ${JSON.stringify(name)}.`);
+  console.error("usage: npm run tool -- NAME [ARGUMENT...]\n");
+  for (const [one, { summary }] of Object.entries(TOOLS))
+    console.error(`  ${one.padEnd(16)}${summary}`);
+  process.exit(wantsHelp ? 0 : 1);
+}
+run("npm", ["run", "--silent", "build"]);
+if (tool.project !== undefined) run(join(root, "node_modules/.bin/tsc"), ["-p", tool.project]);
+run(process.execPath, [...tool.run, ...words], tool.env);

@@ -8,19 +8,19 @@ import { type ChaosNode, driverMs } from "./cluster.ts";
 import type { RunHistory } from "./history.ts";
 import type { Consistency, NodeCalls } from "./node-calls.ts";
 
-/** Longer than any fault: these producers learn the outcome of every append. */
+/** This timeout is longer than any fault, so its producers learn the outcome of every append. */
 const LONG_TIMEOUT_MS = 60_000;
-/** Shorter than most faults: these producers often give up with an unknown outcome. */
+/** This timeout is shorter than most faults, so its producers often get an unknown outcome. */
 const SHORT_TIMEOUT_MS = 800;
 
-/** The clients of one log. An unexpected error of one of them ends the run. */
+/** The clients of one log. An unexpected error in any client ends the run. */
 export class Workload implements Disposable {
   readonly #stopping = new AbortController();
   readonly #closing = new AbortController();
   readonly #clients: readonly (() => Promise<void>)[];
   #working: Promise<unknown> | undefined;
 
-  /** `endOffset`: the end of the log when the run begins. */
+  /** @param endOffset The end of the log when the run begins. */
   constructor(
     nodes: readonly ChaosNode[],
     calls: NodeCalls,
@@ -105,18 +105,18 @@ class Pace {
   }
 }
 
-/** Appends that a producing client sends without waiting for an answer. */
+/** The most appends that a producer sends without waiting for an answer. */
 const MAX_PENDING = 8;
 const PRODUCER_PAUSE_MS_MAX = 20;
 
 interface ProducingOptions {
   readonly name: string;
   readonly endpoints: readonly string[];
-  /** Of one append; then its outcome may stay unknown. */
+  /** The timeout of one append. After it, the outcome may stay unknown. */
   readonly timeoutMs: number;
-  /** In one append. */
+  /** The largest number of records in one append. */
   readonly maxRecords: number;
-  /** When it is aborted, appends without an answer stay unknown. */
+  /** When this signal is aborted, the outcome of unanswered appends stays unknown. */
   readonly closing: AbortSignal;
 }
 
@@ -155,7 +155,7 @@ async function produce(
   await Promise.all(pending);
 }
 
-/** Tries again while no node answers; absent: the clients were stopped meanwhile. */
+/** Connects, and retries while no node answers. Returns undefined if the clients stop first. */
 async function connected(
   endpoints: readonly string[],
   maxElapsedMs: number,
@@ -177,7 +177,10 @@ const MAX_BYTES = 4096;
 interface ReaderOptions {
   readonly name: string;
   readonly consistency: Consistency;
-  /** Reads at least up to what this client has read, or the producer of its name has appended. */
+  /**
+   * If true, each read must cover what this client has already read, and what the producer with the
+   * same name has appended.
+   */
   readonly session: true | undefined;
 }
 
@@ -219,7 +222,7 @@ async function readAtRandom(
       operation.answer = answerOf(page, from);
       seenEnd = Math.max(seenEnd, page.highWatermark);
     } catch (thrown) {
-      // A read without an answer proves nothing and breaks no promise.
+      // A read that gets no answer proves nothing and violates no guarantee.
       if (!(thrown instanceof LogError)) throw thrown;
       operation.settledMs = driverMs();
       if (thrown.code !== "OFFSET_TRIMMED") return;
@@ -268,14 +271,14 @@ async function follow(
     try {
       await tailOnce();
     } catch (thrown) {
-      // The node was down for too long: continue at the same position.
+      // The node was down for too long. The next attempt continues at the same position.
       if (!(thrown instanceof LogError) || thrown.code === "CORRUPT") throw thrown;
     }
     await pace.pause(200);
   }
 }
 
-/** A batch of a tail as a read. */
+/** Converts a batch that a tail received into a read operation for the history. */
 function readOf(
   { nodeId }: ChaosNode,
   batch: readonly LogRecord[],

@@ -6,9 +6,9 @@ import type { PeerNetwork } from "./peer-network.ts";
 /** A process that ended although the driver did not end it. */
 export interface UnexpectedExit {
   readonly nodeId: NodeId;
-  /** On the driver's clock. */
+  /** The time of the exit, on the driver's clock. */
   readonly atMs: number;
-  /** Exit code and last line of output. */
+  /** The exit code and the last line of output. */
   readonly how: string;
 }
 
@@ -18,27 +18,30 @@ export interface ChaosNode {
   readonly client: string;
 }
 
-/** A cluster of real processes that a chaos run may break; perhaps its links and disks, too. */
+/**
+ * A cluster of real processes into which a chaos run injects faults. The run may also control the
+ * cluster's links and disks.
+ */
 export interface ChaosCluster {
   readonly nodes: readonly ChaosNode[];
   readonly links: PeerNetwork | undefined;
   readonly disks: DiskSwitches | undefined;
-  /** The current leader, as far as it is known. */
+  /** Returns the current leader, or undefined if none is known. */
   leader(): Promise<NodeId | undefined>;
-  /** SIGKILL; resolves when the process has ended. */
+  /** Sends SIGKILL, and resolves when the process has ended. */
   kill(nodeId: NodeId): Promise<void>;
-  /** Does nothing if the node runs. */
+  /** Starts the node, unless it is already running. */
   start(nodeId: NodeId): Promise<void>;
   /** Shuts the node down and starts it again. */
   restart(nodeId: NodeId): Promise<void>;
   pause(nodeId: NodeId): Promise<void>;
   resume(nodeId: NodeId): Promise<void>;
-  /** The nodes' trace events since the run began, with times on the driver's clock. */
+  /** Returns the nodes' trace events since the run began, with times on the driver's clock. */
   trace(): Promise<readonly TraceEvent[]>;
   unexpectedExits(): readonly UnexpectedExit[];
 }
 
-/** The driver's monotonic clock, in milliseconds: the clock of every time in a history. */
+/** Reads the driver's monotonic clock, in milliseconds. All times in a history use this clock. */
 export function driverMs(): number {
   return performance.now();
 }

@@ -3,9 +3,9 @@ import { syncBuiltinESMExports } from "node:module";
 import { type DiskFault, type DiskSwitch, SWITCH_VARIABLE } from "./disk-switch.ts";
 
 /**
- * Injects disk faults into a node. The driver of chaos runs loads this module with `node --import`
- * before all others; it wraps functions of `node:fs` and follows the node's switch file. Production
- * code does not know it.
+ * Injects disk faults into a node. The chaos driver loads this module with `node --import` before
+ * all others. It wraps functions of `node:fs` and injects the fault that the node's switch file
+ * names. Production code does not import it.
  */
 
 const READ_EVERY_MS = 10;
@@ -17,7 +17,7 @@ let fault: DiskFault | undefined;
 let number = 0;
 /** The number of the last one-time fault that has happened. */
 let happened = 0;
-/** Operations that wait for the end of `hang`. */
+/** The operations that wait until the `hang` fault ends. */
 const held: (() => void)[] = [];
 
 function update(path: string): void {
@@ -58,7 +58,7 @@ function wrap<Name extends keyof typeof fs>(
   Object.assign(fs, { [name]: wrapper });
 }
 
-/** A sync, or a write whose bytes are on the disk when it returns. */
+/** Injects the current fault into a sync, or into a write that is durable when it returns. */
 function aroundSync(original: (...args: unknown[]) => unknown, args: unknown[]): unknown {
   const done = args.at(-1) as Done;
   if (happensNow("sync-error")) return setImmediate(done, systemError("EIO", "fdatasync"));
@@ -67,7 +67,7 @@ function aroundSync(original: (...args: unknown[]) => unknown, args: unknown[]):
   return fault?.kind === "slow-sync" ? setTimeout(go, fault.byMs) : go();
 }
 
-/** The first half of the chunks, for `short-write`. */
+/** Returns the first half of the chunks during a `short-write` fault, and otherwise all of them. */
 function shortened(chunks: readonly Uint8Array[]): readonly Uint8Array[] {
   const [first] = chunks;
   if (fault?.kind !== "short-write" || first === undefined) return chunks;

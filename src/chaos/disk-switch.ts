@@ -5,7 +5,10 @@ import type { NodeId } from "../common/brand.ts";
 /** The environment variable with the path of a node's switch file, which its shim reads. */
 export const SWITCH_VARIABLE = "CHAOS_DISK_SWITCH";
 
-/** A fault of one node's disk. `sync-error` and `no-space` fail one operation, the others last. */
+/**
+ * A fault of one node's disk. `sync-error` and `no-space` fail a single operation. The other faults
+ * last until they are switched off.
+ */
 export type DiskFault =
   | { readonly kind: "sync-error" | "no-space" | "short-write" | "hang" | "low-space" }
   | { readonly kind: "slow-sync"; readonly byMs: number };
@@ -29,12 +32,12 @@ export class DiskSwitches {
     return join(this.#directory, `${nodeId}.disk.json`);
   }
 
-  /** What a killed node had on its disk is gone. */
+  /** Deletes the data directory of a node that has been killed. */
   wipe(nodeId: NodeId): void {
     rmSync(join(this.#directory, nodeId), { recursive: true, force: true });
   }
 
-  /** `undefined` ends the fault. */
+  /** Sets the fault of the node's disk. Passing `undefined` ends the fault. */
   set(nodeId: NodeId, fault: DiskFault | undefined): void {
     const path = this.pathOf(nodeId);
     if (fault === undefined) return rmSync(path, { force: true });

@@ -7,7 +7,7 @@ import { newDiskFault, removeFault, transferFault } from "./member-faults.ts";
 import type { PreparedFault } from "./prepared-fault.ts";
 import type { FaultPlan } from "./scenario.ts";
 
-/** Interval at which the `reset` fault resets connections. */
+/** The interval at which the `reset` fault resets connections. */
 const RESET_EVERY_MS = 250;
 
 /** Prepares the planned fault on `target`. */
@@ -128,7 +128,7 @@ function diskFault(cluster: ChaosCluster, node: NodeId, fault: DiskFault): Prepa
     begin: async () => cluster.disks?.set(node, fault),
     end: async () => {
       cluster.disks?.set(node, undefined);
-      // A process whose disk failed has ended, as it must.
+      // A process must halt when its disk fails, so it may have to be started again.
       await cluster.start(node);
     },
   };

@@ -1,21 +1,21 @@
 import { createServer, type Server } from "node:net";
 
 /**
- * Below the range from which the kernel chooses ports. Every process takes a slice of its own: two
- * that start clusters at the same time must not choose the same port, which is free for both until
- * one of them uses it.
+ * These ports lie below the range from which the kernel chooses. Every process reserves its own
+ * slice of them. Otherwise two processes that start clusters at the same time could choose the same
+ * port, because it looks free to both until one of them uses it.
  */
 const FIRST_PORT = 20_000;
 const SLICES = 120;
 const SLICE_PORTS = 100;
 
-/** Where the slice of this process begins. */
+/** The first port of this process's slice. */
 let slice: Promise<number> | undefined;
 let given = 0;
 
 /**
- * `count` different loopback ports on which nobody listens; at most 99. They come again as late as
- * possible: a port may be that of a node that is down just now.
+ * Returns `count` different loopback ports on which nothing listens. `count` may be at most 99. A
+ * port is reused as late as possible, because it may belong to a node that is temporarily down.
  */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const start = await (slice ??= takeSlice());
@@ -27,7 +27,7 @@ export async function freePorts(count: number): Promise<readonly number[]> {
   return [...ports];
 }
 
-/** Whoever listens on the first port of a slice has all of it, as long as its process lives. */
+/** Reserves a slice by listening on its first port until the process ends. */
 async function takeSlice(): Promise<number> {
   for (let tried = 0; tried < SLICES; tried++) {
     const start = FIRST_PORT + ((process.pid + tried) % SLICES) * SLICE_PORTS;
@@ -47,7 +47,7 @@ async function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** Absent when the port is taken. */
+/** Listens on the port. Resolves with undefined if the port is taken. */
 function listen(port: number): Promise<Server | undefined> {
   return new Promise((resolve) => {
     const server = createServer().on("error", () => resolve(undefined));

@@ -12,7 +12,7 @@ import { driverMs } from "./cluster.ts";
 
 interface KeyOfRecord {
   readonly key: string;
-  /** The record has no value: it deletes its key. */
+  /** True if the record is a tombstone, which deletes its key. */
   readonly deletes: boolean;
 }
 
@@ -20,9 +20,12 @@ interface KeyOfRecord {
 export class RunHistory {
   readonly appends: AppendOperation[] = [];
   readonly reads: ReadOperation[] = [];
-  /** Every value of this run begins with it, in every log. Other records are foreign. */
+  /**
+   * The prefix of every value that this run appends to any log. Records without it come from other
+   * clients and are called foreign.
+   */
   readonly prefix: string;
-  /** Absent: the default log. */
+  /** The log of this history. Undefined for the default log. */
   readonly named: NamedLog | undefined;
   readonly #keys = new Map<string, KeyOfRecord>();
   readonly #ends = new Map<string, number>();
@@ -37,13 +40,15 @@ export class RunHistory {
     return this.#acknowledged;
   }
 
-  /** This history's log, for a client. */
+  /** Returns the client's handle for the log of this history. */
   logOf(client: Client): Log {
     const { named } = this;
     return named === undefined ? client : client.log(named.name, { id: named.id });
   }
 
-  /** The operations as they were known at a time: later appends have an unknown outcome. */
+  /**
+   * Returns the operations as known at `timeMs`. Appends answered later have an unknown outcome.
+   */
   until(timeMs: number): Pick<RunRecord, "appends" | "reads"> {
     const isSettled = ({ settledMs = Infinity }: AppendOperation | ReadOperation) =>
       settledMs <= timeMs;
@@ -88,19 +93,25 @@ export class RunHistory {
     operation.settledMs = driverMs();
   }
 
-  /** Offset after the last record that this client knows to be acknowledged. */
+  /** Returns the offset after the last record that this client knows to be acknowledged. */
   acknowledgedEnd(client: string): number {
     return this.#ends.get(client) ?? 0;
   }
 
-  /** The name of a record in the history: its value, or for foreign ones offset and checksum. */
+  /**
+   * Returns the name of a record in the history. The name is the record's value, or for a foreign
+   * record its offset and checksum.
+   */
   nameOf(offset: number, value: Uint8Array | undefined): string {
     const bytes = value ?? new Uint8Array(0);
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
     return text.startsWith(this.prefix) ? text : `foreign-${offset}-${crc32(bytes).toString(16)}`;
   }
 
-  /** Remembers the key of a foreign record: compaction may delete it for a newer one. */
+  /**
+   * Remembers the key of a foreign record, because compaction may delete that record when a newer
+   * one has the same key.
+   */
   noteKey(name: string, key: Uint8Array | undefined, deletes: boolean): void {
     if (key !== undefined && this.isForeign(name))
       this.#keys.set(name, { key: Buffer.from(key).toString("base64"), deletes });
@@ -135,8 +146,8 @@ export async function keepHistory(
 }
 
 /**
- * The lines of `history.ndjson`, without newlines: docs/internals/testing.md. Those of named logs
- * come last, and have their id under `of`.
+ * Yields the lines of `history.ndjson`, without newlines (see docs/internals/testing.md). The lines
+ * of named logs come last and have the log's id in the field `of`.
  */
 export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {
   const { nodes, recovery, mayBeEmpty, timing, delays, retention, clocks, bounds } = record;

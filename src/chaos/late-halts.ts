@@ -2,14 +2,15 @@ import type { NodeId } from "../common/brand.ts";
 import type { Fault } from "../sim/observations/history.ts";
 import type { ChaosCluster } from "./cluster.ts";
 
-/** On a busy machine a node halts so long after the end of the fault that caused it. */
+/** On a busy machine, a node may halt this long after the fault that caused the halt has ended. */
 export const LATE_HALT_MS = 5000;
 
 const LOOK_EVERY_MS = 200;
 
 /**
- * Starts nodes again that halt after their fault has ended, which found them still running.
- * @param faults grows while the run goes on
+ * Restarts nodes that halt late. Such a node was still running when its fault ended, so the fault
+ * did not restart it.
+ * @param faults The faults so far. The list grows during the run.
  */
 export function restartLateHalts(cluster: ChaosCluster, faults: readonly Fault[]): Disposable {
   const look = (): void => {
@@ -19,7 +20,7 @@ export function restartLateHalts(cluster: ChaosCluster, faults: readonly Fault[]
   return { [Symbol.dispose]: () => clearInterval(timer) };
 }
 
-/** The nodes that an earlier fault may have halted, and that no present one keeps down. */
+/** Returns the nodes that an earlier fault may have halted and that no active fault keeps down. */
 export function dueToRun(faults: readonly Fault[]): ReadonlySet<NodeId> {
   const due = new Set(faults.flatMap(({ mayHalt = [] }) => mayHalt));
   for (const { mayHalt = [], stopped = [], untilMs } of faults)

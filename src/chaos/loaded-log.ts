@@ -17,17 +17,21 @@ import { recover, whenTrue } from "./recovery.ts";
 export interface LoadOptions {
   readonly cluster: ChaosCluster;
   readonly seed: number;
-  /** Data directories that the driver can read; absent: sealed segments are not compared. */
+  /**
+   * The data directories that the driver can read. If omitted, sealed segments are not compared.
+   */
   readonly dataDirectories?: readonly (readonly [NodeId, string])[] | undefined;
-  /** When it is aborted, faults end, nothing is judged, and the run throws the reason. */
+  /**
+   * When this signal is aborted, the faults end and the run throws the reason without a verdict.
+   */
   readonly signal: AbortSignal;
   readonly log: (line: string) => void;
 }
 
-/** What the clients and nodes say of one log. */
+/** What the clients and the nodes reported about one log. */
 export interface LogHistory {
   readonly record: Omit<RunRecord, "trace">;
-  /** What must be checked in a run of real processes, and cannot be in this log. */
+  /** The checks that a run of real processes requires but that could not be made for this log. */
   readonly unchecked: readonly string[];
 }
 
@@ -45,7 +49,7 @@ export class LoadedLog implements Disposable {
     this.#options = options;
   }
 
-  /** @param endOffset the end of the log now */
+  /** @param endOffset The current end of the log. */
   start(endOffset: number): void {
     const { cluster, seed } = this.#options;
     this.#workload = new Workload(cluster.nodes, this.calls, this.history, seed, endOffset);
@@ -59,14 +63,14 @@ export class LoadedLog implements Disposable {
   async recover(): Promise<void> {
     const { cluster, signal } = this.#options;
     const finish = async (): Promise<void> => {
-      // The clients of a log that was just created have had no time yet.
+      // If the log was just created, its clients may not have completed a read yet.
       await whenTrue(async () => hasAnsweredRead(this.history), signal);
       await this.stop();
     };
     this.#recovery = await recover(cluster, this.calls, this.history, finish, signal);
   }
 
-  /** Reads the log of every node. One that cannot be read leaves the verdict open. */
+  /** Reads the log of every node. If a log cannot be read, the verdict stays open. */
   async readBack(): Promise<LogHistory> {
     const logs: ReadLog[] = [];
     const unread: string[] = [];
@@ -86,8 +90,8 @@ export class LoadedLog implements Disposable {
   }
 
   /**
-   * Reads the log at one node while clients work, because it will be deleted. It has all that was
-   * answered until now; the result leaves out later answers.
+   * Reads the log from one node while clients still use it, because the log is about to be deleted.
+   * The read covers every operation answered so far, and the result omits later answers.
    * @throws LogError
    */
   async readBeforeDeletion(node: ChaosNode): Promise<() => LogHistory> {

@@ -13,7 +13,7 @@ export function transferFault(cluster: ChaosCluster, node: NodeId): PreparedFaul
   return {
     nodes: [],
     facts: {},
-    // It may lead already, or be behind: then the old leader stays.
+    // If the node already leads or is behind, the leader does not change.
     begin: () => withAdmin(cluster, (admin) => admin.transferLeadership(node)),
     end: async () => {},
   };
@@ -38,7 +38,7 @@ export function removeFault(cluster: ChaosCluster, node: NodeId): PreparedFault 
   };
 }
 
-/** The others must not lose theirs before this node has the log again. */
+/** Wipes the node's disk. No other node may lose its disk until this one has the log again. */
 export function newDiskFault(cluster: ChaosCluster, node: NodeId): PreparedFault {
   return {
     nodes: cluster.nodes.map(({ nodeId }) => nodeId),
@@ -49,15 +49,16 @@ export function newDiskFault(cluster: ChaosCluster, node: NodeId): PreparedFault
     },
     end: () =>
       untilVoter(cluster, node, async (admin, member) => {
-        // It is the old disk that is a voter.
+        // The voter in the configuration is still the node's old disk.
         if (member?.role === "voter") await admin.replaceMember(node);
       }),
   };
 }
 
 /**
- * Starts the node and takes steps until it votes again. A step follows from what the leader says
- * now, never from an earlier call: one that failed may have made its change.
+ * Starts the node and repeats `step` until the node votes again. Each step depends on what the
+ * leader reports at that moment, never on an earlier call, because a call that failed may still
+ * have made its change.
  */
 async function untilVoter(
   cluster: ChaosCluster,
@@ -67,7 +68,7 @@ async function untilVoter(
   const deadlineMs = driverMs() + CHANGE_LIMIT_MS;
   let votes = false;
   while (!votes && driverMs() < deadlineMs) {
-    // It ends when it hears that it was removed, even if it was added again meanwhile.
+    // A node exits when it learns of its removal, even if it has been added again since.
     await cluster.start(node);
     await withAdmin(cluster, async (admin) => {
       const member = await memberOf(admin, node);
@@ -82,13 +83,13 @@ async function memberOf(admin: Admin, node: NodeId): Promise<ClusterMember | und
   return (await admin.members()).find(({ nodeId }) => nodeId === node);
 }
 
-/** Whether the node itself says that it votes. */
+/** Returns whether the node itself reports that it is the leader or a follower. */
 async function takesPart(admin: Admin, node: NodeId): Promise<boolean> {
   const { members } = await admin.status();
   return members.some(({ id, role }) => id === node && (role === "leader" || role === "follower"));
 }
 
-/** What the cluster refuses, or cannot do now, is left. */
+/** Runs `act` with an admin client, and ignores any request that the cluster refuses or fails. */
 async function withAdmin(
   { nodes }: ChaosCluster,
   act: (admin: Admin) => Promise<unknown>,

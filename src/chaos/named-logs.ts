@@ -17,7 +17,7 @@ import { RunHistory } from "./history.ts";
 import { LoadedLog, type LoadOptions, type LogHistory } from "./loaded-log.ts";
 import { whenTrue } from "./recovery.ts";
 
-/** How long a log lives before it is deleted, if the cluster lets the driver do so. */
+/** The shortest time for which a log exists before the driver tries to delete it. */
 const LIFE_MS_MIN = 2000;
 const LIFE_MS_MAX = 10_000;
 const CALL_LIMIT_MS = 5000;
@@ -25,23 +25,23 @@ const RETRY_MS = 200;
 
 interface UsedLog extends NamedLog {
   readonly load: LoadedLog;
-  /** Absent until it is about to be deleted. */
+  /** Returns the history as read before the deletion. Undefined until the log is to be deleted. */
   lastHistory?: () => LogHistory;
   deletedMs?: number;
 }
 
 /**
- * Creates named logs and lets clients use them. The first lives to the end. Each other one is read,
- * deleted under load, and created again with its name.
+ * Creates named logs and lets clients use them. The first log exists until the run ends. Each other
+ * log is repeatedly read, deleted under load, and created again with the same name.
  */
 export class NamedLogs implements Disposable {
   readonly #options: LoadOptions;
   readonly #defaultLog: LoadedLog;
   readonly #logs: UsedLog[] = [];
   readonly #changes: CatalogueChange[] = [];
-  /** No log begins a new life or is chosen for deletion any more. */
+  /** Once this is aborted, no further log is created or chosen for deletion. */
   readonly #stopping = new AbortController();
-  /** Requests are not repeated any more. */
+  /** True once failed requests are not to be retried. */
   #isGivingUp = false;
   readonly #working: Promise<unknown>;
 
@@ -56,12 +56,12 @@ export class NamedLogs implements Disposable {
     this.#working.catch(() => undefined);
   }
 
-  /** Call it when the faults end. A creation or deletion that has begun goes on. */
+  /** Call this when the faults end. A creation or deletion that has already begun continues. */
   stop(): void {
     this.#stopping.abort();
   }
 
-  /** Call it when the default log has recovered. */
+  /** Waits for the named logs to recover. Call this after the default log has recovered. */
   async recover(): Promise<void> {
     let isIdle = false;
     const idle = this.#working.finally(() => (isIdle = true));
@@ -123,7 +123,9 @@ export class NamedLogs implements Disposable {
     return log;
   }
 
-  /** A log is deleted only when there is something to judge. */
+  /**
+   * Reads the log before its deletion. The read counts only if every required check is possible.
+   */
   async #tryToRead(log: UsedLog, random: Random): Promise<void> {
     const { nodes } = this.#options.cluster;
     const node = nodes[randomInteger(random, 0, nodes.length - 1)] as ChaosNode;
@@ -149,7 +151,7 @@ export class NamedLogs implements Disposable {
     return change;
   }
 
-  /** Repeats a request until it succeeds; absent: the run has ended before. */
+  /** Repeats a request until it succeeds. Returns undefined if the run ends first. */
   async #insist<T>(request: (client: Client) => Promise<T>): Promise<T | undefined> {
     const endpoints = this.#options.cluster.nodes.map(({ client }) => client);
     while (!this.#isGivingUp)
@@ -163,7 +165,7 @@ export class NamedLogs implements Disposable {
     return undefined;
   }
 
-  /** What the nodes have once they have settled, or when that takes too long. */
+  /** Returns the logs that each node holds, once all nodes have caught up or the wait times out. */
   async #held(): Promise<readonly HeldLogs[] | undefined> {
     const { cluster, signal } = this.#options;
     const isSettled = (one: HeldLogs) =>

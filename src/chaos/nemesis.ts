@@ -7,24 +7,27 @@ import { prepareFault } from "./faults.ts";
 import type { PreparedFault } from "./prepared-fault.ts";
 import { type FaultPlan, FAULTS, type RangeMs, type Scenario } from "./scenario.ts";
 
-/** Pause before the next attempt when there is no leader, or another fault acts on the node. */
+/** The pause before a retry when there is no leader, or when another fault acts on the node. */
 const RETRY_MS = 100;
 
 interface NemesisOptions {
   readonly cluster: ChaosCluster;
   readonly scenario: Scenario;
   readonly seed: number;
-  /** When it is aborted, active faults end and no new one begins. */
+  /** When this signal is aborted, the active faults end and no new fault begins. */
   readonly signal: AbortSignal;
   readonly log: (line: string) => void;
 }
 
-/** Breaks the cluster as the scenario says. The seed fixes what is drawn, not what comes of it. */
+/**
+ * Injects the faults of a scenario. The seed determines the random choices, but not how the cluster
+ * reacts.
+ */
 export class Nemesis {
   readonly faults: Fault[] = [];
   readonly #options: NemesisOptions;
   readonly #plans: readonly FaultPlan[];
-  /** Nodes on which a fault acts, and `links` while one acts on links. */
+  /** The nodes on which a fault acts. The set also holds `links` while a fault acts on links. */
   readonly #busy = new Set<string>();
 
   constructor(options: NemesisOptions) {
@@ -41,7 +44,7 @@ export class Nemesis {
     await Promise.all(sequences);
   }
 
-  /** One fault after the other; as many sequences run as faults may be active together. */
+  /** Injects one fault after another. `scenario.atOnce` of these sequences run concurrently. */
   async #runSequence(random: Random): Promise<void> {
     const { signal, scenario } = this.#options;
     while (!signal.aborted) {
@@ -57,7 +60,7 @@ export class Nemesis {
     const target = await this.#chooseTarget(plan, random);
     if (target === undefined) return this.#sleep(RETRY_MS);
     const fault = prepareFault(plan, cluster, target, random);
-    // Two faults on links would end each other.
+    // Only one fault may act on links at a time, because ending one would also end the other.
     const uses = FAULTS[plan.do].need === "links" ? (["links"] as const) : fault.nodes;
     if (uses.some((used) => this.#busy.has(used))) return this.#sleep(RETRY_MS);
     for (const used of uses) this.#busy.add(used);
@@ -104,7 +107,7 @@ export class Nemesis {
   }
 }
 
-/** The scenario's faults that are possible on this cluster. */
+/** Returns the scenario's faults that are possible on this cluster. */
 export function possibleFaults(cluster: ChaosCluster, { faults }: Scenario): readonly FaultPlan[] {
   const can = {
     processes: true,

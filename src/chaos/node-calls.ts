@@ -38,7 +38,9 @@ const WIRE_CONSISTENCY: Readonly<Record<Consistency, WireConsistency>> = {
 
 const STATUS_TIMEOUT_MS = 2000;
 
-/** Calls to single nodes, without retries on others: a history names the node that answered. */
+/**
+ * Calls single nodes and never retries on another, because a history names the node that answered.
+ */
 export class NodeCalls implements Disposable {
   readonly #connections = new NodeConnections();
   readonly #history: RunHistory;
@@ -67,7 +69,10 @@ export class NodeCalls implements Disposable {
     return { entries, highWatermark, logStartOffset, compactedTo, nextOffset };
   }
 
-  /** The status of the node at `address` alone. @throws LogError */
+  /**
+   * Returns the status of the node at `address` only.
+   * @throws LogError
+   */
   async status(address: string): Promise<WireNodeStatus> {
     const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
     const { nodes } = await this.#channel(address).unary("Status", { cluster: false }, signal);
@@ -76,7 +81,10 @@ export class NodeCalls implements Disposable {
     return status;
   }
 
-  /** The members of the log as this node knows them. @throws LogError */
+  /**
+   * Returns the members of the log as this node knows them.
+   * @throws LogError
+   */
   async members({ client, nodeId }: ChaosNode): Promise<KnownMembers> {
     const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
     const { members } = await this.#channel(client).unary("Members", {}, signal);
@@ -85,7 +93,10 @@ export class NodeCalls implements Disposable {
     return { roles: roles.join(", "), votes };
   }
 
-  /** The named logs in the catalogue of the node at `address`. @throws LogError */
+  /**
+   * Returns the named logs in the catalogue of the node at `address`.
+   * @throws LogError
+   */
   async namedLogs(address: string): Promise<readonly WireListedLog[]> {
     const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
     const request = { consistency: WIRE_CONSISTENCY.local };
@@ -153,8 +164,9 @@ export function readLogOf(
 }
 
 /**
- * The records of other clients, before the run or during it, as appends of unknown outcome: one
- * for each record, because compaction deletes single records of a batch.
+ * Returns the records that other clients wrote before or during the run, as appends of unknown
+ * outcome. Each record becomes its own append, because compaction deletes single records of a
+ * batch.
  */
 export function foreignAppends(logs: readonly ReadLog[], history: RunHistory): AppendOperation[] {
   const names = new Set<string>();
@@ -177,8 +189,8 @@ export function foreignAppends(logs: readonly ReadLog[], history: RunHistory): A
 }
 
 /**
- * The number of acknowledged records that retention deleted before the logs were read, and that no
- * reader received: whether they were ever in the log cannot be checked.
+ * Counts the acknowledged records that retention deleted before the logs were read and that no
+ * reader received. The run cannot check whether these records were ever in the log.
  */
 export function unseenBelowStart({ appends, reads, logs }: Omit<RunRecord, "nodes">): number {
   const starts = logs.map(({ snapshotEnd = 0 }) => snapshotEnd);
@@ -196,7 +208,7 @@ export function unseenBelowStart({ appends, reads, logs }: Omit<RunRecord, "node
   return unseen;
 }
 
-/** The SHA-256 hashes of the node's sealed segments. */
+/** Returns the SHA-256 hashes of the node's sealed segments. */
 export function sealedFilesOf(
   nodeId: NodeId,
   directory: string,

@@ -4,7 +4,7 @@ import { parseObject } from "../sim/campaign/trace-file.ts";
 import { LEADERSHIP_ENDS } from "../sim/checkers/leaders.ts";
 
 const NAMES: ReadonlySet<string> = new Set(TRACE_EVENT_NAMES);
-/** Fields of a log line that are not facts of its event. */
+/** The fields of a log line that are not facts of its event. */
 const COMMON_FIELDS: ReadonlySet<string> = new Set([
   "level",
   "time",
@@ -21,7 +21,7 @@ const COMMON_FIELDS: ReadonlySet<string> = new Set([
   "err",
 ]);
 
-/** The trace of real nodes, read from their JSON logs; it also knows the current leader. */
+/** Collects the trace of real nodes from their JSON output, and tracks the current leader. */
 export class NodeTrace {
   readonly #events: TraceEvent[] = [];
   readonly #leaderTerms = new Map<NodeId, number>();
@@ -36,7 +36,7 @@ export class NodeTrace {
     else if (LEADERSHIP_ENDS.has(event.event)) this.#leaderTerms.delete(nodeId);
   }
 
-  /** The process has ended, perhaps without a log line. */
+  /** Records that the node's process has ended, which it may do without a log line. */
   ended(nodeId: NodeId): void {
     this.#leaderTerms.delete(nodeId);
   }
@@ -47,7 +47,7 @@ export class NodeTrace {
     return newest?.[0];
   }
 
-  /** All events by time; events of one node stay in the order of its log. */
+  /** All events, sorted by time. The events of one node keep the order of its output. */
   get events(): readonly TraceEvent[] {
     const latest = new Map<NodeId, number>();
     const monotonic = this.#events.map((event) => {
@@ -73,7 +73,7 @@ function traceEventOf(node: NodeId, line: string): TraceEvent | undefined {
     seq,
     node,
     ...(typeof log === "string" && typeof logId === "string" && { log, logId }),
-    // From milliseconds since 1970 to the driver's clock.
+    // This converts milliseconds since 1970 to the driver's clock.
     time: time - performance.timeOrigin,
     term: Term(term),
     event: event as TraceEventName,

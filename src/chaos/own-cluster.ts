@@ -41,7 +41,10 @@ export class OwnCluster implements ChaosCluster {
     );
   }
 
-  /** Creates `directory` if it is missing. `segmentBytes` is written as in the configuration. */
+  /**
+   * Starts the nodes, and creates `directory` if it is missing. `segmentBytes` uses the notation of
+   * the configuration file.
+   */
   static async start(directory: string, segmentBytes: string): Promise<OwnCluster> {
     mkdirSync(directory, { recursive: true });
     const ports = await freePorts(2 * SIZE);
@@ -120,7 +123,10 @@ function configPath(directory: string, nodeId: NodeId): string {
   return join(directory, `${nodeId}.yaml`);
 }
 
-/** The node listens on its own address and reaches its peers through the driver's proxies. */
+/**
+ * Returns a node's configuration. The node listens on its own address and reaches its peers through
+ * the driver's proxies.
+ */
 function configOf(
   self: NodeId,
   nodes: readonly OwnAddresses[],
@@ -160,9 +166,9 @@ class OwnNode {
   #child: ChildProcess | undefined;
   #ended: Promise<void> = Promise.resolve();
   #isEnding = false;
-  /** When the process logged that it halts. It may take seconds more to end. */
+  /** The time at which the process logged that it halts. It may take seconds more to exit. */
   #haltedMs: number | undefined;
-  /** The last line of output that is not a log line: the reason of a crash. */
+  /** The last line of output that is not a log line. After a crash, it gives the reason. */
   #lastText = "";
 
   constructor(
@@ -187,7 +193,7 @@ class OwnNode {
     const config = configPath(this.#directory, this.#nodeId);
     const args = ["--import", SHIM, MAIN, "start", "--config", config, "--log-format", "json"];
     const child = spawn(process.execPath, args, {
-      // In its own process group a Ctrl-C in the terminal reaches only the driver.
+      // The node gets its own process group, so a Ctrl-C in the terminal reaches only the driver.
       detached: true,
       // A supervised node ends when its stdin closes, even if the driver was killed.
       stdio: ["pipe", "pipe", "pipe"],
@@ -252,7 +258,7 @@ class OwnNode {
   }
 }
 
-/** The environment without the user's settings for other nodes. */
+/** Returns the environment without the `BALSA_` variables, which the user set for other nodes. */
 function withoutSettings(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const kept = Object.entries(environment).filter(([name]) => !name.startsWith("BALSA_"));
   return Object.fromEntries(kept);

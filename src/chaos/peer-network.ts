@@ -17,8 +17,9 @@ interface Connection {
 }
 
 /**
- * One proxy for every pair of nodes. Each connection has two directions that are cut and delayed
- * separately. Bytes that a cut holds back arrive when the cut ends, as if TCP had sent them again.
+ * Runs one proxy for every pair of nodes. Each connection has two directions that are cut and
+ * delayed separately. Bytes that a cut holds back arrive when the cut ends, as if TCP had sent them
+ * again.
  */
 export class PeerNetwork {
   readonly #links = new Map<string, PeerLink>();
@@ -34,7 +35,7 @@ export class PeerNetwork {
     return network;
   }
 
-  /** The address at which `from` reaches `to`. */
+  /** Returns the address at which `from` reaches `to`. */
   addressOf(from: NodeId, to: NodeId): string {
     return this.#addresses.get(key(from, to)) ?? "";
   }
@@ -73,7 +74,7 @@ export class PeerNetwork {
   async #accept(near: Socket, from: NodeId, to: NodeId, target: string): Promise<void> {
     near.on("error", () => near.destroy());
     const [forth, back] = [this.#link(from, to), this.#link(to, from)];
-    // A connection is made by packets in both directions.
+    // Opening a connection takes packets in both directions.
     await Promise.all([forth.passable(), back.passable()]);
     if (near.destroyed) return;
     const far = connect(portOf(target), hostOf(target));
@@ -97,7 +98,7 @@ export class PeerNetwork {
   }
 }
 
-/** Copies one piece after the other, so a delay also limits the throughput. */
+/** Copies one chunk at a time, so a delay also limits the throughput. */
 async function pump(from: Socket, to: Socket, link: PeerLink): Promise<void> {
   from.setNoDelay();
   try {
@@ -120,7 +121,7 @@ function key(from: NodeId, to: NodeId): string {
   return `${from} to ${to}`;
 }
 
-/** One direction between two nodes. */
+/** One direction of the link between two nodes. */
 class PeerLink {
   delayMs = 0;
   #closed: Deferred<void> | undefined;

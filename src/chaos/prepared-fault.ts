@@ -3,9 +3,9 @@ import type { Fault } from "../sim/observations/history.ts";
 
 /** A fault that is ready to begin. */
 export interface PreparedFault {
-  /** Nodes on which no other fault may act meanwhile. */
+  /** The nodes on which no other fault may act while this one is active. */
   readonly nodes: readonly NodeId[];
-  /** What the checkers need to know of it, besides its times. */
+  /** What the checkers need to know about the fault, besides its kind and its times. */
   readonly facts: Omit<Fault, "kind" | "atMs" | "untilMs">;
   readonly begin: () => Promise<void>;
   readonly end: () => Promise<void>;

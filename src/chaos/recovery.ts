@@ -35,7 +35,10 @@ export async function recover(
   return { healedMs, limitMs: LIMIT_MS, leaderMs, acknowledgedMs, equalMs, states };
 }
 
-/** @returns when the condition was met; absent: not in time */
+/**
+ * Polls the condition, and returns the time at which it became true. Returns undefined after a
+ * timeout or an abort.
+ */
 export async function whenTrue(
   condition: () => Promise<boolean>,
   signal: AbortSignal,
@@ -68,7 +71,7 @@ async function appendOne({ nodes }: ChaosCluster, history: RunHistory): Promise<
   }
 }
 
-/** Whether all nodes have committed the same entries and hold no others. */
+/** Returns whether all nodes have committed the same entries and hold no others. */
 async function haveEqualLogs({ nodes }: ChaosCluster, calls: NodeCalls): Promise<boolean> {
   try {
     const all = await Promise.all(nodes.map(({ client }) => calls.status(client)));

@@ -7,44 +7,44 @@ import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { isCorruption, noCounts, verifyDataDirectory } from "../storage/recovery/verify.ts";
 import type { ChaosResult } from "./run.ts";
 
-/** The result of a run, as `--json` prints it: scripts may rely on the names. */
+/** The result of a run, as `--json` prints it. Scripts may rely on the field names. */
 export interface ChaosReport {
   readonly scenario: string;
   readonly seed: number;
-  /** Time in which clients worked and faults were injected. */
+  /** The time during which clients worked and faults were injected. */
   readonly durationMs: number;
   readonly acknowledged: number;
   readonly failed: number;
   readonly unknown: number;
-  /** Answered reads, with the messages of tails. */
+  /** The number of answered reads, including the batches that tails received. */
   readonly reads: number;
-  /** Records in the log at the end. */
+  /** The number of records in the log at the end of the run. */
   readonly records: number;
   readonly faults: Readonly<Record<string, number>>;
-  /** Processes that were killed, or ended because of their disk. */
+  /** The number of processes that were killed or that halted because of a disk fault. */
   readonly kills: number;
   readonly leaderChanges: number;
-  /** Faults that cut links. */
+  /** The number of faults that cut links. */
   readonly partitions: number;
   readonly longestWithoutAckMs: number;
-  /** From the end of the last fault until an append was acknowledged; null: never. */
+  /** The time from the end of the last fault until an append was acknowledged. Null if none was. */
   readonly recoveredMs: number | null;
-  /** The named logs. All numbers above are those of the default log. */
+  /** The results of the named logs. All numbers above describe the default log. */
   readonly logs: readonly LogReport[];
-  /** Of all logs. */
+  /** The violations found in all logs. */
   readonly violations: readonly Violation[];
-  /** Checks that could not be made, with the reason. */
+  /** The checks that could not be made, each with the reason. */
   readonly skipped: Verdict["skipped"];
-  /** What every run must check and this one could not. */
+  /** The checks that every run requires but that this run could not make. */
   readonly unchecked: readonly string[];
-  /** `unknown`: no violation was found, but `unchecked` is not empty. */
+  /** The verdict is `unknown` if no violation was found but `unchecked` is not empty. */
   readonly verdict: Outcome;
   /** The directory with history, data and logs; null if nothing was kept. */
   readonly kept: string | null;
 }
 
 interface LogReport extends NamedLog {
-  /** Then it is judged up to the moment when it was last read. */
+  /** True if the log was deleted. Such a log is judged up to the moment when it was last read. */
   readonly deleted: boolean;
   readonly acknowledged: number;
   readonly records: number;
@@ -118,7 +118,7 @@ const VERDICTS: Readonly<Record<Outcome, string>> = {
   unknown: "unknown: nothing was found, but not everything could be checked",
 };
 
-/** Counts the records of a log; some of its first entry may lie before the log start. */
+/** Counts the records of a log. Some records of its first entry may lie before the log start. */
 function recordsIn({ entries, snapshotEnd = 0 }: ReadLog): number {
   return entries.reduce(
     (sum, { baseOffset, values }) =>
@@ -127,7 +127,7 @@ function recordsIn({ entries, snapshotEnd = 0 }: ReadLog): number {
   );
 }
 
-/** The report as a table for people. */
+/** Formats the report as a table for the terminal. */
 export function reportText(report: ChaosReport): string {
   const { faults, violations, skipped, unchecked, kept } = report;
   const kinds = Object.entries(faults).map(([kind, count]) => `${kind} ${count}`);
@@ -196,7 +196,7 @@ function longestWithoutAck({ appends }: RunRecord, startedMs: number, endedMs: n
   return Math.round(longest);
 }
 
-/** `1757680` as `1 757 680`. */
+/** Formats `1757680` as `1 757 680`. */
 function grouped(value: number): string {
   return value.toLocaleString("en-US").replaceAll(",", " ");
 }
@@ -205,7 +205,7 @@ function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
 }
 
-/** Corruption that `balsa verify` finds in the data directories of stopped nodes. */
+/** Returns the corruption that `balsa verify` finds in the data directories of stopped nodes. */
 export async function corruptionIn(
   dataDirectories: readonly (readonly [NodeId, string])[],
 ): Promise<readonly Violation[]> {

@@ -25,9 +25,12 @@ export interface ChaosOptions extends LoadOptions {
 export interface ChaosResult {
   readonly record: RunRecord;
   readonly verdict: Verdict;
-  /** What every run must check and this one could not: its verdict cannot be "kept". */
+  /**
+   * The required checks that this run could not make. If there are any, the verdict cannot be
+   * "kept".
+   */
   readonly unchecked: readonly string[];
-  /** The same for each named log. */
+  /** The required checks that could not be made for each named log. */
   readonly uncheckedByLog: ReadonlyMap<LogId, readonly string[]>;
   readonly startedMs: number;
   readonly endedMs: number;
@@ -105,7 +108,7 @@ async function firstLeader(cluster: ChaosCluster, signal: AbortSignal): Promise<
   }
 }
 
-/** Processes may end because of a disk fault, and for no other reason. */
+/** Returns a violation for each process that ended without a fault that allows it to halt. */
 function unexplainedExits(cluster: ChaosCluster, { faults = [] }: RunRecord): Violation[] {
   const isExplained = (nodeId: NodeId, atMs: number) =>
     faults.some(

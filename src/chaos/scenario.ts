@@ -36,10 +36,13 @@ export const FAULTS = {
 
 type FaultName = keyof typeof FAULTS;
 
-/** The log names the addresses of all members from then on. */
+/**
+ * The faults that change the members. After such a change, the log holds the addresses of all
+ * members, so the nodes bypass the driver's proxies.
+ */
 const CHANGES_MEMBERS: ReadonlySet<FaultName> = new Set(["remove", "new-disk"]);
 
-/** Both ends are included. */
+/** A range of times that includes both ends. */
 export interface RangeMs {
   readonly minMs: number;
   readonly maxMs: number;
@@ -56,13 +59,13 @@ export interface FaultPlan {
 
 export interface Scenario {
   readonly name: string;
-  /** One line. */
+  /** A one-line description of the scenario. */
   readonly summary: string;
-  /** Time between the end of a fault and the next one. */
+  /** The time between the end of one fault and the start of the next. */
   readonly calm: RangeMs;
-  /** Number of faults that may be active together. */
+  /** The number of faults that may be active at the same time. */
   readonly atOnce: number;
-  /** Number of named logs that are created, used and deleted meanwhile. */
+  /** The number of named logs that are created, used and deleted during the run. */
   readonly logs: number;
   readonly faults: readonly FaultPlan[];
 }
@@ -112,7 +115,7 @@ const FORMAT = {
   hint: `faults: ${NAMES.join(", ")} (docs/internals/testing.md)`,
 };
 
-/** @throws LogError that names the invalid place */
+/** @throws LogError if the text is not a valid scenario. The message says where the error is. */
 export function parseScenario(name: string, text: string, path: string): Scenario {
   const { summary, calm, faults, logs, "at-once": atOnce } = parseYamlAs(FORMAT, path, text);
   const cutsLinks = faults.some((one) => FAULTS[one.do].need === "links");
@@ -133,7 +136,10 @@ export function parseScenario(name: string, text: string, path: string): Scenari
   };
 }
 
-/** `500ms-3s`, or `2s` alone. @throws InvalidValue */
+/**
+ * Parses a range such as `500ms-3s`, or a single time such as `2s`.
+ * @throws InvalidValue
+ */
 function parseRange(text: string): RangeMs {
   const [low = "", high = low, ...rest] = text.split("-");
   const range = { minMs: parseDurationMs(low), maxMs: parseDurationMs(high) };
@@ -143,10 +149,13 @@ function parseRange(text: string): RangeMs {
 }
 
 const EXTENSION = ".yaml";
-/** The package's folder, seen from `dist/chaos/` and from `src/chaos/`. */
+/**
+ * The folder of the bundled scenarios. The relative path works from both `dist/chaos/` and
+ * `src/chaos/`.
+ */
 const FOLDER = fileURLToPath(new URL("../../cluster/chaos/", import.meta.url));
 
-/** All scenarios that come with Balsa, by name. */
+/** Returns all scenarios that come with Balsa, sorted by name. */
 export function listScenarios(): readonly Scenario[] {
   return readdirSync(FOLDER)
     .filter((file) => file.endsWith(EXTENSION))

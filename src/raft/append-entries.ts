@@ -12,20 +12,20 @@ import { counts, type FollowedLeader, type LeaderState, type RaftState } from ".
 import { followLeader } from "./transitions.ts";
 import type { Configuration, TermRun } from "./types.ts";
 
-/** AppendEntries RPC, receiver (Figure 2; section 5.3). */
+/** Handles an AppendEntries RPC at the receiver (Figure 2; section 5.3). */
 export function recvAppendEntries(state: RaftState, from: NodeId, message: AppendEntries): void {
   if (message.term < state.hardState.currentTerm) return rejectOldLeader(state, from);
   const leader = followLeader(state, from, message.term);
   const newRound = message.readRound > leader.readRound;
   leader.readRound = Math.max(leader.readRound, message.readRound);
-  // The log that the message is about is being replaced.
+  // A snapshot is replacing the log that the message refers to.
   if (state.installing !== undefined) return acknowledge(state, leader);
   const conflict = findConflict(state, message);
   // A rejected message proves nothing about what is committed here (Figure 2).
   if (conflict !== undefined) return acknowledge(state, leader, conflict);
   const last = larger(storeEntries(state, message), verifiedByCommit(state, message));
   leader.verifiedIndex = larger(leader.verifiedIndex, last);
-  // Only verified entries: the rest of this log may come from another leader (Figure 2).
+  // Commit only verified entries: the rest of this log may come from another leader (Figure 2).
   const follower = { commitIndex: state.commitIndex, lastIndex: state.log.lastIndex };
   const committed = followerCommit(follower, message.leaderCommit, leader.verifiedIndex);
   const isNewCommit = committed > state.commitIndex;
@@ -35,7 +35,7 @@ export function recvAppendEntries(state: RaftState, from: NodeId, message: Appen
   else if (!isNewCommit || hasNews(state, leader)) acknowledge(state, leader);
 }
 
-/** Where this log differs from the leader's at prevLogIndex; absent if it does not. */
+/** Returns how this log conflicts with the leader's at prevLogIndex, or undefined if they match. */
 function findConflict(
   { commitIndex, log }: RaftState,
   { prevLogIndex, prevLogTerm }: AppendEntries,
@@ -54,8 +54,8 @@ function findConflict(
 }
 
 /**
- * What the match at prevLogIndex verifies. Entries before this log are committed, so the leader has
- * them as well: then the logs agree at least up to the beginning of this one.
+ * Returns the last index that a match at prevLogIndex verifies. Entries before the start of this
+ * log are committed, so the leader has them too, and the logs agree at least up to that start.
  */
 function verifiedByCommit({ log }: RaftState, { prevLogIndex }: AppendEntries): LogIndex {
   return larger(prevLogIndex, log.prev.index);
@@ -83,7 +83,9 @@ function storeEntries(state: RaftState, message: AppendEntries): LogIndex {
   return last;
 }
 
-/** The entries of the message at indexes that this log holds: usually none. */
+/**
+ * Returns the entries of the message whose indexes this log already holds. Usually there are none.
+ */
 function overlapOf(log: RaftLog, { prevLogIndex, entries }: AppendEntries): readonly Entry[] {
   const overlap: Entry[] = [];
   let first = next(prevLogIndex);
@@ -115,7 +117,7 @@ function append(
   outbox.push({ type: "appendEntries", first, last: log.last, source: "leader" });
 }
 
-/** Answers the leader: contact, match, the highest round received, and a conflict if any. */
+/** Answers the leader with the match index, the highest read round received, and any conflict. */
 export function acknowledge(
   state: RaftState,
   leader: FollowedLeader,
@@ -140,7 +142,7 @@ export function acknowledge(
   );
 }
 
-/** The last entry that an answer may acknowledge: stored here, and equal to the leader's. */
+/** Returns the last index that is durable here and known to match the leader's log. */
 function durableMatch({ log }: RaftState, { verifiedIndex }: FollowedLeader): LogIndex {
   return smaller(log.durableIndex, verifiedIndex);
 }
@@ -154,7 +156,7 @@ function acknowledgeAppend(state: RaftState, leader: FollowedLeader, last: LogIn
     acknowledge(state, leader);
 }
 
-/** Whether the notice of a commit is worth an answer. Usually it follows the last one closely. */
+/** Whether to answer a commit notice. Usually the follower has just answered and has no news. */
 function hasNews(state: RaftState, leader: FollowedLeader): boolean {
   return durableMatch(state, leader) > leader.repliedMatch || isLongSilent(state, leader);
 }
@@ -171,8 +173,9 @@ export function acknowledgeDurable(state: RaftState): void {
 }
 
 /**
- * Sends a leader of an older term the newer one, and nothing else. It echoes no read round: if the
- * sender wins the newer term, the answer must not count for a round with the same number.
+ * Tells a leader of an older term about the newer term, and nothing else. The answer echoes no read
+ * round: if that node wins the newer term, the answer must not count for a round with the same
+ * number.
  */
 export function rejectOldLeader({ disk, hardState, outbox }: RaftState, from: NodeId): void {
   const term = hardState.currentTerm;
@@ -181,8 +184,9 @@ export function rejectOldLeader({ disk, hardState, outbox }: RaftState, from: No
 }
 
 /**
- * AppendEntries RPC, leader (section 5.3). Answers may be late, repeated or out of order. So match
- * and round only grow, and a rejection counts only if it answers the current question.
+ * Handles the result of an AppendEntries RPC at the leader (section 5.3). Results may be late,
+ * repeated or out of order. So the match index and the read round only grow, and a rejection counts
+ * only if it refers to the current request.
  */
 export function recvAppendEntriesResult(
   state: RaftState,
@@ -213,7 +217,8 @@ function recordConflict(
 ): void {
   if (denies(conflict, follower.matchIndex)) {
     if (counts(state, from)) checkDenial(state, leader, from, follower, readRound);
-    // A follower that does not count may lack what it had acknowledged: it gets everything again.
+    // A follower that does not count toward a majority may have lost entries that it had
+    // acknowledged, so the leader sends them again.
     if (!counts(state, from)) follower.reset(next(conflict.prevLogIndex));
   }
   if (follower.isFresh(conflict.prevLogIndex)) follower.probeAt(backtrackIndex(state, conflict));
@@ -226,10 +231,11 @@ function denies(conflict: AppendConflict, matchIndex: LogIndex): boolean {
 }
 
 /**
- * A follower denies an entry that it had acknowledged. Either the denial is the older message and
- * came late, or the follower's disk lost the entry. The read round that it echoes decides: if that
- * round began after the acknowledgement was received, the denial is newer, and the follower does
- * not count any more. Otherwise the leader begins such a round, and the next denial is a proof.
+ * Handles a follower's denial of an entry that it had acknowledged. Either the denial is an older
+ * message that arrived late, or the follower's disk lost the entry. The echoed read round decides:
+ * if that round began after the acknowledgement arrived, the denial is newer, and the follower
+ * stops counting toward a majority. Otherwise the leader begins such a round, so that the next
+ * denial proves the loss.
  */
 function checkDenial(
   state: RaftState,

@@ -13,10 +13,11 @@ import { leaderIdOf, type RaftState } from "./state.ts";
 import type { EntryId, TermRun } from "./types.ts";
 
 /**
- * Why no correct member could have sent `message`, as far as this node can tell; absent if one
- * could. The core ignores such a message, so the assertions in the core concern only this process.
+ * Returns the reason why no correct member could have sent `message`, or undefined if this node
+ * sees no such reason. The core ignores such a message, so its assertions can only fail because of
+ * a bug in this process.
  *
- * Old, repeated and reordered messages are correct: every check here allows them.
+ * Every check here allows old, repeated and reordered messages, because correct members cause them.
  */
 export function checkMessage(
   state: RaftState,
@@ -51,7 +52,10 @@ export function isNearTerm({ confirmedTerm }: RaftState, term: Term): boolean {
   return term <= confirmedTerm + MAX_UNCONFIRMED_TERMS;
 }
 
-/** The decoder accepts only whole numbers that are not negative. This leaves room above them. */
+/**
+ * Whether the numbers in the message are small enough to be increased safely. The decoder has
+ * already checked that they are whole and not negative.
+ */
 function hasRoom(message: ReceivedMessage): boolean {
   for (const field in message) {
     const value: unknown = message[field as keyof ReceivedMessage];
@@ -71,7 +75,7 @@ function checkRequestVote(
   { candidateId, lastLogIndex: index, lastLogTerm, term }: RequestVote,
 ): string | undefined {
   if (candidateId !== from) return "it asks for a vote for another node";
-  // The answer is the newer term, whatever else the request contains.
+  // A request from an older term is answered with the newer term, whatever else it contains.
   if (term < hardState.currentTerm) return undefined;
   // The term of a candidate is newer than its last entry.
   if (lastLogTerm >= term || !isEntryId({ index, term: lastLogTerm }))
@@ -80,8 +84,8 @@ function checkRequestVote(
 }
 
 /**
- * No request is sent before the candidate's own vote is on disk, so no vote can arrive before that.
- * Other roles ignore votes: a former disk of this node may have requested them.
+ * A candidate sends no request before its own vote is on disk, so no vote can arrive earlier. Nodes
+ * in other roles ignore votes, which this node may have requested while it ran on an earlier disk.
  */
 function checkRequestVoteResult(
   { hardState, outbox, role }: RaftState,
@@ -123,7 +127,7 @@ function checkRuns({ entries, prevLogIndex, prevLogTerm, term }: AppendEntries) 
   return last > MAX_RECEIVED_NUMBER ? "the indexes of its entries are too large" : undefined;
 }
 
-/** Election Safety (Figure 3). */
+/** Checks Election Safety (Figure 3): a term has at most one leader. */
 function checkOneLeader(state: RaftState, from: NodeId, term: Term): string | undefined {
   if (term !== state.hardState.currentTerm) return undefined;
   const known = leaderIdOf(state);
@@ -157,7 +161,7 @@ function checkHeld(
   return undefined;
 }
 
-/** The last entry up to which this log equals that of `from`, if `from` leads `term`. */
+/** Returns the index up to which this log must equal the log of `from`, if `from` leads `term`. */
 function sharedIndex(state: RaftState, from: NodeId, term: Term): LogIndex {
   const { hardState, role } = state;
   const leader = role.role === "follower" ? role.leader : undefined;
@@ -169,7 +173,7 @@ function committedIndex({ commitIndex, settledIndex }: RaftState): LogIndex {
   return larger(commitIndex, settledIndex);
 }
 
-/** Whether this log has another entry at that index. */
+/** Whether this log has an entry with a different term at that index. */
 function differs({ log }: RaftState, { index, term }: EntryId): boolean {
   const held = log.termAt(index);
   return held !== undefined && held !== term;
@@ -181,7 +185,9 @@ function otherEntry(state: RaftState, { index, term }: EntryId): string {
   return `it has entry ${index} of term ${term}, and ${index}@${state.log.termAt(index)} is ${why}`;
 }
 
-/** A follower answers only about entries and rounds that its leader has had. */
+/**
+ * A follower can only report entries that its leader has, and read rounds that its leader began.
+ */
 function checkAppendEntriesResult(
   { hardState, log, role }: RaftState,
   from: NodeId,

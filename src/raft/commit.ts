@@ -11,12 +11,13 @@ import { counts, leaderIdOf, type LeaderState, membershipOf, type RaftState } fr
 import type { Membership, RejectReason } from "./types.ts";
 
 /**
- * How long the newest commitIndex waits for a message that would carry it to a follower anyway,
- * unless readers wait there. Much shorter than a heartbeat interval, to keep local reads fresh.
+ * How long the leader waits for another message to carry a new commitIndex to a follower, before it
+ * sends a separate notice. It does not wait if readers are waiting at the follower. The delay is
+ * much shorter than a heartbeat interval, to keep local reads fresh.
  */
 const COMMIT_NOTICE_MS = 5;
 
-/** Accepts the first proposals of a group, as many as fit under the cap; rejects the rest. */
+/** Accepts as many of the proposals as fit under `maxUncommittedBytes`, and rejects the rest. */
 export function propose(state: RaftState, proposals: readonly Proposal[]): void {
   const { role } = state;
   if (proposals.length === 0) return;
@@ -34,7 +35,10 @@ export function propose(state: RaftState, proposals: readonly Proposal[]): void 
   if (count < proposals.length) reject(state, count, "backpressure", state.config.nodeId);
 }
 
-/** A single entry may exceed the cap if nothing else is uncommitted: it would never fit. */
+/**
+ * Counts the proposals that fit under the limit. A single entry may exceed the limit if nothing
+ * else is uncommitted, because otherwise it could never be accepted.
+ */
 function acceptable(
   state: RaftState,
   leader: LeaderState,
@@ -52,7 +56,7 @@ function acceptable(
   return { count, bytes };
 }
 
-/** One append, and one message for each follower, for any number of entries. */
+/** Appends any number of entries with one write and one message to each follower. */
 function appendGroup(
   state: RaftState,
   leader: LeaderState,
@@ -92,7 +96,10 @@ export function advanceCommitIndex(state: RaftState, leader: LeaderState): void 
   if (first) noopCommitted(state, leader);
 }
 
-/** The last entry that a majority has stored: while the voters change, of the old ones as well. */
+/**
+ * Returns the last index that a majority has stored. While the voters change, both a majority of
+ * the old voters and a majority of the new voters must have stored it.
+ */
 function durableOnQuorum(state: RaftState, leader: LeaderState): number {
   const storedBy = (voter: NodeId): LogIndex => {
     if (!counts(state, voter)) return ZERO_INDEX;
@@ -106,7 +113,7 @@ function durableOnQuorum(state: RaftState, leader: LeaderState): number {
   return Math.min(stored, storedOnMajority(outgoing.map(storedBy)));
 }
 
-/** Entries up to `index` are committed, on a leader or a follower. */
+/** Marks the entries up to `index` as committed, on a leader or a follower. */
 export function commitTo(state: RaftState, index: LogIndex): void {
   const term = state.log.termAt(index);
   assert(index > state.commitIndex, "commitIndex only grows");
@@ -115,14 +122,14 @@ export function commitTo(state: RaftState, index: LogIndex): void {
   state.outbox.push({ type: "commit", index, term });
 }
 
-/** Sends the new commitIndex to the followers that no message in flight will bring it to. */
+/** Sends the new commitIndex to the followers that will not get it with another message. */
 export function sendCommitNotices(state: RaftState, leader: LeaderState): void {
   leader.commitNoticeDueMs = undefined;
   for (const [to, follower] of leader.followers)
     if (needsNotice(state, follower)) sendHeartbeat(state, leader, to, follower);
 }
 
-/** The same, without any delay, for followers at which readers wait. */
+/** Sends the new commitIndex without delay to the followers at which readers are waiting. */
 export function notifyReaders(state: RaftState, leader: LeaderState): void {
   for (const [to, follower] of leader.followers)
     if (follower.readersWait && needsNotice(state, follower))
@@ -133,7 +140,7 @@ function needsNotice({ commitIndex, log }: RaftState, { commitSent }: Progress):
   return commitIndex === log.lastIndex && commitSent < commitIndex;
 }
 
-/** Entries up to `index` are applied. A leader accepts appends once its no-op is among them. */
+/** Records that entries up to `index` are applied. A leader accepts appends once its no-op is. */
 export function recordApplied(state: RaftState, index: LogIndex): void {
   assert(index <= state.commitIndex, "only committed entries are applied");
   state.appliedIndex = larger(state.appliedIndex, index);

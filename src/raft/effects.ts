@@ -3,21 +3,26 @@ import type { TraceEventName, TraceFacts } from "../common/trace.ts";
 import type { Message, ReceivedMessage } from "./messages.ts";
 import type { Configuration, EntryId, HardState, RejectReason, Role } from "./types.ts";
 
-/** Everything that the core can request. The runner carries effects out in list order. */
+/**
+ * Everything that the core can ask its runner to do. The runner carries out the effects in list
+ * order. The comments below are instructions to the runner.
+ */
 export type Effect =
   /**
-   * Write and sync term and vote as one record; answer `hardStatePersisted`. No other effect waits
-   * for it: the core itself holds back every message that could reveal it
-   * (`docs/internals/raft.md`).
+   * Write and sync the term and the vote as one record, then answer with `hardStatePersisted`. No
+   * other effect has to wait for this write, because the core itself holds back every message that
+   * could reveal the new state (`docs/internals/raft.md`).
    */
   | { readonly type: "persistHardState"; readonly hardState: HardState }
   /** Delete the entries from `from` on, durably, before anything later in the list is written. */
   | { readonly type: "truncateSuffix"; readonly from: LogIndex }
   /**
-   * Write the entries `first` to `last`; answer `entriesPersisted` when they are synced. Sources:
-   * `noop`: one new no-op. `proposals`: the accepted first part of the group being stepped.
-   * `leader`: the frames of the AppendEntries being stepped, byte for byte. `endOfChange`: one
-   * entry with the configuration of the last `membersChanged`.
+   * Write the entries `first` to `last`, and answer with `entriesPersisted` when they are synced.
+   * `source` says which entries to write:
+   * - `noop`: one new no-op.
+   * - `proposals`: the proposals of the current event that were accepted.
+   * - `leader`: the frames of the AppendEntries in the current event, byte for byte.
+   * - `endOfChange`: one entry with the configuration of the last `membersChanged`.
    */
   | {
       readonly type: "appendEntries";
@@ -26,9 +31,9 @@ export type Effect =
       readonly source: "noop" | "proposals" | "leader" | "endOfChange";
     }
   /**
-   * Other members are in effect from now on, by the entry at `index`: an entry was appended or
-   * truncated, or a snapshot installed. Open and close streams, and report `peerAdmitted` for each
-   * new peer.
+   * The configuration of the entry at `index` has taken effect, because an entry was appended or
+   * truncated, or a snapshot was installed. Open and close streams accordingly, and report
+   * `peerAdmitted` for each new peer.
    */
   | ({ readonly type: "membersChanged" } & Configuration)
   | { readonly type: "send"; readonly to: NodeId; readonly message: Message }
@@ -40,13 +45,14 @@ export type Effect =
       readonly reason: string;
     }
   /**
-   * A message claims that `peer` is in `term`, far above this node's: ask the peer at its
-   * configured address, and answer `termConfirmed` if it is. Until then such messages are ignored.
+   * A message claims that `peer` is in `term`, which is far above this node's term. Ask the peer at
+   * its configured address, and answer with `termConfirmed` if the claim is true. Until then the
+   * core ignores such messages.
    */
   | { readonly type: "confirmTerm"; readonly peer: NodeId; readonly term: Term }
   /**
-   * Send AppendEntries with frames after `prev`, at most `maxBytes`, but at least one frame. Answer
-   * `sent`, always and once.
+   * Send an AppendEntries with the frames after `prev`: at most `maxBytes`, but at least one frame.
+   * Always answer with exactly one `sent` event.
    */
   | {
       readonly type: "sendEntries";
@@ -58,23 +64,24 @@ export type Effect =
       readonly readRound: number;
     }
   /**
-   * `to` lacks entries from before this log: send it a snapshot. Answer `snapshotSent`, always and
-   * once; until then no second one is requested for `to` in this term.
+   * Send a snapshot to `to`, which lacks entries from before the start of this log. Always answer
+   * with exactly one `snapshotSent` event. Until then the core requests no other snapshot for `to`
+   * in this term.
    */
   | { readonly type: "sendSnapshot"; readonly to: NodeId; readonly term: Term }
   /**
-   * Replace the whole log by the staged snapshot of the InstallSnapshot being stepped. With
-   * `keepSuffix` it replaces only the entries up to `last`. Answer `snapshotInstalled`; until then
-   * nothing is appended, truncated or committed.
+   * Replace the whole log with the staged snapshot of the current InstallSnapshot event. With
+   * `keepSuffix`, replace only the entries up to `last`. Answer with `snapshotInstalled`. Until
+   * then the core appends, truncates and commits nothing.
    */
   | { readonly type: "installSnapshot"; readonly last: EntryId; readonly keepSuffix: boolean }
-  /** The snapshot of the InstallSnapshot being stepped is not needed: delete it. */
+  /** Delete the staged snapshot of the current InstallSnapshot event, because it is not needed. */
   | { readonly type: "discardSnapshot"; readonly last: EntryId }
   /** `peer` lacks entries up to `matchIndex` that it had acknowledged: its disk lost them. */
   | { readonly type: "peerForgot"; readonly peer: NodeId; readonly matchIndex: LogIndex }
   /** commitIndex advanced to `index`: all entries up to it may be applied and acknowledged. */
   | { readonly type: "commit"; readonly index: LogIndex; readonly term: Term }
-  /** The proposals of the group being stepped were rejected from position `from` on. */
+  /** The core has rejected the proposals of the current event from position `from` on. */
   | {
       readonly type: "rejectProposals";
       readonly from: number;
@@ -88,15 +95,18 @@ export type Effect =
       readonly reason: RejectReason;
       readonly leaderId: NodeId | undefined;
     }
-  /** The leadership was not transferred: this node accepts appends again if it leads. */
+  /** The leadership transfer failed. If this node still leads, it accepts appends again. */
   | { readonly type: "transferFailed"; readonly reason: string }
-  /** Role, term or known leader changed. Leaving `leader` makes every pending append `unknown`. */
+  /**
+   * The role, the term or the known leader has changed. When a node stops leading, the outcome of
+   * each pending append becomes `unknown`.
+   */
   | {
       readonly type: "stateChanged";
       readonly role: Role;
       readonly term: Term;
       readonly leaderId: NodeId | undefined;
     }
-  /** Deliver `timedOut` at `atMs`. Replaces the earlier deadline. */
+  /** Deliver `timedOut` at `atMs`. This deadline replaces the previous one. */
   | { readonly type: "setDeadline"; readonly atMs: number }
   | { readonly type: "trace"; readonly event: TraceEventName; readonly facts: TraceFacts };

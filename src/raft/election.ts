@@ -20,7 +20,10 @@ import {
  */
 const HEAD_START_MS = 50;
 
-/** Asks whether this node could win: a node that cannot does not raise the term (thesis 9.6). */
+/**
+ * Asks the voters whether this node could win an election, so that a node that cannot win does not
+ * raise the term (thesis 9.6).
+ */
 export function startPreVote(state: RaftState): void {
   becomePreCandidate(state);
   const term = Term(state.hardState.currentTerm + 1);
@@ -30,8 +33,8 @@ export function startPreVote(state: RaftState): void {
 }
 
 /**
- * Begins a new term (section 5.2). The candidate's own vote counts when it is on disk. `transfer`:
- * the leader asked for it.
+ * Begins an election in a new term (section 5.2). The candidate's own vote counts once it is on
+ * disk. `transfer` is true if the leader asked for the election.
  */
 export function startElection(state: RaftState, transfer = false): void {
   becomeCandidate(state);
@@ -66,9 +69,10 @@ function requestVotes(state: RaftState, term: Term, preVote: boolean, transfer =
 }
 
 /**
- * RequestVote RPC, candidate (section 5.2). A pre-vote counts only for a pre-candidate and a vote
- * only for a candidate, each only in the term for which it was given. It must come from the disk
- * that the cluster knows: another disk may not have the voter's earlier vote.
+ * Handles the result of a RequestVote RPC at the candidate (section 5.2). A pre-vote counts only
+ * for a pre-candidate and a vote only for a candidate, each only in the term for which it was
+ * given. The voter must run on the disk that the cluster knows, because another disk may not have
+ * its earlier vote.
  */
 export function recvRequestVoteResult(
   state: RaftState,
@@ -97,7 +101,7 @@ function countVote(state: RaftState, voter: NodeId): void {
   checkVotes(state);
 }
 
-/** Proceeds when a majority has voted for this node: to the election, or to leadership. */
+/** Starts the election, or becomes leader, once a majority has granted its pre-votes or votes. */
 export function checkVotes(state: RaftState): void {
   const { role } = state;
   if (role.role !== "preCandidate" && role.role !== "candidate") return;
@@ -116,8 +120,8 @@ function lead(state: RaftState): void {
 }
 
 /**
- * RequestVote RPC, receiver (Figure 2; sections 5.2, 5.4.1). The same rules decide about a
- * pre-vote, which changes neither term nor vote (thesis 9.6).
+ * Handles a RequestVote RPC at the receiver (Figure 2; sections 5.2, 5.4.1). The same rules apply
+ * to a pre-vote, which changes neither the term nor the vote (thesis 9.6).
  */
 export function recvRequestVote(state: RaftState, request: RequestVote): void {
   const refusal = request.preVote ? refusesPreVote(state, request) : refusesVote(state, request);
@@ -126,7 +130,7 @@ export function recvRequestVote(state: RaftState, request: RequestVote): void {
   answer(state, request, refusal);
 }
 
-/** Why this node does not vote for `request`; absent if it does. */
+/** Returns the reason why this node refuses its vote, or undefined if it grants the vote. */
 function refusesVote(state: RaftState, request: RequestVote): string | undefined {
   const refusal = refusesAnyone(state, request);
   if (refusal !== undefined) return refusal;
@@ -146,13 +150,13 @@ function refusesPreVote(state: RaftState, request: RequestVote): string | undefi
   return outranks(state, request) ? "outranked" : undefined;
 }
 
-/** Why this node does not vote for the candidate at present, whatever its term and log. */
+/** Returns a reason to refuse the candidate that does not depend on its term or its log. */
 function refusesAnyone(
   state: RaftState,
   { candidateId, configurationIndex = ZERO_INDEX, transfer = false }: RequestVote,
 ): string | undefined {
-  // The candidate's configuration may be newer than this node's: it may name either of them, and
-  // this node's not.
+  // The candidate's configuration may be newer than this node's. It may name the candidate or this
+  // node as a voter even though this node's configuration does not.
   if (!state.mayVote) return "not a voter";
   if (state.peers.get(candidateId)?.admitted === false && !isNewer(state, configurationIndex))
     return "candidate is not admitted";
@@ -161,17 +165,18 @@ function refusesAnyone(
 }
 
 /**
- * Whether the candidate's configuration may be newer than all that this node knows to be committed.
- * Then it may name the candidate's present disk, and this node's an earlier one. A candidate whose
- * own disk forgot something learns that before it counts an answer.
+ * Whether the candidate's configuration is newer than the last one that this node knows to be
+ * committed. If so, it may name the candidate's current disk while this node's configuration names
+ * an earlier disk. A candidate whose own disk has lost data finds that out before it counts an
+ * answer.
  */
 function isNewer({ commitIndex, log }: RaftState, configurationIndex: LogIndex): boolean {
   return configurationIndex > log.configurations.at(commitIndex).index;
 }
 
 /**
- * Whether this node has a leader, as far as it knows. Then it helps no other node to become leader,
- * whatever the term (thesis 4.2.3). When the leader's stream closes, that ends at once.
+ * Whether this node believes that it has a live leader. If so, it helps no other node to become
+ * leader, whatever the term (thesis 4.2.3). The belief ends as soon as the leader's stream closes.
  */
 function hearsFromLeader(state: RaftState): boolean {
   const { role } = state;
@@ -195,9 +200,9 @@ function candidateOf({ candidateId, term, lastLogIndex, lastLogTerm }: RequestVo
 }
 
 /**
- * Whether two pre-candidates ask each other for the same term, with equal logs, and this one has
- * the larger id. Then only the other one gives way: it has this node's request, and has not
- * answered it.
+ * Breaks the tie between two pre-candidates that ask each other for the same term with equal logs.
+ * Returns true if this node has the larger id and the other node has not yet answered this node's
+ * request. Then only the other node gives way.
  */
 function outranks({ config, hardState, log, role }: RaftState, request: RequestVote): boolean {
   const { candidateId, lastLogIndex, lastLogTerm, term } = request;
@@ -206,7 +211,7 @@ function outranks({ config, hardState, log, role }: RaftState, request: RequestV
   return term === hardState.currentTerm + 1 && config.nodeId > candidateId;
 }
 
-/** Leaves the election to the node that got this pre-vote. */
+/** Delays this node's own campaign in favour of the node to which it granted a pre-vote. */
 function giveWay(state: RaftState): void {
   if (state.role.role === "preCandidate")
     becomeFollower(state, state.hardState.currentTerm, undefined);

@@ -2,18 +2,18 @@ import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import type { ReceivedMessage } from "./messages.ts";
 import type { EntryId, HardState, LogTerms, Membership } from "./types.ts";
 
-/** A proposed entry: the size of its frame. The payload stays outside the core. */
+/** A proposed entry. The core sees only the size of its frame, never the payload. */
 export interface Proposal {
   readonly bytes: number;
-  /** The entry will free disk space: it is accepted while disks are full, and uses the reserve. */
+  /** True if the entry will free disk space. It is accepted on full disks, and uses the reserve. */
   readonly makesRoom?: boolean;
-  /** The entry changes the members (`changeTo`). It is alone in its group. */
+  /** Set if the entry changes the members (see `changeTo`). Such an entry is proposed alone. */
   readonly membership?: Membership;
 }
 
 /** Everything that can happen to the core. The time is passed beside the event. */
 export type RaftEvent =
-  /** The first event after a boot: what was found on disk. */
+  /** The first event after a start. It describes what the node found on disk. */
   | {
       readonly type: "started";
       readonly hardState: HardState;
@@ -23,27 +23,29 @@ export type RaftEvent =
        * stored.
        */
       readonly firstFaulty?: LogIndex | undefined;
-      /** Last entry of the newest checkpoint: everything up to it is committed and applied. */
+      /**
+       * The last index of the newest checkpoint. All entries up to it are committed and applied.
+       */
       readonly committed?: LogIndex | undefined;
-      /** Known to be committed, though some of it may have to be applied again. */
+      /** Entries up to this index are committed, though some may have to be applied again. */
       readonly settled?: LogIndex | undefined;
     }
   /**
-   * The deadline of the last `setDeadline` has passed. Or it is near and this is a good time for
-   * heartbeats (`early`); nothing else happens before its time.
+   * The deadline of the last `setDeadline` has passed. With `early`, the deadline is only near and
+   * this is a good time to send heartbeats. Nothing else is done early.
    */
   | { readonly type: "timedOut"; readonly early?: boolean }
-  /** This node should be the first leader: before term 1 it need not wait for its timeout. */
+  /** This node should be the first leader, so in term 0 it campaigns without waiting. */
   | { readonly type: "firstElectionDue" }
   | { readonly type: "received"; readonly from: NodeId; readonly message: ReceivedMessage }
   /** Answers `confirmTerm`: the peer at its configured address has `term` on its disk. */
   | { readonly type: "termConfirmed"; readonly term: Term }
-  /** Entries of clients that arrived together: one append, and one message for each follower. */
+  /** Clients have proposed entries. They share one append, and one message to each follower. */
   | { readonly type: "proposed"; readonly proposals: readonly Proposal[] }
-  /** All entries up to `last` are synced. The term excludes an earlier write of the same index. */
+  /** All entries up to `last` are synced. Its term tells it from an earlier entry at that index. */
   | { readonly type: "entriesPersisted"; readonly last: EntryId }
   | { readonly type: "hardStatePersisted"; readonly hardState: HardState }
-  /** Answers `sendEntries`: frames up to `last` were sent; if `last` is `prev`, none. */
+  /** Answers `sendEntries`: the frames up to `last` were sent. If `last` is `prev`, none were. */
   | {
       readonly type: "sent";
       readonly to: NodeId;
@@ -52,12 +54,13 @@ export type RaftEvent =
       readonly bytes: number;
     }
   /**
-   * The log was truncated at its start; `last`, committed, is now the entry before its first one.
+   * The start of the log was truncated. The committed entry `last` precedes the new first entry.
    */
   | { readonly type: "prefixTruncated"; readonly last: EntryId }
   /**
-   * Answers `sendSnapshot`: the transfer ended, and `to` has everything up to `last`. Absent: it
-   * failed, and is requested again with the next heartbeat if it is still needed.
+   * Answers `sendSnapshot`: the transfer has ended, and `to` has everything up to `last`. If `last`
+   * is undefined, the transfer failed, and the core requests it again with the next heartbeat if it
+   * is still needed.
    */
   | {
       readonly type: "snapshotSent";
@@ -71,16 +74,17 @@ export type RaftEvent =
    */
   | { readonly type: "snapshotInstalled"; readonly last: EntryId }
   /**
-   * The stream to or from `peer` closed: messages in flight are lost, and stickiness to it ends.
+   * The stream to or from `peer` has closed, and messages in flight are lost. If `peer` is the
+   * leader, this node may vote for another node at once.
    */
   | { readonly type: "streamClosed"; readonly peer: NodeId }
-  /** Data moves to or from `peer`. On a slow link, heartbeats and their answers wait behind it. */
+  /** Data is moving to or from `peer`. On a slow link, heartbeats and answers queue behind it. */
   | { readonly type: "streamBusy"; readonly peer: NodeId }
-  /** The disk finishes other writes, behind which those of this node may wait: it does not hang. */
+  /** The disk is completing other writes, so it is not stalled even if this log's writes wait. */
   | { readonly type: "diskBusy" }
   /**
-   * Whether `peer` runs on the disk that the cluster knows. If not, it is a non-voter. Reported of
-   * this node itself, too, whenever a configuration names it.
+   * Reports whether `peer` runs on the disk that the cluster knows. If not, it is a non-voter. The
+   * runner also reports this for the node itself, whenever a configuration names it.
    */
   | { readonly type: "peerAdmitted"; readonly peer: NodeId; readonly admitted: boolean }
   /** This node's disk has lost something that the node had acknowledged: it no longer votes. */
@@ -89,16 +93,16 @@ export type RaftEvent =
   | { readonly type: "applied"; readonly index: LogIndex }
   /** Corruption was found, repaired or truncated: `first` is now the lowest corrupt entry. */
   | { readonly type: "faultyChanged"; readonly first: LogIndex | undefined }
-  /** An entry of `unread` is repaired; `membership` is absent if it holds no configuration. */
+  /** An entry in `unread` was repaired. `membership` is undefined if it is not a configuration. */
   | {
       readonly type: "configurationRead";
       readonly index: LogIndex;
       readonly membership: Membership | undefined;
     }
   /**
-   * `peer` does not have `entry`, which is corrupt here, and had `term` on its disk when it looked.
-   * When one voter of every majority reports this in the leader's own term, the entry was never
-   * committed.
+   * `peer` does not have `entry`, which is corrupt on this node. `term` is the term that the peer
+   * had on its disk when it checked. Once a voter from every possible majority has reported this in
+   * the leader's own term, the entry was never committed.
    */
   | {
       readonly type: "entryMissing";
@@ -110,10 +114,10 @@ export type RaftEvent =
   | { readonly type: "diskSpaceChanged"; readonly low: boolean }
   /** Whether readers wait at this node for the next commit. */
   | { readonly type: "readersChanged"; readonly waiting: boolean }
-  /** A linearizable read needs an index. Always answered, by `readReady` or `readRejected`. */
+  /** A linearizable read needs an index. The core always answers `readReady` or `readRejected`. */
   | { readonly type: "readRequested"; readonly requestId: number }
   /**
-   * Hand the leadership to `to`, or to any follower that can take over. Answered by
-   * `transferFailed`, or by a `stateChanged` that ends this leadership.
+   * Asks the leader to hand its leadership to `to`, or to any follower that can take over. The core
+   * answers with `transferFailed`, or with a `stateChanged` that ends this leadership.
    */
   | { readonly type: "transferRequested"; readonly to: NodeId | undefined };

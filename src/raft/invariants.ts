@@ -8,17 +8,20 @@ import type { RaftStatus } from "./status.ts";
 import type { EntryId, HardState, Membership } from "./types.ts";
 
 /**
- * Checks one node from boot to crash: call `stepped` after every step, as tests and simulator do.
- * It reads only events, effects and status, so it does not depend on how the core works.
+ * Checks the invariants of one core from its start to its crash. The tests and the simulator call
+ * `stepped` after every step. The checker reads only events, effects and status, so it does not
+ * depend on how the core works.
  */
 export class InvariantChecker {
   #before: RaftStatus;
   #durable: HardState;
   readonly #waitingReads = new Set<number>();
-  /** Snapshot transfers in progress: the receiver, and the term in which the newest began. */
+  /**
+   * For each follower that is receiving a snapshot, the term in which the newest transfer began.
+   */
   readonly #transfers = new Map<NodeId, Term>();
 
-  /** `status` belongs to a core that has not taken a step. */
+  /** `status` must come from a core that has not taken a step yet. */
   constructor(status: RaftStatus) {
     this.#before = status;
     this.#durable = { currentTerm: status.currentTerm, votedFor: status.votedFor };
@@ -59,7 +62,7 @@ export class InvariantChecker {
   }
 }
 
-/** The groups of voters of which a majority each is needed. */
+/** Returns the groups of voters. A decision needs a majority in each group. */
 function electorates({ outgoing, voters }: Membership): readonly (readonly NodeId[])[] {
   return outgoing === undefined ? [voters] : [voters, outgoing];
 }
@@ -72,7 +75,7 @@ function votes({ configuration, nodeId }: RaftStatus): boolean {
   return electorates(configuration.membership).flat().includes(nodeId);
 }
 
-/** A rule for every state, whatever happened before (after LogCabin's `checkBasic`). */
+/** A rule that must hold in every state (modelled on LogCabin's `checkBasic`). */
 type StateRule = readonly [sentence: string, holds: (state: RaftStatus) => boolean];
 type PeerRule = readonly [
   sentence: string,
@@ -185,13 +188,13 @@ function checkRules(state: RaftStatus, rules: readonly StateRule[]): void {
   for (const [sentence, holds] of rules) if (!holds(state)) broken(`${state.nodeId}: ${sentence}`);
 }
 
-/** One step, as it appears from outside. */
+/** One step of the core, as seen from outside. */
 export interface Step {
   readonly before: RaftStatus;
   readonly event: RaftEvent;
   readonly effects: readonly Effect[];
   readonly after: RaftStatus;
-  /** Term and vote on disk when the effects run, as far as the core knows. */
+  /** The term and vote that are on disk when the effects run, as far as the core knows. */
   readonly durable: HardState;
 }
 
@@ -199,7 +202,7 @@ export type EffectOf<Type extends Effect["type"]> = Extract<Effect, { type: Type
 
 const NONE: readonly never[] = [];
 
-/** Most steps have no such effect, so no array is created for that. */
+/** Returns the step's effects of one type. Usually there are none, and no array is allocated. */
 export function effectsOf<Type extends Effect["type"]>(
   { effects }: Step,
   type: Type,
@@ -211,8 +214,8 @@ export function effectsOf<Type extends Effect["type"]>(
 }
 
 /**
- * A rule for the states before and after a step (after LogCabin's `checkDelta`). With `when`, it is
- * checked only for steps with such an effect.
+ * A rule that compares the states before and after a step (modelled on LogCabin's `checkDelta`). If
+ * `when` lists effect types, the rule is checked only for steps with such an effect.
  */
 export type StepRule = readonly [
   sentence: string,
@@ -341,7 +344,8 @@ function writesHardState(step: Step): boolean {
 }
 
 /**
- * The term that the message reveals. A pre-vote names the term after it, which no node is in yet.
+ * Returns the term that the message shows its sender to be in. A pre-vote names the next term,
+ * which no node is in yet.
  */
 function termBehind(message: Message): number {
   const asked = message.type === "RequestVote" && message.preVote;
@@ -420,7 +424,10 @@ function appendsNothing({ before, after }: Step): boolean {
   return before.transferTo === undefined || after.transferTo === undefined;
 }
 
-/** Then the election cannot fail for the log, and every append is answered before it. */
+/**
+ * A leader sends TimeoutNow only when the follower has its whole log and all of it is applied. Then
+ * the follower cannot lose because its log is behind, and every append is already answered.
+ */
 function transfersToEqual(step: Step): boolean {
   const { appliedIndex, lastIndex, peers } = step.after;
   return effectsOf(step, "send").every(
@@ -446,7 +453,7 @@ function changesOnce({ after, before }: Step): boolean {
   return after.role !== "leader" || !begins || before.configuration.index <= after.commitIndex;
 }
 
-/** A follower may receive several changes at once; each was a step of its leader. */
+/** Only leaders are checked, because a follower may receive several changes in one step. */
 function majoritiesMeet({ after, before }: Step): boolean {
   if (after.role !== "leader") return true;
   return electorates(before.configuration.membership).some((some) =>

@@ -31,7 +31,7 @@ export class RaftLog {
     this.corruptFrom(firstFaulty);
   }
 
-  /** The entry before the first one held: (0, 0) until the log is truncated at its start. */
+  /** The entry before the first one in the log. It is (0, 0) until the log's start is truncated. */
   get prev(): EntryId {
     return this.#prev;
   }
@@ -52,47 +52,49 @@ export class RaftLog {
     return { index: this.#lastIndex, term: this.lastTerm };
   }
 
-  /** Last entry known to be synced, corrupt or not. */
+  /** The last index that is known to be synced, whether or not the entry is corrupt. */
   get syncedIndex(): LogIndex {
     return this.#syncedIndex;
   }
 
-  /** Lowest corrupt entry. It has a term, but does not count as stored. */
+  /** The index of the first corrupt entry. The entry has a term, but does not count as stored. */
   get firstFaulty(): LogIndex | undefined {
     return this.#firstFaulty;
   }
 
-  /** Last entry before any corrupt one: only entries up to here are sent, applied and read. */
+  /**
+   * The last index before any corrupt entry. Only entries up to here are sent, applied and read.
+   */
   get intactIndex(): LogIndex {
     return this.#firstFaulty === undefined ? this.#lastIndex : previous(this.#firstFaulty);
   }
 
-  /** Last entry that counts as stored: synced, and before any corrupt one. */
+  /** The last index that counts as stored: it is synced, and precedes any corrupt entry. */
   get durableIndex(): LogIndex {
     return smaller(this.#syncedIndex, this.intactIndex);
   }
 
-  /** Absent after the last entry and before `prev`. */
+  /** Returns undefined for an index after the last entry or before `prev`. */
   termAt(index: LogIndex): Term | undefined {
     if (index > this.#lastIndex || index < this.prev.index) return undefined;
     if (index === this.prev.index) return this.prev.term;
     return this.#runs[this.#runAt(index)]?.term;
   }
 
-  /** First held entry with the same term as the one at `index`. */
+  /** Returns the first index in the log that has the same term as the entry at `index`. */
   firstOfTermAt(index: LogIndex): LogIndex {
     const run = this.#runs[this.#runAt(index)];
     assert(run !== undefined, "the term of an entry that is not held was asked for");
     return run.first;
   }
 
-  /** Last index of the run that covers `index`. */
+  /** Returns the last index of the run that contains `index`. */
   endOfRunAt(index: LogIndex): LogIndex {
     const following = this.#runs[this.#runAt(index) + 1];
     return following === undefined ? this.#lastIndex : previous(following.first);
   }
 
-  /** Last entry of `term` at or before `atMost`, among the held ones and `prev`. */
+  /** Returns the last index of `term` at or before `atMost`, searching the log and `prev`. */
   lastOfTerm(term: Term, atMost: LogIndex): LogIndex | undefined {
     const at = this.#runs.findLastIndex((run) => run.term <= term);
     const run = this.#runs[at];
@@ -110,8 +112,8 @@ export class RaftLog {
   }
 
   /**
-   * Entries up to `last` were synced. Ignored if that index has another term: the written entry was
-   * truncated meanwhile, and the one that replaced it is not on disk yet.
+   * Records that the entries up to `last` are synced. Does nothing if that index has another term:
+   * the written entry was truncated meanwhile, and its replacement is not on disk yet.
    * @returns whether syncedIndex advanced.
    */
   persisted(last: EntryId): boolean {
@@ -141,7 +143,7 @@ export class RaftLog {
     this.corruptFrom(this.#firstFaulty);
   }
 
-  /** A snapshot that ends with `last`, where `configuration` is in effect, replaced the log. */
+  /** Replaces the log with a snapshot that ends at `last`, where `configuration` is in effect. */
   reset(last: EntryId, configuration?: Configuration): void {
     this.configurations.reset(configuration);
     this.#prev = last;
@@ -152,15 +154,15 @@ export class RaftLog {
   }
 
   /**
-   * The lowest corrupt entry is `first`. If the prefix that held it was truncated, the first entry
-   * left counts as corrupt until the next `faultyChanged`.
+   * Records that `first` is the lowest corrupt entry. If that entry was in a prefix that has been
+   * truncated, the first remaining entry counts as corrupt until the next `faultyChanged`.
    */
   corruptFrom(first: LogIndex | undefined): void {
     const held = first === undefined ? undefined : larger(first, this.firstIndex);
     this.#firstFaulty = held !== undefined && held <= this.#lastIndex ? held : undefined;
   }
 
-  /** Position in `#runs` of the run that covers `index`. Most lookups concern the newest run. */
+  /** Finds the position in `#runs` of the run that contains `index`. Usually it is the newest. */
   #runAt(index: LogIndex): number {
     let high = this.#runs.length - 1;
     if ((this.#runs[high]?.first ?? 0) <= index) return high;
@@ -174,14 +176,14 @@ export class RaftLog {
   }
 }
 
-/** Arithmetic on indexes: the results are indexes again, and in range. */
+/** This constant and the functions below do arithmetic on indexes and keep the `LogIndex` type. */
 export const ZERO_INDEX = 0 as LogIndex;
 
 export function next(index: LogIndex): LogIndex {
   return (index + 1) as LogIndex;
 }
 
-/** The index before `index`; 0 for 0. */
+/** Returns the index before `index`, or 0 if `index` is 0. */
 export function previous(index: LogIndex): LogIndex {
   return (index > 0 ? index - 1 : 0) as LogIndex;
 }

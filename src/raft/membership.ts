@@ -8,12 +8,14 @@ export function isVoterOf({ voters, outgoing }: Membership, node: NodeId): boole
   return voters.includes(node) || outgoing?.includes(node) === true;
 }
 
-/** The configuration to propose so that `wanted` follows `present`. */
+/**
+ * Returns the configuration to propose in order to reach `wanted`. It is joint if voters change.
+ */
 export function changeTo({ voters }: Membership, wanted: Membership): Membership {
   return isSame(voters, wanted.voters) ? wanted : { ...wanted, outgoing: voters };
 }
 
-/** The configuration that ends a change of voters. It says nothing more of removed ones. */
+/** Returns the configuration that ends a change of voters. It omits the removed members. */
 export function endOfChange(joint: Membership): Membership {
   const final = { ...joint, outgoing: undefined };
   const members = membersOf(final);
@@ -25,8 +27,8 @@ function isSame(some: readonly NodeId[], others: readonly NodeId[]): boolean {
 }
 
 /**
- * Whether a leader may append `next` after `present`: each majority of one has a member in each
- * majority of the other. So new voters need the joint configuration first (section 6).
+ * Whether a leader may append `next` after `present`. Every majority of the one must overlap every
+ * majority of the other, so a change of voters needs a joint configuration first (section 6).
  */
 export function follows(present: Membership, next: Membership): boolean {
   if (!isMembership(next)) return false;
@@ -41,10 +43,10 @@ export function follows(present: Membership, next: Membership): boolean {
 export class Configurations {
   readonly #founding: Configuration;
   #known: Configuration[];
-  /** Corrupt entries that may hold another one. */
+  /** The indexes of corrupt entries that may contain a configuration. */
   #unread: readonly LogIndex[];
 
-  /** `founding` is in effect until an entry contains another one. */
+  /** `founding` is in effect until the log contains a configuration entry. */
   constructor(
     founding: Membership,
     inLog: readonly Configuration[] = [],
@@ -55,7 +57,7 @@ export class Configurations {
     this.#unread = unread;
   }
 
-  /** False while a corrupt entry after the current one may hold a newer one. */
+  /** False while a corrupt entry after the current configuration may contain a newer one. */
   get isCurrentKnown(): boolean {
     return !this.#unread.some((index) => index > this.current.index);
   }
@@ -66,7 +68,7 @@ export class Configurations {
     return current;
   }
 
-  /** The configuration in effect when the entry at `index` was appended, that entry included. */
+  /** Returns the newest configuration at or before `index`. */
   at(index: LogIndex): Configuration {
     return this.#known.findLast((known) => known.index <= index) ?? this.current;
   }
@@ -76,7 +78,7 @@ export class Configurations {
     this.#known.push(configuration);
   }
 
-  /** The corrupt entry at `index` was repaired. Ignored if it was truncated meanwhile. */
+  /** Records that the corrupt entry at `index` was repaired, unless it was truncated meanwhile. */
   repaired(index: LogIndex, membership: Membership | undefined): void {
     if (!this.#unread.includes(index)) return;
     this.#unread = this.#unread.filter((unread) => unread !== index);
@@ -90,14 +92,14 @@ export class Configurations {
     while (this.current.index >= from) this.#known.pop();
   }
 
-  /** Forgets those that were replaced before the log's new beginning. */
+  /** Forgets the configurations that were replaced before the new start of the log. */
   truncatePrefix(last: LogIndex): void {
     this.#unread = this.#unread.filter((index) => index > last);
     const first = this.at(last).index;
     this.#known = this.#known.filter(({ index }) => index >= first);
   }
 
-  /** A snapshot replaced the log; `first` is in effect at its end, if not the founding one. */
+  /** Starts over after a snapshot, with its configuration `first`, or else the founding one. */
   reset(first: Configuration | undefined): void {
     this.#known = [first ?? this.#founding];
     this.#unread = [];

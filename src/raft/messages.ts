@@ -10,9 +10,13 @@ export interface RequestVote {
   readonly lastLogIndex: LogIndex;
   readonly lastLogTerm: Term;
   readonly preVote: boolean;
-  /** The entry with the candidate's newest configuration; absent: the founding one. */
+  /**
+   * The index of the candidate's newest configuration. Undefined for the founding configuration.
+   */
   readonly configurationIndex?: LogIndex | undefined;
-  /** The leader asked for this election: voters that hear from it vote all the same. */
+  /**
+   * True if the leader asked for this election. Voters then vote even though they have a leader.
+   */
   readonly transfer?: boolean | undefined;
 }
 
@@ -31,12 +35,12 @@ export interface AppendEntries {
   readonly leaderId: NodeId;
   readonly prevLogIndex: LogIndex;
   readonly prevLogTerm: Term;
-  /** Terms of the entries that follow prevLogIndex; empty in a heartbeat. */
+  /** The terms of the entries that follow prevLogIndex. The list is empty in a heartbeat. */
   readonly entries: readonly TermRun[];
   /** The configurations among these entries. */
   readonly configurations?: readonly Configuration[] | undefined;
   readonly leaderCommit: LogIndex;
-  /** Highest ReadIndex round started (thesis 6.4); echoed in the result. */
+  /** The highest ReadIndex round that the leader has begun (thesis 6.4). The result echoes it. */
   readonly readRound: number;
 }
 
@@ -44,25 +48,27 @@ export interface AppendEntries {
 export interface AppendConflict {
   /** The rejected prevLogIndex: it distinguishes an old rejection from a new one. */
   readonly prevLogIndex: LogIndex;
-  /** Term of the follower's entry at prevLogIndex; absent when its log is shorter. */
+  /**
+   * The term of the follower's entry at prevLogIndex. Undefined if the follower's log is shorter.
+   */
   readonly conflictTerm: Term | undefined;
-  /** First index of that term, or the index after the follower's last entry. */
+  /** The first index of `conflictTerm`, or else the index after the follower's last entry. */
   readonly conflictIndex: LogIndex;
 }
 
-/** Every result is a sign of life. `matchIndex` counts only durable and verified entries. */
+/** The answer to an AppendEntries. Even a rejection shows the leader that the follower is alive. */
 export interface AppendEntriesResult {
   readonly type: "AppendEntriesResult";
   readonly term: Term;
-  /** min(last durable entry, last entry verified against the leader of `term`). */
+  /** The last index that is both durable on the follower and verified against the leader's log. */
   readonly matchIndex: LogIndex;
   readonly conflict: AppendConflict | undefined;
   readonly readRound: number;
   /** The follower's disk is nearly full. The leader may reject appends because of it. */
   readonly diskLow: boolean;
-  /** The follower's lowest corrupt entry; absent while it installs a snapshot. */
+  /** The follower's lowest corrupt entry. Undefined while the follower installs a snapshot. */
   readonly firstFaulty?: LogIndex | undefined;
-  /** Readers wait at the follower: the leader tells it of a commit at once. */
+  /** Set if readers are waiting at the follower, so that the leader reports commits at once. */
   readonly readersWait?: true | undefined;
 }
 
@@ -83,25 +89,27 @@ export interface ReadIndexResult {
   readonly type: "ReadIndexResult";
   readonly term: Term;
   readonly requestId: number;
-  /** Absent when the receiver does not lead. */
+  /** Undefined if the node that was asked is not the leader. */
   readonly readIndex: LogIndex | undefined;
 }
 
 /**
- * InstallSnapshot RPC (section 7). The content does not pass through the core, and the message
- * never through `send`: the receiver's runtime delivers it when the whole snapshot is staged and
- * verified.
+ * InstallSnapshot RPC (section 7). The content does not pass through the core, and the message is
+ * never the subject of a `send` effect. The receiver's runtime delivers the message once the whole
+ * snapshot is staged and verified.
  */
 export interface InstallSnapshot {
   readonly type: "InstallSnapshot";
   readonly term: Term;
-  /** The sender. Or the receiver: then a follower returns entries that its leader has lost. */
+  /**
+   * Usually the sender. It names the receiver if a follower returns entries that its leader lost.
+   */
   readonly leaderId: NodeId;
   /** The last entry that the snapshot covers; it is committed at the sender. */
   readonly last: EntryId;
-  /** In effect at that entry; absent: the first one of the cluster. */
+  /** The configuration in effect at `last`. Undefined for the founding configuration. */
   readonly configuration?: Configuration | undefined;
-  /** Nothing was staged: the log already held all of it, committed and not corrupt. */
+  /** True if nothing was staged, because the log already held all entries, committed and intact. */
   readonly held?: boolean;
 }
 

@@ -12,7 +12,7 @@ interface HeldMessage {
   readonly message: Message;
 }
 
-/** Some seconds of answers to heartbeats. */
+/** This limit is enough for a few seconds of answers to heartbeats. */
 const MAX_HELD_MESSAGES = 64;
 
 /** Whether a message made under `older` may be sent when `newer` is durable. */
@@ -91,15 +91,15 @@ interface Watched {
 }
 
 /**
- * The state of this node's own disk. A leader with a hanging disk still sends heartbeats, so only
- * the node itself can notice: by the time that its writes remain unanswered.
+ * Tracks the state of this node's own disk. A leader whose disk hangs still sends heartbeats, so
+ * only the node itself can notice the problem, by measuring how long its writes take.
  */
 export class DiskWatch {
-  /** Free space is below the limit. */
+  /** True while the free space is below the limit. */
   low = false;
   #synced = ZERO_INDEX;
   #durable: HardState | undefined;
-  /** Since when writes of the log, and of the hard state, have made no progress. */
+  /** The times since which writes of the log, and of the hard state, have made no progress. */
   #logSinceMs: number | undefined;
   #hardStateSinceMs: number | undefined;
 
@@ -113,7 +113,7 @@ export class DiskWatch {
     this.#hardStateSinceMs = durable ? undefined : (this.#hardStateSinceMs ?? nowMs);
   }
 
-  /** The time without progress begins again. */
+  /** Restarts the measurement of the time without progress. */
   progressed(): void {
     this.#logSinceMs = undefined;
     this.#hardStateSinceMs = undefined;

@@ -7,61 +7,61 @@ import type { RaftConfig } from "./types.ts";
 /** A leader's view of one follower. */
 export interface PeerProgressStatus {
   readonly peer: NodeId;
-  /** `snapshot`: it lacks entries from before the leader's log. */
+  /** In the state `snapshot`, the follower lacks entries from before the leader's log. */
   readonly state: "probe" | "replicate" | "snapshot";
   readonly matchIndex: LogIndex;
   readonly nextIndex: LogIndex;
   readonly inflightMessages: number;
   readonly inflightBytes: number;
   readonly lastContactMs: number | undefined;
-  /** It counts: it runs on its own disk and has not lost what it had acknowledged. */
+  /** True if the follower runs on its known disk and has lost nothing that it acknowledged. */
   readonly admitted: boolean;
   readonly diskLow: boolean;
 }
 
-/** An AppendEntries with frames that was sent; removed when the follower has stored `last`. */
+/** An AppendEntries whose frames were sent. It is removed when the follower has stored `last`. */
 interface Inflight {
   readonly last: LogIndex;
   readonly bytes: number;
-  /** It was sent before the follower had answered, so it may never have arrived. */
+  /** True if the message was sent before the follower had answered, so it may never arrive. */
   readonly isProbe: boolean;
 }
 
 /**
- * What a leader knows of one follower, which is in one of three states:
+ * What a leader knows about one follower, which is in one of three states:
  *
- * - `probe`: it is not known up to where the logs agree. The leader sends one message at a time,
- *   to ask about the entry at `nextIndex - 1`.
- * - `replicate`: it is known. The leader sends entries without waiting for the answers, within the
- *   inflight window.
- * - `snapshot`: the follower lacks entries from before the leader's log, or they are corrupt there.
- *   Only a snapshot helps. Meanwhile heartbeats ask about the entry before the leader's first one,
- *   or about the last one that matched. A match ends the state, whatever led to it.
+ * - `probe`: The leader does not know how far the logs agree. It sends one message at a time, to
+ *   ask about the entry at `nextIndex - 1`.
+ * - `replicate`: The leader knows how far the logs agree. It sends entries without waiting for the
+ *   answers, within the inflight window.
+ * - `snapshot`: Entries from before the leader's log are missing or corrupt on the follower, so it
+ *   needs a snapshot. Meanwhile heartbeats ask about the entry before the leader's first one, or
+ *   about the last one that matched. A match ends this state, whatever caused it.
  *
  * Invariant: matchIndex < nextIndex.
  */
 export class Progress {
   lastContactMs: number;
-  /** Highest ReadIndex round that the follower has echoed. */
+  /** The highest ReadIndex round that the follower has echoed. */
   readRound = 0;
-  /** Highest commitIndex sent to it. */
+  /** The highest commitIndex that the leader has sent to the follower. */
   commitSent = ZERO_INDEX;
-  /** Readers wait there for the next commit, by its last answer. */
+  /** Whether the follower's last answer said that readers are waiting for the next commit. */
   readersWait = false;
   #state: PeerProgressStatus["state"] = "probe";
   #matchIndex = ZERO_INDEX;
-  /** Highest ReadIndex round that had begun when matchIndex was received. */
+  /** The highest ReadIndex round that had begun when matchIndex was received. */
   #matchRound = 0;
   #nextIndex: LogIndex;
   #inflight: Inflight[] = [];
   #inflightBytes = 0;
-  /** First index of the last `sendEntries`, until `sent` answers it. */
+  /** The first index of the pending `sendEntries`. Undefined once `sent` has answered it. */
   #sendingFrom: LogIndex | undefined;
-  /** First entry that the leader holds. */
+  /** The first index in the leader's log. */
   #firstIndex: LogIndex;
-  /** From `sendSnapshot` until `snapshotSent` answers it. */
+  /** True from a `sendSnapshot` effect until `snapshotSent` answers it. */
   #transferring = false;
-  /** Nothing is sent before the next answer or heartbeat. */
+  /** While this is true, the leader sends nothing until the next answer or heartbeat. */
   #paused = false;
   #diskLow = false;
   #bytesSentWhileLow = 0;
@@ -97,17 +97,17 @@ export class Progress {
     return this.#inflightBytes;
   }
 
-  /** Whether its disk was nearly full when it last answered. */
+  /** Whether the follower's disk was nearly full when it last answered. */
   get diskLow(): boolean {
     return this.#diskLow;
   }
 
-  /** Bytes of frames sent to it since its disk became nearly full. */
+  /** The bytes of frames sent to the follower since its disk became nearly full. */
   get bytesSentWhileLow(): number {
     return this.#bytesSentWhileLow;
   }
 
-  /** Its lowest corrupt entry, by its last answer. */
+  /** The follower's lowest corrupt entry, according to its last answer. */
   get firstFaulty(): LogIndex | undefined {
     return this.#firstFaulty;
   }
@@ -121,7 +121,9 @@ export class Progress {
     if (!diskLow) this.#bytesSentWhileLow = 0;
   }
 
-  /** The follower has stored all entries up to `matchIndex`, before any round after `round`. */
+  /**
+   * Records that the follower stored the entries up to `matchIndex` before round `round + 1` began.
+   */
   matched(matchIndex: LogIndex, round: number): void {
     const advances = matchIndex > this.#matchIndex;
     if (advances) {
@@ -143,14 +145,17 @@ export class Progress {
     return advances || next(matchIndex) === this.#nextIndex;
   }
 
-  /** Whether a rejection of `prevLogIndex` answers the current question, not an earlier one. */
+  /** Whether a rejection of `prevLogIndex` answers the current request, not an earlier one. */
   isFresh(prevLogIndex: LogIndex): boolean {
     if (this.#state === "snapshot") return false;
     if (this.#state === "probe") return next(prevLogIndex) === this.#nextIndex;
     return prevLogIndex > this.#matchIndex && prevLogIndex < this.#nextIndex;
   }
 
-  /** Asks at `nextIndex` next, but never below the match. Below the leader's log: a snapshot. */
+  /**
+   * Probes at `nextIndex`, but never below the match index. If that is before the start of the
+   * leader's log, the follower needs a snapshot.
+   */
   probeAt(nextIndex: LogIndex): void {
     const from = larger(nextIndex, next(this.#matchIndex));
     if (from < this.#firstIndex) return this.#needSnapshot();
@@ -158,7 +163,7 @@ export class Progress {
     this.#paused = false;
   }
 
-  /** Bytes that the next message with frames may hold; 0 while the follower has to wait. */
+  /** Returns how many bytes of frames the next message may hold, or 0 if the leader must wait. */
   room(config: RaftConfig): number {
     if (this.#sendingFrom !== undefined || this.#paused) return 0;
     // If the probe was lost, the follower rejects all that follows it. On a slow link, a window of
@@ -174,7 +179,7 @@ export class Progress {
     this.#sendingFrom = this.#nextIndex;
   }
 
-  /** Frames up to `last` were sent. If there were none, the next heartbeat tries again. */
+  /** Records that frames up to `last` were sent. If none were, the next heartbeat tries again. */
   sent(last: LogIndex, bytes: number): void {
     const from = this.#sendingFrom;
     this.#sendingFrom = undefined;
@@ -187,25 +192,30 @@ export class Progress {
     if (this.#state === "replicate") this.#nextIndex = next(last);
   }
 
-  /** A heartbeat was sent. It repeats the question of a probe whose frames are in flight. */
+  /**
+   * Resumes sending after a heartbeat. If the frames of a probe are still in flight, the heartbeat
+   * has repeated the probe, and sending stays paused.
+   */
   resume(): void {
     if (this.#state === "replicate" || this.#inflight.length === 0) this.#paused = false;
   }
 
-  /** What was in flight is lost. The next heartbeat opens a new stream. */
+  /** Treats all messages in flight as lost. The next heartbeat opens a new stream. */
   streamClosed(): void {
     const lost = this.#state === "replicate" ? next(this.#matchIndex) : this.#nextIndex;
     this.#startProbing(lost);
   }
 
-  /** The follower runs on another disk, or its disk lost entries: earlier answers are void. */
+  /**
+   * Forgets the follower's earlier answers, because it runs on another disk or has lost entries.
+   */
   reset(nextIndex: LogIndex): void {
     this.#matchIndex = ZERO_INDEX;
     this.readRound = 0;
     this.#startProbing(nextIndex);
   }
 
-  /** The follower was removed, and is a member again: nothing is known of it. */
+  /** Forgets everything about a follower that was removed and has become a member again. */
   addedAgain(nextIndex: LogIndex, nowMs: number, firstIndex: LogIndex): void {
     this.#firstIndex = firstIndex;
     this.#firstFaulty = undefined;
@@ -214,15 +224,15 @@ export class Progress {
     this.reset(nextIndex);
   }
 
-  /** The leader's log now begins at `firstIndex`. */
+  /** Records that the leader's log begins at `firstIndex`. */
   logBegins(firstIndex: LogIndex): void {
     this.#firstIndex = firstIndex;
     if (this.#nextIndex < firstIndex || this.#isCorruptBefore(firstIndex)) this.#needSnapshot();
   }
 
   /**
-   * The follower's lowest corrupt entry is `firstFaulty`. If the leader's log begins after it, only
-   * a snapshot can replace it; the next heartbeat requests one.
+   * Records the follower's lowest corrupt entry. If the leader's log begins after that entry, only
+   * a snapshot can replace it, and the next heartbeat requests one.
    */
   corruptFrom(firstFaulty: LogIndex | undefined): void {
     this.#firstFaulty = firstFaulty;
@@ -245,8 +255,8 @@ export class Progress {
   }
 
   /**
-   * A transfer delivered everything up to `last`, or failed. Whether the follower has installed it
-   * is shown by its answer to the next heartbeat.
+   * Records that a transfer delivered everything up to `last`, or failed if `last` is undefined.
+   * The answer to the next heartbeat shows whether the follower has installed the snapshot.
    */
   snapshotSent(last: LogIndex | undefined): void {
     this.#transferring = false;

@@ -222,7 +222,7 @@ function start(state: RaftState): void {
 }
 
 /**
- * Handles a message of another voter, unless no correct node could have sent it, or its term must
+ * Handles a message from another node, unless no correct node could have sent it, or its term must
  * be confirmed first.
  */
 function receive(state: RaftState, from: NodeId, message: ReceivedMessage): void {
@@ -237,14 +237,16 @@ function receive(state: RaftState, from: NodeId, message: ReceivedMessage): void
 }
 
 /**
- * Whether a node that this log does not name yet may send such a message: it stands for election,
- * or leads, by a newer configuration. The runner refuses nodes of other clusters.
+ * Whether a node that this log does not name yet may send such a message. That node may be a
+ * candidate or the leader under a newer configuration. The runner refuses nodes of other clusters.
  */
 function comesFromNewMember({ type }: ReceivedMessage): boolean {
   return type === "RequestVote" || type === "AppendEntries" || type === "InstallSnapshot";
 }
 
-/** The content of a snapshot is staged until the core has decided about it. */
+/**
+ * Ignores a message. A snapshot must be discarded, because it stays staged until the core decides.
+ */
 function ignore(state: RaftState, message: ReceivedMessage): void {
   if (message.type === "InstallSnapshot") discard(state, message.last);
 }
@@ -275,7 +277,7 @@ function dispatch(state: RaftState, from: NodeId, message: ReceivedMessage): voi
   }
 }
 
-/** Entries are synced: a follower acknowledges them, a leader counts its own copy. */
+/** Handles synced entries: a follower acknowledges them, and a leader counts its own copy. */
 function entriesPersisted(state: RaftState, last: EntryId): void {
   if (!state.log.persisted(last)) return;
   if (state.role.role !== "leader") return acknowledgeDurable(state);
@@ -283,12 +285,16 @@ function entriesPersisted(state: RaftState, last: EntryId): void {
   notifyReaders(state, state.role);
 }
 
-/** Followers that lose their leader at the same moment ask for pre-votes at different times. */
+/**
+ * The longest random delay before a pre-vote when the leader's stream closes. The delay keeps
+ * followers that lose their leader at the same moment from campaigning at the same moment.
+ */
 const EARLY_PRE_VOTE_MS_MAX = 50;
 
 /**
- * The stream to or from `peer` has closed. A leader probes that follower again. A follower whose
- * leader it was does not wait for its election timeout, and may vote for another node.
+ * Handles the close of the stream to or from `peer`. A leader probes that follower again. A
+ * follower that has lost its leader's stream does not wait for its election timeout, and may vote
+ * for another node.
  */
 function streamClosed(state: RaftState, peer: NodeId): void {
   const { nowMs, random, role } = state;
@@ -305,8 +311,9 @@ function streamClosed(state: RaftState, peer: NodeId): void {
 }
 
 /**
- * Slow is not dead: moving data counts as contact, for CheckQuorum and for the election timeout.
- * Contact only delays elections. No read and no commit relies on it.
+ * Counts moving data as contact, for CheckQuorum and for the election timeout, so that a slow peer
+ * is not taken for a dead one. This is safe because contact only delays elections: no read and no
+ * commit relies on it.
  */
 function streamBusy(state: RaftState, peer: NodeId): void {
   const { hardState, nowMs, role } = state;
@@ -317,7 +324,7 @@ function streamBusy(state: RaftState, peer: NodeId): void {
     followLeader(state, peer, hardState.currentTerm);
 }
 
-/** Changes whether `peer` counts. What another disk of the same node has acknowledged is void. */
+/** Sets whether a node counts toward a majority, and forgets what its other disk acknowledged. */
 function peerAdmitted(state: RaftState, nodeId: NodeId, admitted: boolean): void {
   if (nodeId === state.config.nodeId) {
     if (!admitted) return disowned(state);
@@ -333,7 +340,7 @@ function peerAdmitted(state: RaftState, nodeId: NodeId, admitted: boolean): void
   } else if (role.role !== "follower" && !admitted) role.votes.delete(nodeId);
 }
 
-/** The cluster does not know this node's disk, or not any more: it neither votes nor leads. */
+/** Stops this node from voting and leading, because the cluster does not know its disk. */
 function disowned(state: RaftState): void {
   state.mayVote = false;
   const { hardState, role } = state;
@@ -351,7 +358,7 @@ function armDeadline(state: RaftState): void {
   state.outbox.push({ type: "setDeadline", atMs });
 }
 
-/** When something is due if no event arrives before; infinite if nothing is. */
+/** Returns the time at which the core next has something to do, or infinity if it has nothing. */
 function nextDeadlineMs(state: RaftState): number {
   const { role } = state;
   switch (role.role) {
@@ -395,12 +402,14 @@ function followerTimedOut(state: RaftState, follower: FollowerState): void {
   else if (mayForgetLeader(state, follower)) stepDown(state);
 }
 
-/** A node that does not vote must not send clients to a leader that it no longer hears. */
+/**
+ * A node that cannot campaign must still forget a silent leader, or it would send clients there.
+ */
 function mayForgetLeader({ installing }: RaftState, { leader }: FollowerState): boolean {
   return leader !== undefined && installing === undefined;
 }
 
-/** A node whose disk hangs, or whose log is being replaced, does not campaign. */
+/** Starts a pre-vote, unless this node's disk hangs or a snapshot is replacing its log. */
 function campaign(state: RaftState): void {
   if (!diskStalled(state) && state.installing === undefined) return startPreVote(state);
   if (state.role.role !== "follower") stepDown(state);

@@ -14,7 +14,7 @@ import {
 } from "./state.ts";
 import type { RejectReason } from "./types.ts";
 
-/** A client of this node wants to read everything committed before its request (thesis 6.4). */
+/** Requests a read index that covers everything committed before this call (thesis 6.4). */
 export function requestRead(state: RaftState, requestId: number): void {
   const { role } = state;
   const origin = { from: undefined, requestId };
@@ -32,7 +32,7 @@ export function requestRead(state: RaftState, requestId: number): void {
   }
 }
 
-/** A follower requests a read index for one of its clients. */
+/** Handles a follower's request for a read index on behalf of one of its clients. */
 export function recvReadIndex(state: RaftState, from: NodeId, request: ReadIndex): void {
   const origin = { from, requestId: request.requestId };
   if (state.role.role === "leader") serveRead(state, state.role, origin);
@@ -40,9 +40,10 @@ export function recvReadIndex(state: RaftState, from: NodeId, request: ReadIndex
 }
 
 /**
- * The answer is the present commitIndex, sent when a majority has confirmed that this node was
- * still the leader after the request. A read that comes before the no-op of this term is committed
- * waits for that: until then commitIndex may be lower than what an earlier leader acknowledged.
+ * Answers a read with the current commitIndex, once a majority has confirmed that this node was
+ * still the leader after the request. A read that arrives before the no-op of this term is
+ * committed waits for that commit. Until then, commitIndex may be lower than what an earlier leader
+ * acknowledged.
  */
 function serveRead(state: RaftState, leader: LeaderState, origin: ReadOrigin): void {
   if (state.commitIndex < leader.noopIndex) {
@@ -97,9 +98,9 @@ function forwardRead(state: RaftState, leader: FollowedLeader, requestId: number
 }
 
 /**
- * The leader answers a forwarded read. Its index was confirmed after the client's request, so it is
- * valid whatever has happened since. Answers of another leader or an older term are ignored: their
- * reads were rejected when this node stopped following that leader.
+ * Handles the leader's answer to a forwarded read. The index was confirmed after the client's
+ * request, so it is valid whatever has happened since. Answers from another leader or an older term
+ * are ignored: their reads were rejected when this node stopped following that leader.
  */
 export function recvReadIndexResult(state: RaftState, from: NodeId, result: ReadIndexResult): void {
   const { hardState, outbox, role } = state;

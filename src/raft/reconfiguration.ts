@@ -9,8 +9,9 @@ import { becomeFollower } from "./transitions.ts";
 import type { Membership } from "./types.ts";
 
 /**
- * Whether a leader may append `proposed`: one change at a time. The leader accepts proposals, so it
- * has committed an entry of its own term, and with it all that earlier leaders had begun.
+ * Whether a leader may append `proposed`. Only one change may be in progress at a time. A leader
+ * that accepts proposals has committed an entry of its own term, and with it every change that
+ * earlier leaders began.
  */
 export function mayChangeTo(state: RaftState, proposed: Membership): boolean {
   const { index, membership } = state.log.configurations.current;
@@ -21,7 +22,7 @@ function isJoint({ outgoing }: Membership): boolean {
   return outgoing !== undefined;
 }
 
-/** Appends the last entry of the log as a configuration, which is in effect at once (section 6). */
+/** Records the last entry of the log as a configuration, which takes effect at once (section 6). */
 export function configure(state: RaftState, membership: Membership): void {
   state.log.configurations.append({ index: state.log.lastIndex, membership });
   followConfiguration(state);
@@ -74,7 +75,8 @@ export function finishChange(state: RaftState): void {
     if (!isVoter(state)) becomeFollower(state, state.hardState.currentTerm, undefined);
     return;
   }
-  // What it appended now would keep the next leader from winning. That one ends the change.
+  // During a transfer, a new entry would keep the successor from winning its election. The
+  // successor ends the change instead.
   if (role.transfer === undefined) endChange(state, role);
 }
 
@@ -85,6 +87,7 @@ function endChange(state: RaftState, leader: LeaderState): void {
   configure(state, endOfChange(membershipOf(state)));
   outbox.push({ type: "appendEntries", first, last: log.last, source: "endOfChange" });
   replicateToAll(state, leader);
-  // Fewer voters may be a majority already, and no other answer may follow: a leader may be alone.
+  // The smaller set of voters may already have confirmed the waiting reads. Check that here,
+  // because a leader that is left alone receives no further answer.
   confirmReads(state, leader);
 }

@@ -9,9 +9,9 @@ import { replicateToAll, sendHeartbeats } from "./replication.ts";
 import { counts, type LeaderState, type RaftState, type Repair } from "./state.ts";
 
 /**
- * Begins the term of a new leader with its no-op. If its log has a corrupt entry, the leader first
- * repairs the log, and until then only sends heartbeats: the repair may truncate the log, so no
- * entry of the new term may follow, and no follower may take the entries for verified.
+ * Begins the term of a new leader with its no-op. If the log has a corrupt entry, the leader first
+ * repairs it, and sends only heartbeats until then. The repair may truncate the log, so the leader
+ * must not append to it, and no follower may treat its entries as verified.
  */
 export function beginTerm(state: RaftState, leader: LeaderState): void {
   const { log, outbox } = state;
@@ -21,7 +21,7 @@ export function beginTerm(state: RaftState, leader: LeaderState): void {
   sendHeartbeats(state, leader);
 }
 
-/** The no-op commits what earlier terms left behind (section 8). */
+/** Appends the no-op, whose commit also commits the entries of earlier terms (section 8). */
 function appendNoop(state: RaftState, leader: LeaderState): void {
   const { hardState, log, outbox } = state;
   leader.noopIndex = next(log.lastIndex);
@@ -35,7 +35,7 @@ export function faultyChanged(state: RaftState, first: LogIndex | undefined): vo
   changeLog(state, () => state.log.corruptFrom(first));
 }
 
-/** Changes the log. If that moves the lowest corrupt entry, what had to wait for it continues. */
+/** Applies `change` to the log, and resumes the work that waited for a corrupt entry if it can. */
 export function changeLog(state: RaftState, change: () => void): void {
   const { log, role } = state;
   const before = log.firstFaulty;
@@ -49,9 +49,10 @@ export function changeLog(state: RaftState, change: () => void): void {
 type EntryMissing = Extract<RaftEvent, { type: "entryMissing" }>;
 
 /**
- * A voter does not have the corrupt entry. When one voter of every majority has reported that, each
- * with the leader's term on its disk, the entry was never committed and never will be: these voters
- * accept it from no older leader. Then it is truncated, with all entries after it.
+ * Records that a voter does not have the corrupt entry. Once a voter from every possible majority
+ * has reported this, each with the leader's term on its disk, the entry was never committed. It
+ * never will be either, because these voters do not accept it from an older leader. The leader then
+ * truncates the entry and all entries after it.
  */
 export function recordMissing(state: RaftState, { peer, term, entry }: EntryMissing): void {
   const { hardState, log, outbox, role } = state;
@@ -72,9 +73,10 @@ export function recordMissing(state: RaftState, { peer, term, entry }: EntryMiss
 }
 
 /**
- * Whether no majority can have stored the entry. Its voters are those that were in effect when it
- * was appended: a change that began later could not commit it without a majority of them, and one
- * that had begun before needs a majority of the new voters from its first entry to its last.
+ * Whether no majority can have stored the entry. The voters that matter are those in effect when
+ * the entry was appended. A change that began later could not commit the entry without a majority
+ * of them, and a change that had begun earlier needs a majority of the new voters from its first
+ * entry to its last.
  */
 function isDeniedByEveryMajority({ log }: RaftState, { deniedBy, index }: Repair): boolean {
   const { voters } = log.configurations.at(index).membership;
@@ -82,7 +84,7 @@ function isDeniedByEveryMajority({ log }: RaftState, { deniedBy, index }: Repair
   return others.length < majorityOf(voters);
 }
 
-/** Continues what a corrupt entry had stopped. */
+/** Resumes the work that a corrupt entry had stopped. */
 function resume(state: RaftState, leader: LeaderState): void {
   const { log } = state;
   if (leader.repair === undefined) {

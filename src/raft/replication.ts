@@ -37,7 +37,7 @@ export function replicateTo(
   });
 }
 
-/** Requests a transfer: one at a time, and only to a follower that answers. */
+/** Requests a snapshot transfer, unless one is in progress or the follower does not answer. */
 function sendSnapshot(state: RaftState, to: NodeId, follower: Progress): void {
   const { config, hardState, nowMs, outbox } = state;
   const silentMs = nowMs - follower.lastContactMs;
@@ -55,7 +55,7 @@ function entryBefore(state: RaftState, index: LogIndex): EntryId {
 
 type Sent = Extract<RaftEvent, { type: "sent" }>;
 
-/** The runner has sent the frames, or could not. Ignored if it belongs to an earlier leadership. */
+/** Records which frames the runner has sent. A report from an earlier leadership is ignored. */
 export function recordSent(state: RaftState, { to, term, last, bytes }: Sent): void {
   const { role } = state;
   if (role.role !== "leader" || term !== state.hardState.currentTerm) return;
@@ -105,14 +105,15 @@ export function sendHeartbeat(
   );
 }
 
-/** The nextIndex of a follower of which nothing is known. */
+/** Returns the nextIndex for a follower about which the leader knows nothing. */
 export function firstProbe({ commitIndex, log }: RaftState, leader: LeaderState): LogIndex {
   return next(leader.repair === undefined ? log.lastIndex : commitIndex);
 }
 
 /**
- * The nextIndex after a rejection (end of section 5.3). Below `prevLogIndex` the logs can agree
- * only on entries of the follower's conflicting term, or before that term began there.
+ * Returns the nextIndex after a rejection (end of section 5.3). Below `prevLogIndex`, the logs can
+ * agree only on entries of the follower's conflicting term, or on entries before that term began in
+ * the follower's log.
  */
 export function backtrackIndex(state: RaftState, conflict: AppendConflict): LogIndex {
   const { conflictTerm, conflictIndex, prevLogIndex } = conflict;
@@ -133,9 +134,9 @@ export function isStorageFull(state: RaftState, leader: LeaderState): boolean {
 }
 
 /**
- * Bytes that may be sent to a follower because of its disk. If the disk is nearly full, that is
- * nothing while the other nodes are a majority. Otherwise it is as much as may be uncommitted: the
- * limit for free space reserves that much.
+ * Returns how many bytes the follower's free disk space allows the leader to send. If that disk is
+ * nearly full, the leader sends nothing while the other nodes form a majority. Otherwise it sends
+ * up to `maxUncommittedBytes`, for which the free space limit reserves room.
  */
 function diskRoom(state: RaftState, leader: LeaderState, follower: Progress): number {
   if (!follower.diskLow) return Number.POSITIVE_INFINITY;

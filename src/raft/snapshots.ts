@@ -13,10 +13,10 @@ import { becomeFollower, followLeader } from "./transitions.ts";
 import type { EntryId } from "./types.ts";
 
 /**
- * InstallSnapshot RPC, receiver (section 7). The whole snapshot has arrived, and is installed or
- * discarded. It is discarded if the log holds its last entry, because then the log has everything
- * that it covers. But if one of these entries is corrupt, the snapshot replaces the entries that it
- * covers, and those after it stay (step 6).
+ * Handles an InstallSnapshot RPC at the receiver (section 7), after the whole snapshot has arrived.
+ * If the log holds the snapshot's last entry, it has everything that the snapshot covers, and the
+ * snapshot is discarded. But if one of those entries is corrupt, the snapshot replaces the entries
+ * that it covers, and the later entries stay (step 6).
  */
 export function recvInstallSnapshot(
   state: RaftState,
@@ -39,10 +39,10 @@ export function recvInstallSnapshot(
 }
 
 /**
- * A follower returns entries that this node, while it was the leader, requested from it and that
- * the follower has only in a snapshot. They are committed, so every later leader has them as well,
- * and the snapshot may replace corrupt entries, and no others. A leader steps down for it: with the
- * corrupt entry it can neither begin its term nor send the entries that follow.
+ * Handles a snapshot from a follower. This node, as leader, asked the follower for entries that the
+ * follower has only in a snapshot. Those entries are committed, so every later leader has them too.
+ * The snapshot is installed only if it replaces a corrupt entry. A leader steps down to install it,
+ * because with the corrupt entry it can neither begin its term nor send the entries that follow.
  */
 function takeReturned(state: RaftState, message: InstallSnapshot): void {
   const { hardState, installing, log, role } = state;
@@ -65,7 +65,7 @@ function isCorruptUpTo({ log }: RaftState, { index }: EntryId): boolean {
   return log.firstFaulty !== undefined && log.firstFaulty <= index;
 }
 
-/** The snapshot's last entry is committed, so the log is verified and committed up to there. */
+/** Discards the snapshot. Its last entry is committed, so the log is committed up to there. */
 function keepLog(state: RaftState, leader: FollowedLeader, last: EntryId): void {
   const { index } = last;
   discard(state, last);
@@ -112,8 +112,9 @@ export function snapshotInstalled(state: RaftState, last: EntryId): void {
 }
 
 /**
- * This node has truncated its log up to `last`, which a snapshot covers. A leader sends snapshots
- * to the followers that lack these entries. Ignored if a snapshot was installed meanwhile.
+ * Records that this node has truncated its log up to `last`, which a snapshot covers. A leader
+ * sends snapshots to the followers that lack these entries. Does nothing if a later snapshot was
+ * installed meanwhile.
  */
 export function prefixTruncated(state: RaftState, last: EntryId): void {
   const { commitIndex, log, role } = state;
@@ -129,7 +130,7 @@ export function prefixTruncated(state: RaftState, last: EntryId): void {
 
 type SnapshotSent = Extract<RaftEvent, { type: "snapshotSent" }>;
 
-/** A transfer ended or failed. Ignored if it belongs to an earlier leadership. */
+/** Records that a transfer ended or failed. A report from an earlier leadership is ignored. */
 export function snapshotSent(state: RaftState, { to, term, last }: SnapshotSent): void {
   const { role } = state;
   if (role.role !== "leader" || term !== state.hardState.currentTerm) return;

@@ -10,9 +10,12 @@ import type { Configuration, EntryId, HardState, Membership, RaftConfig } from "
 
 /** Another member: a voter or a learner. */
 export interface Peer {
-  /** False while it runs on a disk that the cluster does not know: then it does not count. */
+  /** False while the peer runs on a disk that the cluster does not know, and so does not count. */
   admitted: boolean;
-  /** The term, led by this node, in which it lacked what it had acknowledged: it does not count. */
+  /**
+   * The term in which this node, as leader, found that the peer had lost acknowledged entries. The
+   * peer does not count toward a majority in that term.
+   */
   forgotIn: Term | undefined;
 }
 
@@ -20,13 +23,13 @@ export interface Peer {
 export interface FollowedLeader {
   readonly leaderId: NodeId;
   contactMs: number;
-  /** False from the close of its stream until its next message. */
+  /** False from the close of the leader's stream until the leader's next message. */
   streamOpen: boolean;
   /** Entries up to here are known to be the same as the leader's (section 5.3). */
   verifiedIndex: LogIndex;
-  /** Highest ReadIndex round received from it. */
+  /** The highest ReadIndex round received from the leader. */
   readRound: number;
-  /** Time and matchIndex of the last answer. */
+  /** The time and the matchIndex of this follower's last answer. */
   repliedMs: number | undefined;
   repliedMatch: LogIndex;
   readonly reads: ForwardedReads;
@@ -41,7 +44,7 @@ export interface FollowerState {
 export interface PreCandidateState {
   readonly role: "preCandidate";
   readonly votes: Set<NodeId>;
-  /** Peers that have not answered yet. They will give way to a request of higher rank. */
+  /** The voters that have not answered yet. They are expected to give way if they are outranked. */
   readonly yielding: Set<NodeId>;
   readonly electionDeadlineMs: number;
 }
@@ -60,17 +63,17 @@ export interface Repair {
 
 export interface LeaderState {
   readonly role: "leader";
-  /** Index of the no-op that begins this term. During a repair: the index after the log. */
+  /** The index of the no-op that begins this term. During a repair, the index after the log. */
   noopIndex: LogIndex;
-  /** Set until the log is repaired: no no-op, no appends, no replication before. */
+  /** Set while the leader repairs its log. Until then it appends and replicates nothing. */
   repair: Repair | undefined;
   /** When this leadership began, or its lowest corrupt entry last changed. */
   faultySinceMs: number;
-  /** The no-op is applied: appends are accepted. */
+  /** True once the no-op is applied. From then on the leader accepts appends. */
   ready: boolean;
-  /** One for each peer. */
+  /** The replication progress of each peer. */
   readonly followers: Map<NodeId, Progress>;
-  /** Those of removed peers: what was requested for them is still answered. */
+  /** The progress of removed peers, kept because the runner still answers effects for them. */
   readonly removed: Map<NodeId, Progress>;
   readonly reads: ReadRounds;
   readonly uncommitted: UncommittedBytes;
@@ -85,7 +88,7 @@ export interface LeaderState {
 export interface Transfer {
   readonly to: NodeId;
   readonly untilMs: number;
-  /** The follower had the whole log, and was asked to campaign. */
+  /** True once the follower has the whole log and the leader has asked it to campaign. */
   readonly requested: boolean;
 }
 
@@ -95,7 +98,7 @@ export type RoleState = FollowerState | PreCandidateState | CandidateState | Lea
 /** The last entry of a snapshot, and whether the entries after it are kept. */
 export interface Installing extends EntryId {
   readonly keepSuffix: boolean;
-  /** In effect at that entry; absent: the founding one. */
+  /** The configuration in effect at that entry. Undefined for the founding configuration. */
   readonly configuration: Configuration | undefined;
 }
 
@@ -106,9 +109,9 @@ export interface RaftState {
   readonly log: RaftLog;
   readonly outbox: Outbox;
   readonly disk: DiskWatch;
-  /** The other members of `peersOf`. */
+  /** The members of the configuration `peersOf`, except this node. */
   readonly peers: Map<NodeId, Peer>;
-  /** The newest configuration of the log, from the end of the function that appended it. */
+  /** The configuration from which `peers` was built. `followConfiguration` keeps it the newest. */
   peersOf: Configuration;
   readonly hardState: HardState;
   readonly role: RoleState;
@@ -118,12 +121,13 @@ export interface RaftState {
   readersWait: boolean;
   nowMs: number;
   /**
-   * The term found on disk, or confirmed by a peer. Messages cannot raise the term far above it.
+   * The highest term found on disk or confirmed by a peer. Messages cannot raise the term far
+   * above.
    */
   confirmedTerm: Term;
   commitIndex: LogIndex;
   appliedIndex: LogIndex;
-  /** Known at the start to be committed. commitIndex reaches it with the help of a leader. */
+  /** An index that was known to be committed at the start. A leader brings commitIndex up to it. */
   readonly settledIndex: LogIndex;
   /** The snapshot that is replacing the log, or its prefix. Meanwhile no entries are accepted. */
   installing: Installing | undefined;
@@ -146,20 +150,21 @@ export function leaderIdOf(state: RaftState): NodeId | undefined {
   }
 }
 
-/** The members by the newest configuration of the log, committed or not (section 6). */
+/** Returns the members in the log's newest configuration, committed or not (section 6). */
 export function membershipOf({ log }: RaftState): Membership {
   return log.configurations.current.membership;
 }
 
-/** Whether this node counts: it is a voter on the disk that the cluster knows. */
+/** Whether this node is a voter and runs on the disk that the cluster knows. */
 export function isVoter(state: RaftState): boolean {
   return state.mayVote && isVoterOf(membershipOf(state), state.config.nodeId);
 }
 
 /**
- * Whether this node stands for election. A voter that the newest configuration removes does so
- * until that is committed: it may have the only log that is long enough to win (thesis 4.2.2).
- * A node that cannot read its newest configuration might take too few votes for a majority.
+ * Whether this node may campaign. A voter that the newest configuration removes may do so until
+ * that configuration is committed, because it may have the only log that is long enough to win
+ * (thesis 4.2.2). A node that cannot read its newest configuration must not campaign, because it
+ * might mistake too few votes for a majority.
  */
 export function mayLead(state: RaftState): boolean {
   if (!state.log.configurations.isCurrentKnown) return false;
@@ -177,7 +182,10 @@ export function otherVoters(state: RaftState): readonly NodeId[] {
   return [...state.peers.keys()].filter((peer) => isVoterOf(membership, peer));
 }
 
-/** Whether what `node` says counts, if it is a voter: its disk is its own and has lost nothing. */
+/**
+ * Whether the answers of `node` can count toward a majority: it runs on the disk that the cluster
+ * knows, and has lost nothing. This does not check that the node is a voter.
+ */
 export function counts({ config, hardState, mayVote, peers }: RaftState, node: NodeId): boolean {
   if (node === config.nodeId) return mayVote;
   const known = peers.get(node);
@@ -200,7 +208,7 @@ interface ProposalGroup {
 }
 
 /**
- * Size of this leader's proposals that are not committed. A leader accepts proposals only after its
+ * The total size of this leader's uncommitted proposals. A leader accepts proposals only after its
  * no-op is applied. Everything from older terms is committed by then, so the sum is exact and never
  * needs a reset.
  */
@@ -227,14 +235,14 @@ export class UncommittedBytes {
 
 /** The origin of a read: a client of this node, or a follower with a client of its own. */
 export interface ReadOrigin {
-  /** The follower; absent for a client of this node. */
+  /** The follower that forwarded the read. Undefined for a client of this node. */
   readonly from: NodeId | undefined;
   readonly requestId: number;
 }
 
 export interface PendingRead {
   readonly origin: ReadOrigin;
-  /** commitIndex when the read arrived: the answer must reflect at least that. */
+  /** The commitIndex when the read arrived. The answer must include all entries up to it. */
   readonly index: LogIndex;
   /** The round that a majority must echo first. */
   readonly round: number;
@@ -250,7 +258,7 @@ export class ReadRounds {
   #early: ReadOrigin[] = [];
   #pending: PendingRead[] = [];
 
-  /** Highest round started. */
+  /** The number of the highest round that has begun. */
   get started(): number {
     return this.#started;
   }
@@ -260,8 +268,8 @@ export class ReadRounds {
   }
 
   /**
-   * Before the no-op is committed, commitIndex may be lower than what an earlier leader
-   * acknowledged.
+   * Holds a read that arrived before the no-op is committed. Until then, commitIndex may be lower
+   * than what an earlier leader acknowledged.
    */
   addEarly(origin: ReadOrigin): void {
     this.#early.push(origin);

@@ -10,29 +10,29 @@ export interface RaftStatus {
   readonly currentTerm: Term;
   readonly votedFor: NodeId | undefined;
   readonly leaderId: NodeId | undefined;
-  /** Who the members are, by the newest entry that names them, committed or not. */
+  /** The newest configuration in the log, whether or not it is committed. */
   readonly configuration: Configuration;
-  /** The entry before the first one held: committed, and covered by a checkpoint. */
+  /** The entry before the first one in the log. It is committed, and a checkpoint covers it. */
   readonly prev: EntryId;
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
-  /** Last entry that counts as stored: synced, and before any corrupt entry. */
+  /** The last index that counts as stored: it is synced, and precedes any corrupt entry. */
   readonly durableIndex: LogIndex;
-  /** Lowest corrupt entry. */
+  /** The index of the first corrupt entry. */
   readonly firstFaulty: LogIndex | undefined;
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
-  /** Last entry of the snapshot that is replacing the log, or its prefix. */
+  /** The last entry of the snapshot that is replacing the log, or its prefix. */
   readonly installing: (EntryId & { readonly keepSuffix: boolean }) | undefined;
   readonly uncommittedBytes: number;
-  /** A leader that has applied the no-op of its term, and accepts appends. */
+  /** True for a leader that has applied the no-op of its term, and so accepts appends. */
   readonly ready: boolean;
-  /** A leader that repairs its log before it appends its no-op. */
+  /** True for a leader that is repairing its log before it appends its no-op. */
   readonly repairing: boolean;
   /** The follower that this leader hands its leadership to. */
   readonly transferTo: NodeId | undefined;
-  /** When it campaigns unless it hears from a leader; absent: it leads. */
+  /** The time at which this node campaigns unless it hears from a leader. Undefined on a leader. */
   readonly electionDeadlineMs: number | undefined;
   readonly peers: readonly PeerProgressStatus[];
 }

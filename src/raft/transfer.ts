@@ -37,7 +37,7 @@ function mostAdvanced(state: RaftState, leader: LeaderState): NodeId | undefined
   return best?.peer;
 }
 
-/** Why `peer` cannot take over now; absent if it can as soon as it has the whole log. */
+/** Returns why `peer` cannot take over, or undefined if it can once it has the whole log. */
 function obstacle(
   state: RaftState,
   peer: NodeId,
@@ -54,9 +54,9 @@ function obstacle(
 }
 
 /**
- * Continues the transfer, if there is one, after every step. Once everything in this log is
- * applied, and so all appends are answered, and the follower has it too, the follower is to
- * campaign. A follower that lags would lose the election, and leave the cluster without a leader.
+ * Continues a leadership transfer after every step. The leader asks the follower to campaign once
+ * the follower has the whole log, and the leader has applied all of it and so has answered every
+ * append. A follower that lags would lose the election, and leave the cluster without a leader.
  */
 export function continueTransfer(state: RaftState): void {
   const { appliedIndex, hardState, log, nowMs, outbox, role } = state;

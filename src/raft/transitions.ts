@@ -52,7 +52,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
   state.outbox.push({ type: "trace", event: "leader.followed", facts: { leaderId } });
 }
 
-/** The leader of this term or a newer one has sent a message: this node follows it (5.2). */
+/** Follows the sender of a message from the leader of this term or a newer one (section 5.2). */
 export function followLeader(state: RaftState, leaderId: NodeId, term: Term): FollowedLeader {
   const { hardState, nowMs, role } = state;
   const isNewer = term > hardState.currentTerm;
@@ -87,9 +87,8 @@ function newLeader(state: RaftState, leaderId: NodeId): FollowedLeader {
 }
 
 /**
- * Becomes a pre-candidate, in the same term (thesis 9.6). Only with its first request does it
- * expect peers of lower rank to give way: a node that has asked without success may be unable to
- * win.
+ * Becomes a pre-candidate, in the same term (thesis 9.6). The node expects peers of lower rank to
+ * give way only on its first attempt, because a node that has already failed may be unable to win.
  */
 export function becomePreCandidate(state: RaftState): void {
   const { hardState, role: left } = state;
@@ -111,8 +110,9 @@ export function becomeCandidate(state: RaftState): void {
 }
 
 /**
- * Becomes leader. It assumes that the followers' logs end where its own does, until they answer. If
- * its log has a corrupt entry, the repair may truncate it: then it asks only about committed ones.
+ * Becomes leader. Until the followers answer, the leader assumes that their logs end where its own
+ * does. If its log has a corrupt entry, the repair may truncate the log, so the leader asks only
+ * about committed entries.
  */
 export function becomeLeader(state: RaftState): void {
   assert(state.outbox.isDurable(state.hardState), "a leader's own vote is on disk");
@@ -179,7 +179,7 @@ function enter(state: RaftState, role: RoleState, hardState: HardState): void {
   rejectReads(state, left, leaderId);
 }
 
-/** A random time, so that few elections end with a split vote (section 5.2). */
+/** Returns a random deadline, so that few elections end with a split vote (section 5.2). */
 export function randomElectionDeadlineMs(state: RaftState): number {
   const { electionTimeoutMsMin, electionTimeoutMsMax } = state.config;
   return state.nowMs + randomInteger(state.random, electionTimeoutMsMin, electionTimeoutMsMax);

@@ -57,7 +57,7 @@ function checkAcknowledgements({ appends }: RunRecord, found: Findings): void {
   }
 }
 
-/** `dirty-read` compares reads with the log; this compares them with each other. */
+/** Compares the reads with each other. The check `dirty-read` compares them with the log. */
 function checkReads({ reads }: RunRecord, log: FinalLog, found: Findings): void {
   const strange = new Map<number, Set<string>>();
   for (const read of reads)
@@ -109,7 +109,7 @@ function checkSealed({ sealed }: RunRecord, found: Findings): void {
   }
 }
 
-/** Equal chain values at one (index, term) mean equal logs up to there. */
+/** If two logs have the same chain value at one index and term, they are equal up to that entry. */
 export const chain = defineCheck({
   name: "chain",
   id: "K13 chain",

@@ -42,7 +42,8 @@ export const leaderAppendOnly = defineCheck({
   check({ trace }, found) {
     const logs = new ClusterLogs();
     const leading = new Map<NodeId, number>();
-    // Before its first entry a leader may cut off corruption that a majority never had.
+    // Before it appends its first entry, a leader may cut off corrupt entries that a majority never
+    // had.
     const repairing = new Set<NodeId>();
     for (const event of trace) {
       const { node, term, time } = event;
@@ -68,7 +69,7 @@ export const leaderAppendOnly = defineCheck({
   },
 });
 
-/** A log as it was when its node won. */
+/** A node's log at the moment when the node won an election. */
 interface Elected {
   readonly node: NodeId;
   readonly term: number;
@@ -76,15 +77,19 @@ interface Elected {
   readonly log: NodeLog;
 }
 
-/** The last entry known to be committed in a term; those before follow from `log-matching`. */
+/**
+ * The last entry known to be committed in a term. The check `log-matching` covers the entries
+ * before it.
+ */
 interface Committed {
   readonly index: number;
   readonly ofTerm: number;
 }
 
 /**
- * Judged at the end and not at the election: a leader of an older term may learn only later that a
- * majority had its entry when the newer one was elected.
+ * This property is checked at the end of the run and not at each election. A leader of an older
+ * term may learn only later that a majority already had its entry when the newer leader was
+ * elected.
  */
 export const leaderCompleteness = defineCheck({
   name: "leader-completeness",
@@ -139,9 +144,9 @@ function historyOf({ trace }: RunRecord): {
 }
 
 /**
- * One leader writes a term's entries, one after another: so in every log that has any of them,
- * they begin at the same index, after an entry of the same term. That is the same as: equal (index,
- * term) means equal logs up to there, and costs one comparison for each run of a term.
+ * A single leader writes the entries of a term, in order. So in every log that has any of them,
+ * they must begin at the same index and follow an entry of the same term. This is equivalent to the
+ * paper's property, and it costs only one comparison per term in each log.
  */
 export const logMatching = defineCheck({
   name: "log-matching",
@@ -158,7 +163,10 @@ export const logMatching = defineCheck({
 interface Beginning {
   readonly node: NodeId;
   readonly index: number;
-  /** Term of the entry before; absent where the log begins or the trace does not show it. */
+  /**
+   * The term of the preceding entry. Undefined at the start of the log, or if the trace does not
+   * show it.
+   */
   readonly before: number | undefined;
 }
 
@@ -231,10 +239,10 @@ export const stateMachineSafety = defineCheck({
   },
 });
 
-/** What has been committed anywhere, entry by entry; it only grows. */
+/** The entries that any node has committed so far. This log only grows. */
 interface Agreed {
   readonly log: NodeLog;
-  /** Who applied or committed up to there first; for the message. */
+  /** The node that first applied or committed the last entry. Violation messages name it. */
   by: NodeId;
 }
 
@@ -250,7 +258,10 @@ function checkApplied({ trace }: RunRecord, found: Findings): void {
   }
 }
 
-/** That the entries before are the same where this one is: see log matching. */
+/**
+ * Compares one committed entry with the agreed log, and extends that log. If this entry matches,
+ * `log-matching` ensures that the earlier ones do.
+ */
 function agree(
   agreed: Agreed,
   { event, node, time }: TraceEvent,

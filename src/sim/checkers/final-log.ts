@@ -6,26 +6,31 @@ import type {
   RunRecord,
 } from "../observations/history.ts";
 
-/** Instead of the number of a value or an append, where no client appended the value. */
+/** Takes the place of a value number or an append position if no client appended the value. */
 export const NOBODY = -1;
 
-/** A log whose offsets jump further is wrong anyway, and is not laid out in full. */
+/** A log whose offsets jump further than this is wrong anyway, so it is not loaded in full. */
 const MAX_GAP = 1024;
 
 /** The longest of the nodes' logs, by offset. The other logs are compared with it. */
 export class FinalLog {
   readonly nodeId: NodeId;
-  /** Offset of the first record, or the log start where that record may be compacted. */
+  /**
+   * The offset of the first record, or the log start offset if that record may have been compacted
+   * away.
+   */
   readonly start: number;
-  /** Offset after the last one. */
+  /** The offset after the last record. */
   readonly end: number;
-  /** Offsets below it may have holes. */
+  /** Offsets below this one may have holes. */
   readonly compactedTo: number;
-  /** By `offset - start`; undefined in gaps. */
+  /** The values, indexed by `offset - start`. Gaps hold undefined. */
   readonly values: readonly (string | undefined)[];
-  /** Numbers of the values among all appended ones, or NOBODY; by `offset - start`. */
+  /**
+   * The number that `AppendedValues` gave to each value, or NOBODY, indexed by `offset - start`.
+   */
   readonly numbers: Int32Array;
-  /** 1 where a batch begins; by `offset - start`, one more for the end. */
+  /** Holds 1 where a batch begins and at the end of the log, indexed by `offset - start`. */
   readonly begins: Uint8Array;
   readonly #appended: AppendedValues;
 
@@ -68,19 +73,22 @@ export class FinalLog {
     return this.values[offset - this.start];
   }
 
-  /** Whether there is a gap that compaction may have made. */
+  /** Returns true if the record at `offset` is missing and compaction may have deleted it. */
   isHole(offset: number): boolean {
     const at = offset - this.start;
     return offset < this.compactedTo && at >= 0 && this.values[at] === undefined;
   }
 
-  /** Position in `record.appends` of the append of this record, or NOBODY. */
+  /** Returns the position in `record.appends` of the append that wrote this offset, or NOBODY. */
   appendAt(offset: number): number {
     const number = this.numbers[offset - this.start] ?? NOBODY;
     return number === NOBODY ? NOBODY : (this.#appended.appendOf[number] ?? NOBODY);
   }
 
-  /** Most values are at their acknowledged offset: to compare is cheaper than to look them up. */
+  /**
+   * Numbers the values that are at their acknowledged offset. Most values are, and a comparison is
+   * cheaper than a lookup.
+   */
   #placeAcknowledged(appends: readonly AppendOperation[]): void {
     for (let position = 0; position < appends.length; position++) {
       const append = appends[position];
@@ -92,7 +100,7 @@ export class FinalLog {
     }
   }
 
-  /** The offset of each append's batch by position in `record.appends`; NaN if it is missing. */
+  /** Returns the offset of each append's batch, or NaN if the batch is not in the log. */
   offsets(appends: readonly AppendOperation[]): Float64Array {
     const found = new Float64Array(appends.length).fill(Number.NaN);
     for (let at = this.numbers.length - 1; at >= 0; at--) {
@@ -107,7 +115,7 @@ export class FinalLog {
 
 const known = new WeakMap<RunRecord, FinalLog>();
 
-/** Absent if no log was read. It is built once for each record. */
+/** Returns the final log of a run, which is built once and cached. Undefined if no log was read. */
 export function finalLog(record: RunRecord): FinalLog | undefined {
   const built = known.get(record);
   if (built !== undefined) return built;
@@ -120,7 +128,7 @@ export function finalLog(record: RunRecord): FinalLog | undefined {
   return log;
 }
 
-/** Why operations cannot be compared with the log. */
+/** Returns the reasons, if any, why operations cannot be compared with the final log. */
 export function withoutFinalLog(record: RunRecord): readonly string[] {
   const { repeated } = appendedValues(record);
   return [
@@ -129,7 +137,10 @@ export function withoutFinalLog(record: RunRecord): readonly string[] {
   ];
 }
 
-/** Of two as long, the one that is compacted further: a reader may have read from that node. */
+/**
+ * Returns true if `log` is longer than `other`. Between logs of equal length, the one that is
+ * compacted further wins, because a reader may have read from that node.
+ */
 function isFurther(log: ReadLog, other: ReadLog): boolean {
   if (endOf(log) !== endOf(other)) return endOf(log) > endOf(other);
   return (log.compactedTo ?? 0) > (other.compactedTo ?? 0);
@@ -143,11 +154,13 @@ function endOf({ entries, snapshotEnd = 0, compactedTo = 0 }: ReadLog): number {
 
 /** Numbers all appended values, so that checks compare integers and hash each value only once. */
 class AppendedValues {
-  /** Number of each append's first value, and the count of values at the end. */
+  /** The number of each append's first value. The last element is the total count of values. */
   readonly firstOf: Int32Array;
-  /** Position in `record.appends` of each value's append. */
+  /** For each value, the position of its append in `record.appends`. */
   readonly appendOf: Int32Array;
-  /** A value that was appended twice: then values do not identify appends. */
+  /**
+   * A value that was appended twice, if there is one. In that case values do not identify appends.
+   */
   readonly repeated: string | undefined;
   readonly #numbers = new Map<string, number>();
 
@@ -168,7 +181,7 @@ class AppendedValues {
       }
   }
 
-  /** Absent if no client appended it. */
+  /** Returns the number of a value, or undefined if no client appended it. */
   numberOf(value: string): number | undefined {
     return this.#numbers.get(value);
   }
@@ -176,19 +189,19 @@ class AppendedValues {
 
 const valuesOf = new WeakMap<RunRecord, AppendedValues>();
 
-/** Built once for each record. */
+/** Returns the numbered values of a run, which are built once and cached. */
 export function appendedValues(record: RunRecord): AppendedValues {
   const found = valuesOf.get(record) ?? new AppendedValues(record.appends);
   valuesOf.set(record, found);
   return found;
 }
 
-/** The offset of the value number `at` of a read. */
+/** Returns the offset of the value at position `at` in the answer to a read. */
 export function offsetAt({ answer, from }: ReadOperation, at: number): number {
   return answer?.offsets?.[at] ?? from + at;
 }
 
-/** The offset after the last value of a read. */
+/** Returns the offset after the last value of a read. */
 export function endOfRead(read: ReadOperation): number {
   const count = read.answer?.values.length ?? 0;
   return count === 0 ? read.from : offsetAt(read, count - 1) + 1;

@@ -53,10 +53,16 @@ const nonces = defineCheck({
   },
 });
 
-/** `unknown`: no violation was found, but not everything could be checked. */
+/**
+ * The outcome of a run. `unknown` means that no violation was found, but not everything could be
+ * checked.
+ */
 export type Outcome = "kept" | "violated" | "unknown";
 
-/** Why a run proves nothing although no check failed; empty if it does prove something. */
+/**
+ * Returns the reasons why a run proves nothing even if no check failed. The list is empty for a
+ * useful run.
+ */
 export function uncheckedIn(record: RunRecord): readonly string[] {
   const nothing = hasAcknowledged(record) ? [] : ["no append was acknowledged"];
   return [...withoutFinalLog(record), ...nothing];
@@ -71,7 +77,7 @@ export function outcomeOf(run: {
 }
 
 /**
- * Compare the clients' results with the final log. Together they are exact
+ * The checks that compare the clients' results with the final log. Together they are exact
  * (docs/internals/testing.md).
  */
 export const HISTORY_CHECKS: readonly Check[] = [
@@ -88,7 +94,7 @@ export const HISTORY_CHECKS: readonly Check[] = [
   staleBound,
 ];
 
-/** All checks: first those of the paper's Figure 3. */
+/** All checks. The properties of Figure 3 in the Raft paper come first. */
 export const ALL_CHECKS: readonly Check[] = [
   electionSafety,
   leaderAppendOnly,
@@ -124,18 +130,21 @@ export const ALL_CHECKS: readonly Check[] = [
   logMembers,
 ];
 
-/** Something that could not be checked. */
+/** A part of a check that could not be carried out. */
 export interface Skipped extends CheckLabel {
   readonly reason: string;
 }
 
 export interface Verdict {
   readonly violations: readonly Violation[];
-  /** What could not be checked, and why. It has not passed. */
+  /** The parts of checks that were skipped, with the reasons. They have not passed. */
   readonly skipped: readonly Skipped[];
 }
 
-/** Runs every check over one record and those of its named logs. Skips are the default log's. */
+/**
+ * Runs every check on a record and on the records of its named logs. Skipped checks are reported
+ * only for the default log.
+ */
 export function judge(record: RunRecord, checks: readonly Check[] = ALL_CHECKS): Verdict {
   const ofNamedLogs = (record.namedLogs?.logs ?? []).flatMap((log) =>
     judge(log.record, checks).violations.map((violation) => {

@@ -30,7 +30,7 @@ interface Leader {
   readonly reportedBy: NodeId;
 }
 
-/** The progress of one process. */
+/** The highest values that one process has reported so far. */
 interface Progress {
   incarnation: number | undefined;
   term: number;
@@ -46,7 +46,7 @@ function checkLeader(traced: TraceEvent, leaders: Map<number, Leader>, found: Fi
   if (typeof leader !== "string") return;
   const known = leaders.get(term);
   if (known === undefined) leaders.set(term, { leader, reportedBy: node });
-  // `election-safety` reports two winners.
+  // Two winners of one term are left to the check `election-safety`.
   else if (known.leader !== leader && !(won && known.leader === known.reportedBy))
     found.add(
       `${node} says that ${leader} leads term ${term}; ${known.reportedBy} says ${known.leader}`,
@@ -103,12 +103,15 @@ export const LEADERSHIP_ENDS: ReadonlySet<TraceEventName> = new Set<TraceEventNa
   "node.halted",
 ]);
 
-/** The time in which a node led a term, according to the trace. */
+/** The period in which a node led a term, according to the trace. */
 interface Leadership {
   readonly node: NodeId;
   readonly term: number;
   readonly fromMs: number;
-  /** Infinity: until the trace ends. For a killed process, the time of its next start. */
+  /**
+   * Infinity if the node leads until the trace ends. For a killed process, this is the time of its
+   * next start.
+   */
   untilMs: number;
 }
 

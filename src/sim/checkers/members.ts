@@ -8,14 +8,17 @@ import { LEADERSHIP_ENDS } from "./leaders.ts";
 /** The members that one entry of the log names, as a node traced them. */
 export interface SeenMembers {
   readonly index: number;
-  /** A majority of each group is needed. There are two while the voters change. */
+  /**
+   * The groups of voters that each must give a majority. There are two groups while the voters
+   * change.
+   */
   readonly electorates: readonly (readonly NodeId[])[];
   readonly learners: readonly NodeId[];
-  /** The disks of voters that did not found the cluster. */
+  /** The disk ids of the voters that did not found the cluster. */
   readonly disks: ReadonlyMap<NodeId, string>;
 }
 
-/** Who the members are by the log of each node, at one moment of the trace. */
+/** Tracks the members according to each node's log while the trace is replayed. */
 export class MemberLogs {
   readonly #founding: SeenMembers;
   readonly #logs = new Map<NodeId, readonly SeenMembers[]>();
@@ -24,7 +27,7 @@ export class MemberLogs {
     this.#founding = { index: 0, electorates: [founders], learners: [], disks: new Map() };
   }
 
-  /** Must be called for every event, in order. */
+  /** Updates the members from one event. The caller must pass every event, in order. */
   follow(event: TraceEvent): void {
     const { node } = event;
     if (event.event === "log.opened") this.#logs.delete(node);
@@ -38,7 +41,7 @@ export class MemberLogs {
     return this.#log(node).at(-1) ?? this.#founding;
   }
 
-  /** The members that were in effect for the entry at `index`, and all after them. */
+  /** Returns the configuration that was in effect for the entry at `index`, and all later ones. */
   since(node: NodeId, index: number): readonly SeenMembers[] {
     const log = this.#log(node);
     const first = log.findLastIndex((seen) => seen.index <= index);
@@ -69,13 +72,13 @@ function membersIn({ facts }: TraceEvent): SeenMembers {
   };
 }
 
-/** The members by the log of one node, from a time on. */
+/** The members according to one node's log, from the time `fromMs` on. */
 export interface MembersSince extends SeenMembers {
   readonly node: NodeId;
   readonly fromMs: number;
 }
 
-/** All changes of members in the trace, by the logs of all nodes. */
+/** Returns every membership change that the trace shows in any node's log. */
 export function memberChanges({ nodes, trace }: RunRecord): readonly MembersSince[] {
   const logs = new MemberLogs(nodes);
   const changes: MembersSince[] = [];
@@ -89,7 +92,7 @@ export function memberChanges({ nodes, trace }: RunRecord): readonly MembersSinc
   return changes;
 }
 
-/** Whether `says` is true for a majority of each group. */
+/** Returns true if `says` holds for a majority of each group of voters. */
 export function isMajority(
   { electorates }: Pick<SeenMembers, "electorates">,
   says: (node: NodeId) => boolean,
@@ -145,12 +148,15 @@ export const members = defineCheck({
   },
 });
 
-/** Real nodes do not trace each entry. */
+/** Returns true if the trace shows commits. Real nodes do not trace each entry. */
 function tellsCommits(trace: readonly TraceEvent[]): boolean {
   return trace.some(({ event }) => event === "entry.committed");
 }
 
-/** A voter may still win while its removal is not committed (thesis 4.2.2). */
+/**
+ * Checks that the winner of an election was not removed. A voter may still win while its removal is
+ * not committed (thesis 4.2.2).
+ */
 function checkWinner(
   { electorates, index }: SeenMembers,
   committed: number,
@@ -165,7 +171,7 @@ function checkWinner(
   });
 }
 
-/** Notes who is no member by a committed entry. */
+/** Adds to `removed` the nodes that a committed configuration does not name. */
 function noteRemoved(
   seen: SeenMembers,
   committed: number,
@@ -206,7 +212,7 @@ function compare(
   }
 }
 
-/** Whether each majority of `some` has a member in each majority of `others`. */
+/** Returns true if every majority of `some` overlaps every majority of `others`. */
 function majoritiesMeet(some: readonly NodeId[], others: readonly NodeId[]): boolean {
   const majorities = Math.floor(some.length / 2) + Math.floor(others.length / 2) + 2;
   return majorities > new Set([...some, ...others]).size;

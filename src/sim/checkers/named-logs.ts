@@ -10,7 +10,9 @@ import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
 import { MemberLogs, type SeenMembers } from "./members.ts";
 
-/** A name alone does not tell a log from its successor. */
+/**
+ * Returns the name and id of a log. The name alone is ambiguous, because a later log may reuse it.
+ */
 export function titleOf({ id, name }: NamedLog): string {
   return `${name} (${id})`;
 }
@@ -135,7 +137,10 @@ function checkFounders(log: NamedLogRecord, found: Findings): void {
       });
 }
 
-/** A removed node ends once the default log has committed members without it. */
+/**
+ * Checks that a node leaves the default log only after it has stopped voting in `log`. A removed
+ * node exits once the default log has committed its removal.
+ */
 function checkLeaving(record: RunRecord, log: NamedLogRecord, found: Findings): void {
   const ofLog = committedMembers(log.record);
   const createdMs = log.record.trace.find(({ logId }) => logId === log.id)?.time ?? Infinity;
@@ -161,7 +166,10 @@ function checkLeaving(record: RunRecord, log: NamedLogRecord, found: Findings): 
   }
 }
 
-/** The members of a log, each from the moment when the first node knew them to be committed. */
+/**
+ * Returns the committed configurations of a log, each with the time when a node first knew it to be
+ * committed.
+ */
 function committedMembers({
   nodes,
   trace,

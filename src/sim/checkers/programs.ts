@@ -9,7 +9,10 @@ function withoutPrograms({ programs }: RunRecord): readonly (string | false)[] {
   return [programs === undefined && "the run did not record what programs saw"];
 }
 
-/** The first entry of a log may have records before it, which no reader gets. */
+/**
+ * Returns the highest log start offset. The first entry of a log may hold earlier records, which no
+ * reader gets.
+ */
 function logStartOf({ logs }: RunRecord): number {
   return Math.max(0, ...logs.map(({ snapshotEnd = 0 }) => snapshotEnd));
 }
@@ -50,7 +53,7 @@ function checkDelivery(
     found.add(`${client} missed ${missing} records, and its tail reports ${skipped}`);
 }
 
-/** The first offset from `from` to before `to` at which every node still has a record. */
+/** Returns the first offset in [from, to) at which every node still has a record. */
 function firstRecord(
   record: RunRecord,
   log: FinalLog,
@@ -72,7 +75,7 @@ export const imports = defineCheck({
     if (log === undefined) return;
     const offsets = new Map(log.values.map((value, at) => [value, log.start + at]));
     for (const { client, lines } of record.programs?.imports ?? []) {
-      // Before the first line that is left, lines may have been trimmed or compacted away.
+      // The lines before the first surviving line may have been trimmed or compacted away.
       const isLeft = (line: string): boolean => (offsets.get(line) ?? -1) >= log.compactedTo;
       const first = log.start + log.compactedTo === 0 ? 0 : lines.findIndex(isLeft);
       const hole = lines.findIndex((line, at) => at >= first && !offsets.has(line));
@@ -117,7 +120,7 @@ function checkPrinted(record: RunRecord, found: Findings): void {
 function checkBacklog({ backlog, trace }: RunRecord, found: Findings): void {
   if (backlog === undefined) return;
   const { fromMs, untilMs, handled } = backlog;
-  // At a new leader the other member may be first.
+  // After a leader change the other member may join first and repeat some records.
   const isDuring = (timeMs: number): boolean => timeMs >= fromMs && timeMs <= untilMs;
   if (trace.some(({ event, time }) => event === "election.won" && isDuring(time))) return;
   const records = new Set(handled).size;

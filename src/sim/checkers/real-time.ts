@@ -31,7 +31,10 @@ export const realTime = defineCheck({
 class Places {
   readonly operations: (AppendOperation | ReadOperation)[] = [];
   readonly keys: number[] = [];
-  /** Infinity without an answer: the operation may take effect at any time. */
+  /**
+   * The time of each answer. It is Infinity for an operation without an answer, which may take
+   * effect at any later time.
+   */
   readonly settledMs: number[] = [];
 
   add(operation: AppendOperation | ReadOperation, key: number, settledMs = Infinity): void {
@@ -44,7 +47,10 @@ class Places {
     return this.operations[at]?.invokedMs ?? -Infinity;
   }
 
-  /** Positions sorted by key. Key and position are one number, which needs no comparator. */
+  /**
+   * Returns the positions sorted by key. Key and position are packed into one number, so the sort
+   * needs no comparator.
+   */
   inOrder(): Float64Array {
     const count = this.keys.length;
     let least = Infinity;
@@ -139,8 +145,8 @@ export const newestOfKey = defineCheck({
 interface KeyChange {
   readonly operation: AppendOperation;
   /**
-   * Infinity: nobody knows. The append was not acknowledged, and its records are not in the log: it
-   * was never written, or compaction has dropped them.
+   * Infinity if the offset is unknown because the append was not acknowledged and its records are
+   * not in the log. It was either never written or compacted away.
    */
   readonly offset: number;
   readonly deletes: boolean;
@@ -166,7 +172,10 @@ function changesByKey(record: RunRecord): ReadonlyMap<string, KeyChange[]> {
   return changes;
 }
 
-/** No other change of the key may be between the record that the append names and itself. */
+/**
+ * Checks that the key did not change between the record that the append's condition names and the
+ * append itself.
+ */
 function checkCondition(
   { lastKeyOffset, offset: place, settledMs = Infinity, values }: AppendOperation,
   changes: readonly KeyChange[],
@@ -178,7 +187,7 @@ function checkCondition(
   const others = changes.filter(({ offset }) => offset > expected && offset < place);
   const last = others.toSorted((a, b) => a.offset - b.offset).at(-1);
   if (last === undefined) return;
-  // A deleted key is as good as none, and so is one that is trimmed.
+  // A key that is deleted or trimmed counts as missing.
   const mayBeGone =
     last.deletes ||
     last.offset < logStart ||
@@ -207,7 +216,7 @@ function checkKeyRead(
       outcome === "acknowledged" && answeredMs < invokedMs,
   );
   const newest = Math.max(-1, ...before.map(({ offset }) => offset));
-  // Without a record, the key may be deleted, by then or meanwhile, or trimmed.
+  // An empty answer is right if the key was trimmed, or was deleted before or during the read.
   const mayBeGone =
     newest < logStart ||
     changes.some(

@@ -69,9 +69,9 @@ function checkSessions(record: RunRecord, log: FinalLog, found: Findings): void 
 }
 
 /**
- * A linearizable read is compared with all earlier reads of its client. So is the high watermark of
- * a read with a session, but not its log start: a node may have the records and not know of a trim.
- * A local read is compared only with earlier ones from the same process.
+ * A linearizable read is compared with all earlier reads of its client. For a read with a session,
+ * only the high watermark is compared in this way, because a node may have the records and not know
+ * of a trim. A local read is compared only with earlier reads from the same process.
  */
 export const monotone = defineCheck({
   name: "monotone",
@@ -129,7 +129,7 @@ function settledMs(read: ReadOperation): number {
   return read.settledMs ?? Infinity;
 }
 
-/** The start times of each node's processes. */
+/** Returns the start times of each node's processes. */
 function startsOf(trace: readonly TraceEvent[]): ReadonlyMap<NodeId, readonly number[]> {
   const starts = new Map<NodeId, number[]>();
   for (const { event, node, time } of trace)
@@ -157,7 +157,7 @@ function byProcess(
   return [...processes.values()].flatMap((ofNode) => [...ofNode.values()]);
 }
 
-/** The number of processes that had started. */
+/** Returns the number of processes that had started by `atMs`. */
 function processAt(begun: readonly number[], atMs: number): number {
   let count = begun.length;
   while (count > 0 && (begun[count - 1] ?? 0) > atMs) count--;
@@ -203,7 +203,7 @@ function compareWithAppends(
   });
 }
 
-/** The operations of each client. */
+/** Groups the operations by client. */
 function byClient<Operation extends { readonly client: string }>(
   operations: readonly Operation[],
 ): ReadonlyMap<string, readonly Operation[]> {
@@ -216,14 +216,14 @@ function byClient<Operation extends { readonly client: string }>(
   return clients;
 }
 
-/** Positions that a client learned, and when. */
+/** The positions that a client has learned, with the time when it learned each. */
 interface Known<Item> {
   readonly items: readonly Item[];
   readonly atMs: (item: Item) => number;
   readonly position: (item: Item) => number;
 }
 
-/** Later operations, and when they began. */
+/** The operations to compare with known positions, with the time when each began. */
 interface Asked<Item> {
   readonly items: readonly Item[];
   readonly atMs: (item: Item) => number;

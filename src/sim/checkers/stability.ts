@@ -8,11 +8,11 @@ import { isMajority, memberChanges, type MembersSince } from "./members.ts";
 
 /** A leader without a majority must step down within this many election timeouts. */
 const STEP_DOWN_TIMEOUTS = 2;
-/** A one-way cut is lasting after this many election timeouts. */
+/** A one-way cut counts as lasting after this many election timeouts. */
 const LASTING_TIMEOUTS = 20;
-/** After this many a leader has connections to all nodes that it can reach. */
+/** After this many election timeouts, a leader has connections to all nodes that it can reach. */
 const HEARD_TIMEOUTS = 3;
-/** During a lasting cut the cluster may take this many to elect a leader. */
+/** During a lasting cut, the cluster may take this many election timeouts to elect a leader. */
 const SETTLE_TIMEOUTS = 10;
 
 export const stability = defineCheck({
@@ -69,7 +69,7 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
   }
 }
 
-/** Checks the number of elections. Those without a winner count, too (thesis 9.6). */
+/** Checks the number of elections, including elections without a winner (thesis 9.6). */
 function checkElections({ faults, timing, trace }: RunRecord, found: Findings): void {
   const each = timing?.electionsPerFault;
   if (faults === undefined || each === undefined) return;
@@ -135,7 +135,10 @@ function checkNeedless(record: RunRecord, found: Findings): void {
   }
 }
 
-/** Since when the leader has been connected with the same majority, in both directions. */
+/**
+ * Returns the time since which the leader has been connected with the same majority, in both
+ * directions.
+ */
 function heardSince(
   leader: NodeId,
   voters: VotersByTime,
@@ -156,7 +159,9 @@ function heardSince(
   return sinceMs;
 }
 
-/** The times of lasting faults and one-way cuts in which a majority is fully connected. */
+/**
+ * Returns the periods of lasting faults and one-way cuts in which a majority is fully connected.
+ */
 function lastingCuts(record: RunRecord): readonly Stretch[] {
   const { faults, timing, nodes } = record;
   if (faults === undefined || timing === undefined) return [];
@@ -235,7 +240,10 @@ interface Expected {
   readonly reads: readonly string[];
 }
 
-/** A read of the whole log succeeds if the corrupt entry has no record that can be asked for. */
+/**
+ * What a node must answer, by cause. A read of the whole log succeeds if the corrupt entry has no
+ * readable record.
+ */
 const EXPECTED: Readonly<Record<Refusal["cause"], Expected>> = {
   none: { state: "reports no loss", healthy: true, append: "ok", reads: ["ok"] },
   "lost records": {
@@ -277,7 +285,10 @@ export const refusals = defineCheck({
   },
 });
 
-/** Of the heartbeat interval. What waits for a heartbeat takes half of it on average. */
+/**
+ * The longest allowed delay, as a fraction of the heartbeat interval. An operation that waits for a
+ * heartbeat takes half the interval on average.
+ */
 const PROMPT_SHARE = 1 / 4;
 
 export const promptness = defineCheck({
@@ -307,16 +318,16 @@ function states({ states: said }: Recovery): string {
   return said === undefined ? "" : ` (${said})`;
 }
 
-/** A time in which the active faults do not change. */
+/** A period in which the set of active faults does not change. */
 interface Stretch {
   readonly fromMs: number;
   readonly untilMs: number;
   readonly faults: readonly Fault[];
 }
 
-/** The voters by the log of each node, at any time of the run. */
+/** The voters according to each node's log, at any time of the run. */
 class VotersByTime {
-  /** When the members changed by the log of any node. */
+  /** The times at which the members changed in any node's log. */
   readonly changedMs: readonly number[];
   readonly #changes: readonly MembersSince[];
   readonly #founders: readonly NodeId[];
@@ -367,7 +378,7 @@ function isStopped(node: NodeId, { faults }: Stretch): boolean {
   return faults.some(({ stopped }) => stopped?.includes(node) === true);
 }
 
-/** The running nodes with which `node` is connected in both directions, and itself. */
+/** Returns `node` and the running nodes with which it is connected in both directions. */
 function reaches(node: NodeId, nodes: readonly NodeId[], stretch: Stretch): NodeId[] {
   if (isStopped(node, stretch)) return [];
   return nodes.filter((other) => {
@@ -381,7 +392,7 @@ function reaches(node: NodeId, nodes: readonly NodeId[], stretch: Stretch): Node
   });
 }
 
-/** The latest time in the record. */
+/** Returns the latest time in the record. */
 function endOfRun({ trace, appends, faults = [] }: RunRecord): number {
   let end = trace.at(-1)?.time ?? 0;
   for (const { invokedMs, settledMs } of appends) end = Math.max(end, settledMs ?? invokedMs);
@@ -389,14 +400,17 @@ function endOfRun({ trace, appends, faults = [] }: RunRecord): number {
   return end;
 }
 
-/** A time in which a node's disk made no progress although entries were not synced. */
+/** A period in which a node had unsynced entries and its disk made no progress. */
 interface Stall {
   readonly node: NodeId;
   readonly fromMs: number;
   readonly untilMs: number;
 }
 
-/** Checks that no node leads for long while its disk hangs, except for slow disks and pauses. */
+/**
+ * Checks that no node leads for long while its disk hangs. Slow disks and paused processes are
+ * excused.
+ */
 function checkStuckLeaders(record: RunRecord, dueMs: number, found: Findings): void {
   const { faults = [], trace } = record;
   const endMs = endOfRun(record);
@@ -435,7 +449,7 @@ function stallsOf(trace: readonly TraceEvent[], endMs: number): readonly Stall[]
   return stalls;
 }
 
-/** The appended and the synced entries of one node. */
+/** Follows the appends and syncs of one node to find the stalls of its disk. */
 class Disk {
   readonly #node: NodeId;
   readonly #stalls: Stall[];

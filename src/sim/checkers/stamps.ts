@@ -1,7 +1,10 @@
 import type { ReadLog, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 
-/** Clocks that agree may differ by a minute, and the log's time by another from them. */
+/**
+ * Clocks that count as agreeing may differ by a minute, and log time may differ from them by
+ * another minute.
+ */
 const NEAR_MS = 125_000;
 
 export const stamps = defineCheck({
@@ -35,7 +38,10 @@ function checkLog(
   }
 }
 
-/** Whether a time period starts between the entries. Its own entry may be missing from the log. */
+/**
+ * Returns true if a time period starts between the two indexes. The entry that starts it may be
+ * missing from the log.
+ */
 function startsBetween(starts: ReadonlySet<number>, after: number, upTo: number): boolean {
   for (const start of starts) if (after < start && start <= upTo) return true;
   return false;

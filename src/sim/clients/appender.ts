@@ -10,10 +10,13 @@ import type { SingleCalls } from "./single-calls.ts";
 
 const NO_PRODUCER = { producerId: 0, producerEpoch: 0, producerSequence: 0 };
 
-/** Share of appends that are sent in a burst, which fills group commits and reaches limits. */
+/** The fraction of appends that start a burst. Bursts fill group commits and reach limits. */
 const BURST_SHARE = 0.04;
 
-/** Sends each batch in a call of its own, to whichever node it is pointed at, and never twice. */
+/**
+ * A client that sends each batch in a separate call to the node that it was last directed to. It
+ * never sends a batch twice.
+ */
 export class Appender {
   readonly #name: string;
   readonly #operations: Operations;
@@ -50,7 +53,10 @@ export class Appender {
     }
   }
 
-  /** Appends one batch at `host`, or at the node that this client takes for the leader. */
+  /**
+   * Appends one batch at `host`. By default that is the node that this client believes to be the
+   * leader.
+   */
   async appendOne(host = this.#host): Promise<AppendOperation> {
     const operations = this.#operations;
     const drawn = drawBatch(this.#name, ++this.#number, this.#random, operations.keys);
@@ -70,7 +76,7 @@ export class Appender {
   }
 }
 
-/** The event for an append that was not acknowledged. */
+/** Returns the event to report for an append that was not acknowledged. */
 function nameOf({ code, outcome }: LogError): ClientEvent {
   if (outcome === "unknown") {
     if (code === "TIMEOUT") return "append.unknown.timeout";

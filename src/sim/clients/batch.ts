@@ -7,11 +7,13 @@ import {
 import { type Random, randomInteger } from "../../common/ports.ts";
 import { nameOfRecord } from "../observations/read-log.ts";
 
-/** Share of records with a key, where records have keys, and share of those that delete it. */
+/**
+ * In runs with keys, the fraction of records that have a key, and the fraction of those that are
+ * tombstones.
+ */
 const KEYED_SHARE = 0.85;
 const TOMBSTONE_SHARE = 0.15;
 
-/** A random batch. */
 export interface DrawnBatch {
   readonly values: readonly string[];
   readonly keys: readonly (string | undefined)[] | undefined;
@@ -53,14 +55,16 @@ function drawKey(random: Random, keys: number): DrawnKey {
   return { key, deleted: random.next() < TOMBSTONE_SHARE };
 }
 
-/** A record without a value carries its name in a header. */
+/**
+ * Builds the input for one record. A tombstone has no value, so it carries its name in a header.
+ */
 function inputOf(name: string, drawn: DrawnKey | undefined, padding: number): AppendInput {
   const text = `${name}|${"x".repeat(padding)}`;
   if (drawn?.deleted !== true) return { key: drawn?.key, value: text };
   return { key: drawn.key, value: null, headers: { record: text } };
 }
 
-/** The name of a record that a program has read. */
+/** Returns the name of a record that a program has read. */
 export function nameOfRead({ key, value, headers }: LogRecord): string {
   const text = value ?? Buffer.from(headers.get("record") ?? "");
   const name = nameOfRecord({

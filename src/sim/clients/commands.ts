@@ -7,11 +7,14 @@ import { type DrawnBatch, drawBatch } from "./batch.ts";
 import type { Operations } from "./operations.ts";
 import { Program, type Run } from "./program.ts";
 
-/** The user sends a signal, or the process is killed, within this time. */
+/**
+ * The user sends a signal within the first of these times, and the process is killed within the
+ * second.
+ */
 const SIGNAL_WITHIN_MS = 20_000;
 const CRASH_WITHIN_MS = 40_000;
 
-/** The logic of a command. Some of its runs end by a signal, and some by a crash. */
+/** Runs the logic of a `balsa` command. Some runs end with a signal, and some with a crash. */
 abstract class Command extends Program {
   protected main(run: Run): Promise<void> {
     const { stopSignal } = this.operations;
@@ -28,7 +31,9 @@ abstract class Command extends Program {
   protected abstract execute(run: Run, signal: AbortSignal): Promise<void>;
 }
 
-/** The batches of a file. Each has its operation from the moment when it is first read. */
+/**
+ * The batches of an input file. A batch gets its operation in the history when it is first read.
+ */
 interface File {
   readonly firstSequence: number;
   readonly batches: readonly DrawnBatch[];
@@ -36,11 +41,12 @@ interface File {
 }
 
 /**
- * `balsa append < file`, for one file after the other. With a name it is repeated until the file
- * is in the log; without one, the user believes what it says about the file, and takes the next.
+ * Simulates `balsa append < file` for one file after another. With a producer name, the user
+ * repeats the command until the file is in the log. Without a name, the user trusts the command's
+ * report and takes the next file.
  */
 export class Importer extends Command {
-  /** Whether it runs with `--producer` and `--sequence`. */
+  /** True if the command runs with `--producer` and `--sequence`. */
   readonly #isNamed: boolean;
   #file: File | undefined;
   #nextSequence = 0;
@@ -82,7 +88,7 @@ export class Importer extends Command {
     return { firstSequence, batches, operations: [] };
   }
 
-  /** A pipe: some batches come at once, and then none for a while. */
+  /** Yields the batches like a pipe: several come at once, and then none for a while. */
   async *#read(run: Run, file: File): AsyncGenerator<Batch> {
     let sequence = file.firstSequence;
     for (const [at, drawn] of file.batches.entries()) {
@@ -95,7 +101,7 @@ export class Importer extends Command {
     }
   }
 
-  /** Gives the operations the outcomes that the result claims. */
+  /** Records in the history the outcomes that the import reported. */
   #believe({ acknowledged, skipped, unknown }: ImportResult, file: File, offsets: number[]): void {
     let line = 0;
     for (const operation of file.operations) {
@@ -109,10 +115,10 @@ export class Importer extends Command {
 
 export const PRINTING_GROUP = "printers";
 
-/** Share of the records that have to wait for the reader of the pipe. */
+/** The fraction of records that have to wait for the reader of the pipe. */
 const BUSY_SHARE = 0.1;
 
-/** `balsa tail --group` into a pipe whose reader is sometimes busy. */
+/** Simulates `balsa tail --group` writing into a pipe whose reader is sometimes busy. */
 export class Printer extends Command {
   protected async execute({ client, host }: Run, signal: AbortSignal): Promise<void> {
     const { operations } = this;

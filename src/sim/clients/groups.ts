@@ -15,12 +15,12 @@ import { Program, type Run } from "./program.ts";
 /** The client whose records the group processes. */
 export const GROUP_SOURCE = "a1";
 export const GROUP_NAME = "g";
-/** The group of a named log, whose source is the default log. */
+/** The name of the consumer group that runs in a named log and reads the default log. */
 export const SOURCED_GROUP_NAME = "s";
 
-/** Shorter than the default, so that members are replaced often. */
+/** The lease is shorter than the default, so that members are replaced often. */
 const LEASE_MS = 700;
-/** Share of inputs on which a member works for longer than its lease. */
+/** The fraction of inputs on which a member works for longer than its lease. */
 const SILENT_SHARE = 0.03;
 const CRASH_WITHIN_MS = 15_000;
 
@@ -29,9 +29,12 @@ interface Result {
   readonly operation: AppendOperation;
 }
 
-/** The results of a group, by the offset of the input: the same ones whoever appends them. */
+/**
+ * The results of a group, by the offset of their input. Every member appends the same result for an
+ * input.
+ */
 export class GroupResults {
-  /** Begins the name of each result. */
+  /** The prefix of each result's name. */
   readonly client: string;
   readonly #operations: Operations;
   readonly #random: Random;
@@ -84,14 +87,17 @@ export class Processor extends Program {
       if (generation !== group.generation) operations.report("program.joined");
       generation = group.generation;
       const inputs = [got].flat().filter((one) => nameOfRead(one).startsWith(`${GROUP_SOURCE}-`));
-      // A loop over arrays also commits those that have no results.
+      // A loop over batches also commits the batches that have no results.
       if (inputs.length === 0 && maxRecords === undefined) continue;
       if (this.random.next() < SILENT_SHARE) await run.host.stall(2 * LEASE_MS);
       await this.#process(group, inputs, got);
     }
   }
 
-  /** A source that is only behind on some node must not stop the group. */
+  /**
+   * Also counts OFFSET_BEYOND_END as unexpected, because a source that lags on some node must not
+   * stop the group.
+   */
   protected override isSurprise(code: ErrorCode): boolean {
     return code === "OFFSET_BEYOND_END" || super.isSurprise(code);
   }
@@ -113,20 +119,20 @@ export class Processor extends Program {
         if (offset >= 0) operations.acknowledge(operation, offset);
       }
     } catch (thrown) {
-      // The record comes again, here or at another member.
+      // The record will be delivered again, to this member or to another one.
       if (this.note(thrown).code !== "PRODUCER_FENCED") throw thrown;
       operations.report("program.replaced");
     }
   }
 }
 
-/** Longer than the default lease, and a record's share of it is much shorter. */
+/** The whole backlog takes longer than the default lease, while a single record takes much less. */
 const BACKLOG_WORK_MS = 8000;
 const RECORD_WORK_MS_MAX = 200;
 
 /**
- * Two members with default options work through the whole log, without ever waiting for anything.
- * Nothing fails meanwhile, so each record must be handled once.
+ * Lets two group members with default options process the whole log without ever yielding between
+ * records. No fault occurs meanwhile, so each record must be handled exactly once.
  */
 export async function workThroughBacklog(operations: Operations): Promise<Backlog | undefined> {
   const { simulation } = operations;
@@ -145,7 +151,8 @@ export async function workThroughBacklog(operations: Operations): Promise<Backlo
       );
       const options = { onTrimmed: "skip-to-start", signal: stop.signal } as const;
       for await (const { offset } of client.group("backlog", options)) {
-        // The end hands the group over, and the other member must not count what comes again.
+        // Stopping hands the group over, and the other member must not count the records that it
+        // then gets again.
         if (stop.signal.aborted) break;
         handled.push(offset);
         host.process.work(workMs);

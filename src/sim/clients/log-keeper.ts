@@ -6,13 +6,16 @@ import type { Simulation } from "../cluster/simulation.ts";
 import { Program, type Run } from "./program.ts";
 import { SingleCalls } from "./single-calls.ts";
 
-/** Few, so that names are used again, and because each log costs as much as a small cluster. */
+/**
+ * There are few names, so that they are reused, and because each log costs as much as a small
+ * cluster.
+ */
 const NAMES = ["orders", "bills"] as const;
 const PAUSE_MS_MAX = 8000;
-/** Share of the deletions after which the name is used again at once. */
+/** The fraction of deletions after which the name is reused at once. */
 const RECREATE_SHARE = 0.6;
 
-/** Creates and deletes named logs, and checks that no node denies one that exists. */
+/** Creates and deletes named logs, and checks that no node reports an existing log as missing. */
 export class LogKeeper extends Program {
   readonly #calls = new SingleCalls(this.operations.simulation, undefined);
 
@@ -36,7 +39,10 @@ export class LogKeeper extends Program {
     await noteChange(simulation, { name }, () => logs.create(name));
   }
 
-  /** In steps, so that the end of the run does not wait for it. */
+  /**
+   * Pauses in short steps, so that the end of the run is not delayed, and looks up a name at each
+   * step.
+   */
   async #pause({ host }: Run): Promise<void> {
     const { operations } = this;
     const untilMs = operations.nowMs + randomInteger(this.random, 1, PAUSE_MS_MAX);
@@ -46,7 +52,10 @@ export class LogKeeper extends Program {
     }
   }
 
-  /** Asks any node as a program does that uses gRPC alone, without the guard of the client. */
+  /**
+   * Resolves a name at a random node with a raw call, which bypasses the safeguards of the client
+   * library.
+   */
   async #lookUp(name: string): Promise<void> {
     const { programs, simulation } = this.operations;
     const changes = simulation.catalogueChanges;
@@ -62,7 +71,10 @@ export class LogKeeper extends Program {
   }
 }
 
-/** Makes a request and adds it to the history: a deletion if `log` has an id, else a creation. */
+/**
+ * Makes a request and adds it to the history. It counts as a deletion if `log` has an id, and
+ * otherwise as a creation.
+ */
 export async function noteChange(
   { catalogueChanges, time }: Simulation,
   log: { readonly name: string; readonly id?: LogId },
@@ -78,7 +90,7 @@ export async function noteChange(
     change.outcome = "acknowledged";
   } catch (thrown) {
     const { code, outcome } = LogError.from(thrown);
-    // An earlier attempt may have made a log that somebody else has replaced.
+    // An earlier attempt may have created a log that another client has replaced since.
     change.outcome = code === "LOG_EXISTS" ? "unknown" : outcome;
     throw thrown;
   }

@@ -13,7 +13,7 @@ import type { SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { DrawnBatch } from "./batch.ts";
 
-/** What the clients of one log have asked for, and what they were answered. */
+/** The history of the requests that the clients of one log have made, with the answers. */
 export class Operations {
   readonly simulation: Simulation;
   readonly log: SimLog;
@@ -23,9 +23,9 @@ export class Operations {
   /** All trims that an operator has requested, successful or not. */
   readonly trims: TrimOrder[] = [];
   readonly programs: ProgramsRecord = { deliveries: [], imports: [], printed: [], surprises: [] };
-  /** Called for every event worth counting. */
+  /** Receives every client event that the run counts. */
   report: (event: ClientEvent) => void = () => undefined;
-  /** Offset after the last record that was acknowledged to any client. */
+  /** The offset after the last record that was acknowledged to any client. */
   acknowledgedEnd = 0;
   readonly #stop = new AbortController();
 
@@ -45,7 +45,7 @@ export class Operations {
     return this.simulation.time.nowMs;
   }
 
-  /** Number of different keys; absent: records have none. */
+  /** The number of different keys. Undefined if records have no keys. */
   get keys(): number | undefined {
     return this.simulation.options.keys;
   }
@@ -92,7 +92,8 @@ export class Operations {
   }
 
   acknowledge(operation: AppendOperation, offset: number): void {
-    // A repetition: the first answer came sooner, and so says more.
+    // The append was acknowledged before. The earlier time is kept because it is the stricter
+    // bound.
     if (operation.offset === offset) return;
     operation.outcome = "acknowledged";
     operation.offset = offset;
@@ -101,7 +102,7 @@ export class Operations {
     this.report("append.acknowledged");
   }
 
-  /** Notes the error of an append that is never sent again. */
+  /** Records the error of an append that will not be sent again. */
   reject(operation: AppendOperation, { outcome }: LogError): void {
     operation.outcome = outcome;
     operation.settledMs = this.nowMs;

@@ -23,7 +23,7 @@ export class Operator extends Program {
     }
   }
 
-  /** Resolves with the event to report. */
+  /** Runs a random admin command, and resolves with the event to report. */
   async #command(admin: Admin): Promise<ClientEvent> {
     const draw = this.random.next();
     if (draw < 0.25) return admin.trim(this.#drawTrim()).then(() => "operator.trimmed");
@@ -32,7 +32,10 @@ export class Operator extends Program {
     return admin.changeSettings(this.#drawSettings()).then(() => "operator.settings");
   }
 
-  /** Mostly trims up to half of the log, sometimes all of it or more. */
+  /**
+   * Draws the offset of a trim. It is usually in the first half of the log, and sometimes anywhere
+   * up to just past its end.
+   */
   #drawTrim(): number {
     const { acknowledgedEnd, nowMs, trims } = this.operations;
     const all = this.random.next() < 0.1;

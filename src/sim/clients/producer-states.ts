@@ -9,7 +9,10 @@ import type { ClientEvent } from "../rare-states/list.ts";
 /** Counts the rare states of a program's producer, from the messages on its link. */
 export class ProducerStates implements CallObserver {
   readonly #report: (event: ClientEvent) => void;
-  /** Sequences without an answer: on the present stream, and on earlier ones. */
+  /**
+   * The sequences that have no answer yet: `#sent` on the current stream, and `#unresolved` on
+   * earlier streams.
+   */
   readonly #sent = new Set<number>();
   readonly #unresolved = new Set<number>();
   #term = 0;

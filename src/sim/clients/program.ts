@@ -7,9 +7,12 @@ import type { Operations } from "./operations.ts";
 import { ProducerStates } from "./producer-states.ts";
 
 const RESTART_MS_MAX = 500;
-/** So short that calls give up during faults, and once as long as by default. */
+/**
+ * The retry limits of clients. Two are so short that calls give up during faults, and the last is
+ * the default.
+ */
 const PATIENCE_MS = [1500, 4000, 30_000] as const;
-/** A correct program never gets these from a correct library. */
+/** A correct program never gets these errors from a correct library. */
 const SURPRISES: ReadonlySet<ErrorCode> = new Set([
   "INVALID_ARGUMENT",
   "PERMISSION_DENIED",
@@ -71,14 +74,14 @@ export abstract class Program {
     return values[randomInteger(this.random, 0, values.length - 1)] as T;
   }
 
-  /** The process is killed at a random moment within `ms`, unless the clients have stopped. */
+  /** Kills the process at a random moment within `ms`, unless the clients have stopped by then. */
   protected crashWithin({ host }: Run, ms: number): void {
     this.operations.simulation.time.plan(this.random.next() * ms, () => {
       if (!this.operations.stopped) host.process.end();
     });
   }
 
-  /** Notes an error that the program has got. */
+  /** Converts an error that the program has caught, and records it if it is unexpected. */
   protected note(thrown: unknown): LogError {
     const error = LogError.from(thrown);
     const { operations } = this;
@@ -96,7 +99,9 @@ export abstract class Program {
     return SURPRISES.has(code) || this.#isWronglyMissed(code);
   }
 
-  /** Whether the error denies a log that nobody has asked to delete. */
+  /**
+   * Returns true if the error reports a log as missing although no client has asked to delete it.
+   */
   #isWronglyMissed(code: ErrorCode): boolean {
     const { log, simulation } = this.operations;
     const id = log.named?.id;
@@ -104,7 +109,7 @@ export abstract class Program {
     return !simulation.catalogueChanges.some((one) => one.kind === "delete" && one.id === id);
   }
 
-  /** Absent: the name means a later log by now. */
+  /** Opens the program's log. Returns undefined if its name meanwhile belongs to a later log. */
   async #open(client: Client): Promise<Log | undefined> {
     const { named } = this.operations.log;
     if (named === undefined) return client;

@@ -9,15 +9,19 @@ import type { Operations } from "./operations.ts";
 import type { SingleCalls } from "./single-calls.ts";
 
 const MAX_BYTES = 1500;
-/** Share of a local reader's reads that go to any node and ask for all that it has seen. */
+/**
+ * The fraction of a local reader's reads that go to a random node and demand everything the reader
+ * has seen.
+ */
 const LOCAL_SESSION_SHARE = 0.2;
 
 type ReaderKind = "linearizable" | "local" | "session";
 
 /**
- * `linearizable` reads from any node. `local` reads from one node, whose answers may be old but
- * never go back. `session` reads from any node, but at least up to what this client has seen.
- * None of them avoids a node that is behind or deposed, or an offset beyond the end.
+ * A client that reads with single calls. A `linearizable` reader asks any node. A `local` reader
+ * asks one node, whose answers may be stale but never go back. A `session` reader asks any node,
+ * but demands at least what this client has seen. No reader avoids a node that is behind or
+ * deposed, or an offset beyond the end.
  */
 export class Reader {
   readonly #name: string;

@@ -12,9 +12,9 @@ import { Program, type Run } from "./program.ts";
 import { Writer } from "./writers.ts";
 
 const MAX_BYTES = 1500;
-/** Share of records after which a tail's loop waits, while the log grows. */
+/** The fraction of records after which a tail's loop pauses while the log grows. */
 const SLOW_SHARE = 0.02;
-/** The library chooses the node. */
+/** The history shows this instead of a node id when the library chooses the node. */
 const ANY_NODE = "any node";
 
 /** Follows the log with one tail, from where its last run ended. */
@@ -52,8 +52,8 @@ export class Follower extends Program {
 }
 
 /**
- * Appends, and reads up to the end of the log: as a majority confirms it, or from any node that has
- * what this client has seen.
+ * A program that appends and then reads to the end of the log. The read is either linearizable, or
+ * local on any node that has what this client has seen.
  */
 export class SessionClient extends Writer {
   #runs = 0;
@@ -61,7 +61,7 @@ export class SessionClient extends Writer {
   protected async main(run: Run): Promise<void> {
     const { operations } = this;
     const producer = run.client.producer();
-    // A session is one client.
+    // Each run has a new client, and therefore a new session.
     const session = `${this.name}#${++this.#runs}`;
     let from = 0;
     while (!operations.stopped) {
@@ -102,7 +102,10 @@ export class SessionClient extends Writer {
   }
 }
 
-/** A tail to the end, as one read. Absent if it skipped to a log start, which may be later. */
+/**
+ * Reads a tail to its end and returns it as the answer of one read. Returns undefined if the tail
+ * skipped to a log start, which may be later than the read.
+ */
 async function answerOf(tail: Tail, operations: Operations): Promise<ReadOperation["answer"]> {
   const values: string[] = [];
   const offsets: number[] = [];
@@ -112,14 +115,18 @@ async function answerOf(tail: Tail, operations: Operations): Promise<ReadOperati
   }
   if (tail.skipped > 0) return undefined;
   const highWatermark = tail.position ?? 0;
-  // A tail does not say where the log starts, or is compacted. The follower's gaps are judged.
-  // Compaction may have passed the tail's end while it read, but not the end of the log.
+  // A tail does not report the log start or the end of the compacted log, so gaps are checked only
+  // for `Follower`. Compaction may have passed the tail's end meanwhile, but not the end of the
+  // log.
   const ends = operations.simulation.running.map(({ node }) => node?.status().nextOffset ?? 0);
   const compactedTo = Math.max(highWatermark, operations.acknowledgedEnd, ...ends);
   return { values, offsets, highWatermark, logStartOffset: 0, compactedTo };
 }
 
-/** Share of reads by key after which the client changes that key, if nobody else has. */
+/**
+ * The fraction of reads by key after which the client changes that key, provided that no other
+ * client has.
+ */
 const CHANGE_SHARE = 0.4;
 
 /** Reads the newest values of random keys through a view, and changes some of them. */
@@ -132,7 +139,8 @@ export class KeyClient extends Writer {
       const drawn = this.draw();
       const key = drawn.keys?.[0];
       if (key === undefined) continue;
-      // Gets that follow each other closely take another way to the leader.
+      // Gets that follow each other closely use a shared stream to the leader, which this loop
+      // exercises.
       for (let more = this.oneOf(0, 0, 5); more > 0; more--) await this.#read(view, key);
       const offset = await this.#read(view, key);
       if (this.random.next() < CHANGE_SHARE) await this.#change(producer, drawn, offset);

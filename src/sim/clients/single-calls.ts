@@ -11,8 +11,8 @@ const TIMEOUT_MS = 2000;
 type Name = "Append" | "Read" | "Get" | "ResolveLog";
 
 /**
- * Calls of clients that misbehave on purpose, which the library never would: they ask nodes that
- * are deposed, behind or gone, and wait for no backpressure. Each call is made once.
+ * Makes raw calls for clients that misbehave on purpose. Unlike the library, they ask nodes that
+ * are deposed, behind or gone, and they ignore backpressure. No call is retried.
  */
 export class SingleCalls {
   readonly #simulation: Simulation;
@@ -31,7 +31,7 @@ export class SingleCalls {
     return [...this.#waiting].flatMap(({ what, process }) => (process.alive ? [what] : []));
   }
 
-  /** A random node, for a client that does not know the leader. */
+  /** Picks a random node, for a client that does not know the leader. */
   anyHost(random: Random): SimHost {
     const hosts = this.#simulation.hosts.filter(({ retired }) => !retired);
     const host = hosts[randomInteger(random, 0, hosts.length - 1)];
@@ -43,7 +43,10 @@ export class SingleCalls {
     return this.#simulation.hosts.find(({ nodeId }) => nodeId === name);
   }
 
-  /** The caller gives up after a time, but does not cancel: the node still has to answer a read. */
+  /**
+   * Makes one call. After a timeout the caller gives up but does not cancel, so the node still has
+   * to answer a read.
+   */
   call<N extends Name>(
     { nodeId, process }: SimHost,
     name: N,

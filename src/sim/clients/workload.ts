@@ -14,25 +14,31 @@ import { Follower, KeyClient, SessionClient } from "./readers.ts";
 import { SingleCalls } from "./single-calls.ts";
 import { NamedWriter, PlainWriter } from "./writers.ts";
 
-/** Share of the clients' messages that are delayed for seconds. */
+/** The fraction of the clients' messages that are delayed for seconds. */
 const STUCK_SHARE = 0.001;
 
-/** The clients of a deleted log go on for so long: they must not reach its successor. */
+/**
+ * The clients of a deleted log keep working for this long, to show that they never reach a new log
+ * of the same name.
+ */
 const AFTER_DELETION_MS = 1500;
 
 interface Worker {
   run(): Promise<void>;
 }
 
-/** The clients of one log. Those of the default log start the others. All work until `stop`. */
+/**
+ * The clients of one log. The workload of the default log starts the workloads of named logs. All
+ * clients work until `stop` is called.
+ */
 export class Workload {
   readonly operations: Operations;
   readonly calls: SingleCalls;
-  /** Appends after the faults, to show that the cluster works. */
+  /** The client that appends after the faults, to show that the cluster works. */
   readonly last: Appender;
-  /** Of each named log, also the deleted ones. */
+  /** The workload of each named log, including deleted logs. */
   readonly named = new Map<SimLog, Workload>();
-  /** Begins the names of the clients, so that records are unique among all logs. */
+  /** The prefix of the clients' names, which makes records unique across all logs. */
   readonly #prefix: string;
   #working = 0;
 
@@ -57,7 +63,7 @@ export class Workload {
     simulation.watchers.push({ logCreated: (created) => this.#begin(created) });
   }
 
-  /** Every client has the outcome of its last operation, or has given up. */
+  /** True when every client has the outcome of its last operation or has given up. */
   get done(): boolean {
     return this.#working === 0 && [...this.named.values()].every(({ done }) => done);
   }
@@ -80,7 +86,10 @@ export class Workload {
     });
   }
 
-  /** A named log runs the code of the default log, so a few slow clients suffice. */
+  /**
+   * Creates the clients of a named log. It runs the same code as the default log, so a few slow
+   * clients suffice.
+   */
   #createFew(pace: Pace): readonly Worker[] {
     const { calls, operations } = this;
     const slow = () => 4 * pace.maxPauseMs;
@@ -95,7 +104,7 @@ export class Workload {
     return [...clients, ...[1, 2].map(() => new Processor(results, operations, slow))];
   }
 
-  /** Programs on the production client. */
+  /** Creates the programs that use the production client. */
   #createPrograms(pace: Pace): readonly Worker[] {
     const { operations } = this;
     const fast = () => pace.maxPauseMs;
@@ -122,7 +131,7 @@ export class Workload {
     ];
   }
 
-  /** Clients that make single calls to any node. */
+  /** Creates the clients that make single calls to any node. */
   #createCareless(pace: Pace): readonly Worker[] {
     const { calls, operations } = this;
     const session = new Session();
@@ -137,9 +146,9 @@ export class Workload {
 }
 
 /**
- * Looks for old answers where they are most likely. A client reads from every node that wins an
- * election, before the node can know what is committed. And when another node still takes itself
- * for the leader, the client appends through the new one and then reads from the old one.
+ * Looks for stale answers where they are most likely. A client reads from every node that wins an
+ * election, before the node can know what is committed. If another node still believes that it
+ * leads, the client appends through the new leader and then reads from the old one.
  */
 function readAtElections(name: string, operations: Operations, calls: SingleCalls): void {
   const { log, simulation } = operations;
@@ -148,7 +157,7 @@ function readAtElections(name: string, operations: Operations, calls: SingleCall
   const reader = new Reader(name, "linearizable", operations, calls, pause);
   const compare = async (newer: SimHost, older: SimHost): Promise<void> => {
     const { outcome } = await appender.appendOne(newer);
-    // At the same moment, both answers would be right.
+    // If the read began at the same instant as the acknowledgement, either answer would be right.
     await operations.sleep(1);
     if (outcome === "acknowledged" && log.isLedBy(older)) await reader.readOne(older);
   };
@@ -162,20 +171,20 @@ function readAtElections(name: string, operations: Operations, calls: SingleCall
   });
 }
 
-/** Longest pause between two requests of one client, in each phase. */
+/** The longest pause between two requests of one client, for each kind of phase. */
 const RUSH_MS = 100;
 const ORDINARY_MS = 400;
 const QUIET_MS = 1500;
 
 /**
- * Of so many phases one is a rush, two are ordinary and the others are quiet: a long rush costs as
- * much as many simulations and finds nothing that a short one does not.
+ * Out of this many phases, one is a rush, two are ordinary and the rest are quiet. A long rush
+ * costs as much as many simulations and finds nothing that a short one does not.
  */
 const PHASES = 8;
 const PHASE_MS_MIN = 500;
 const PHASE_MS_MAX = 4000;
 
-/** How fast all clients of one simulation work. It changes every few seconds. */
+/** The speed at which the clients of one simulation work. It changes every few seconds. */
 export class Pace {
   readonly #random: Random;
   readonly #clock: { readonly nowMs: number };
@@ -187,7 +196,7 @@ export class Pace {
     this.#clock = clock;
   }
 
-  /** Longest pause between two requests of a client in the current phase. */
+  /** The longest pause between two requests of a client in the current phase. */
   get maxPauseMs(): number {
     const random = this.#random;
     while (this.#clock.nowMs >= this.#endsMs) {

@@ -5,11 +5,11 @@ import type { AppendOperation } from "../observations/history.ts";
 import { type DrawnBatch, drawBatch } from "./batch.ts";
 import { Program, type Run } from "./program.ts";
 
-/** Share of the appends that come in a burst, which fills the buffer. */
+/** The fraction of appends that start a burst, which fills the producer's buffer. */
 const BURST_SHARE = 0.04;
-/** Share of the appends whose caller is less patient than its client. */
+/** The fraction of appends that have a shorter timeout than their client. */
 const IMPATIENT_SHARE = 0.05;
-/** Appends of one program on their way at a time, outside of bursts. */
+/** The number of appends that one program has in flight, except during bursts. */
 const WINDOW = 3;
 
 /** A program that appends. */
@@ -20,7 +20,7 @@ export abstract class Writer extends Program {
     return drawBatch(this.name, ++this.#batches, this.random, this.operations.keys);
   }
 
-  /** Limits so small that short runs reach them. */
+  /** Draws producer limits, some of them so small that short runs reach them. */
   protected drawLimits(): ProducerOptions {
     return {
       lingerMs: this.oneOf(0, 0, 5),
@@ -36,13 +36,16 @@ export abstract class Writer extends Program {
   }
 }
 
-/** Appends without a name, several batches at a time, and goes on after every error. */
+/**
+ * A program that appends without a producer name, several batches at a time, and continues after
+ * errors.
+ */
 export class PlainWriter extends Writer {
   #runs = 0;
 
   protected async main(run: Run): Promise<void> {
     const producer = run.log.producer(this.drawLimits());
-    // The order of the calls holds for one producer.
+    // The order of appends is guaranteed only within one producer, so each run is a new session.
     const session = `${this.name}#${++this.#runs}`;
     const waiting = new Set<Promise<void>>();
     let sequence = 0;
@@ -85,12 +88,12 @@ export class PlainWriter extends Writer {
   }
 }
 
-/** A run of a named writer lasts so long at most. */
+/** A named writer crashes within this time after its start. */
 const CRASH_WITHIN_MS = 10_000;
-/** Share of inputs that are appended only at an expected offset. */
+/** The fraction of inputs that are appended only at an expected offset. */
 const CONDITIONAL_SHARE = 0.15;
 
-/** A batch that a program appends for one of its inputs: the same one after every crash. */
+/** The batch that a program appends for one of its inputs. It stays the same after a crash. */
 interface Input {
   readonly drawn: DrawnBatch;
   readonly operation: AppendOperation;
@@ -120,7 +123,7 @@ export class NamedWriter extends Writer {
         if (!isWritten) appendsLeft = Math.min(appendsLeft, WINDOW);
         return isWritten;
       });
-      // An input whose condition is not true gives its number to the next one.
+      // If an input's condition fails, the next input reuses its sequence number.
       if (input.operation.expectedOffset !== undefined && !(await appended)) return;
       sequence += input.drawn.values.length;
     }
@@ -136,7 +139,7 @@ export class NamedWriter extends Writer {
       const [first] = await producer.appendBatch(drawn.inputs, options);
       const { duplicate, offset } = first as AppendAck;
       if (duplicate) operations.report("program.repeated");
-      // The place of an old copy is not known.
+      // The offset of an old duplicate is not known, and is reported as negative.
       if (offset >= 0) operations.acknowledge(operation, offset);
       return true;
     } catch (thrown) {
@@ -149,7 +152,10 @@ export class NamedWriter extends Writer {
     }
   }
 
-  /** Every second run repeats some inputs, as if it did not trust the log. */
+  /**
+   * Returns the first sequence of a run. About half of the runs repeat some inputs, as if they did
+   * not trust the log.
+   */
   #begin(next: number): number {
     const before = [...this.#inputs.keys()].filter((sequence) => sequence < next);
     const repeated = this.random.next() < 0.5 ? randomInteger(this.random, 1, 7) : 0;

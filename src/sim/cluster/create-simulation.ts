@@ -9,14 +9,20 @@ import {
 } from "../options.ts";
 import { Simulation } from "./simulation.ts";
 
-/** Hosts for new nodes: enough for each founder to be replaced. */
+/** The number of spare hosts for new nodes. It is enough to replace each founder. */
 const SPARE_HOSTS = 4;
-/** Share of the simulations that have as many features as a cluster can have at once. */
+/** The fraction of simulations that have as many features as a cluster can have at once. */
 const ALL_FEATURES_SHARE = 1 / 3;
-/** Share of the others that have named logs, which cost the most: half of all runs have them. */
+/**
+ * The fraction of the remaining simulations that have named logs, the most expensive feature. In
+ * total, half of all runs have them.
+ */
 const LOGS_SHARE = 1 / 4;
 
-/** The cluster of a run, with the features of its mix and the sizes of its seed. No node runs. */
+/**
+ * Creates the cluster of a run, with the features of its fault mix and the sizes drawn from its
+ * seed. No node is started yet.
+ */
 export function createSimulation(
   { seed, nodes, faults }: RunOptions,
   planted: Planted = {},
@@ -45,7 +51,7 @@ export function createSimulation(
 
 function drawFeatures(random: Random, from: readonly Feature[]): readonly Feature[] {
   const all = random.next() < ALL_FEATURES_SHARE;
-  // A log that is compacted by key stays on the nodes.
+  // Compaction and remote storage exclude each other, because a compacted log stays on the nodes.
   const excluded: Feature = random.next() < 0.5 ? "compaction" : "remote storage";
   const isDrawn = (feature: Feature) => random.next() < (feature === "logs" ? LOGS_SHARE : 0.6);
   return from.filter((feature) => feature !== excluded && (all || isDrawn(feature)));

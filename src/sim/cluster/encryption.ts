@@ -11,15 +11,18 @@ import {
 } from "../../storage/encryption/payload-cipher.ts";
 import type { RepeatedNonce } from "../observations/history.ts";
 
-/** Each node knows a key if it starts after the key was made, so that logs change their keys. */
+/**
+ * A node knows a key if it starts after the key was made. This makes logs change their keys during
+ * a run.
+ */
 const KEYS: readonly { readonly key: Uint8Array; readonly madeMs: number }[] = [
   { key: new Uint8Array(KEY_BYTES).fill(1), madeMs: 0 },
   { key: new Uint8Array(KEY_BYTES).fill(2), madeMs: 15_000 },
 ];
 
 /**
- * The keys of a simulated cluster. The nodes choose nonces as in production; the cipher is a simple
- * one, which is fast and needs no library, and notes every nonce that it gets.
+ * The keys of a simulated cluster. The nodes choose nonces as in production. The cipher is a toy
+ * that is fast, needs no library and records every nonce that it gets.
  */
 export class SimulatedEncryption {
   readonly repeated: RepeatedNonce[] = [];
@@ -39,7 +42,7 @@ export class SimulatedEncryption {
     return this.#lacking.has(nodeId);
   }
 
-  /** What a node gets that starts now. */
+  /** Returns the cipher for a node that starts at `nowMs`. */
   cipherOf(nodeId: NodeId, nowMs: number): PayloadCipher {
     const known = KEYS.filter(({ madeMs }) => madeMs <= nowMs || this.#provided.has(nodeId));
     if (known.length < KEYS.length) this.#lacking.add(nodeId);
@@ -64,7 +67,7 @@ export class SimulatedEncryption {
 }
 
 const SIMPLE_CIPHER: CipherFunctions = {
-  /** Different salts give different keys: that is all that the simulation needs. */
+  /** The simulation only needs different salts to give different keys. */
   derive: (key, salt, _purpose, length) => Buffer.concat([salt, key]).subarray(0, length),
 
   encrypt(into, parameters, plain) {
@@ -79,7 +82,9 @@ const SIMPLE_CIPHER: CipherFunctions = {
   },
 };
 
-/** Applied twice, it gives the same bytes again. */
+/**
+ * Encrypts or decrypts with a pseudo-random XOR stream, so applying it twice restores the bytes.
+ */
 function crypted(bytes: Uint8Array, { key, nonce }: CipherParameters): Uint8Array {
   const random = seededRandom(crcOf(key, nonce));
   return bytes.map((byte) => byte ^ Math.floor(random.next() * 256));

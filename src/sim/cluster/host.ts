@@ -11,26 +11,34 @@ import type { VirtualTime } from "../virtual-time.ts";
 export interface SimHost {
   readonly nodeId: NodeId;
   readonly disk: SimDisk;
-  /** Absent while the process is down or starting. */
+  /** Undefined while the process is down or starting. */
   node: LogNode | undefined;
-  /** Serves the calls of clients; absent as `node` is. */
+  /** The service that answers clients. Undefined while the process is down or starting. */
   service: NodeService | undefined;
   process: SimProcess;
   /** The logs in which the node won an election and has not stepped down since. */
   readonly leads: Set<LogId | undefined>;
   /** The error that made the process end itself. */
   halted: FatalError | undefined;
-  /** The disk has lost its data: the node is not a voter any more. */
+  /** True if the disk has lost its data, so that the node cannot vote any more. */
   wiped: boolean;
-  /** Nobody starts a process here until the node is added: it is new, or it was removed. */
+  /**
+   * True if the node is new or was removed. No process starts on this host until the node is added.
+   */
   retired: boolean;
-  /** The node has a disk that did not found the cluster: it asks the members for their cluster. */
+  /**
+   * True if the node's disk did not found the cluster, so that the node has to join the existing
+   * members.
+   */
   joins: boolean;
-  /** Difference between the host's wall clock and the simulation's. */
+  /** The difference between the host's wall clock and the simulation's. */
   wallSkewMs: number;
 }
 
-/** Whether the node leads the default log by its trace, which costs less than its status. */
+/**
+ * Returns true if the node's trace says that it leads the default log. This is cheaper than asking
+ * for its status.
+ */
 export function isLeader(host: SimHost): boolean {
   return host.leads.has(undefined);
 }
@@ -41,12 +49,15 @@ export function isLeader(host: SimHost): boolean {
  */
 export class SimProcess {
   alive: boolean;
-  /** It ended with its machine, which closed no connection. */
+  /** True if the process ended in a power loss, which closes no connections. */
   lostPower = false;
   readonly startedMs: number;
-  /** Its timers. They stop when it ends. */
+  /** The timers of the process. They stop when it ends. */
   readonly scheduler: Scheduler;
-  /** Called when the process ends. Clients and peers that wait for an answer register here. */
+  /**
+   * The callbacks to run when the process ends. Clients and peers that wait for an answer register
+   * here.
+   */
   readonly onEnd = new Set<() => void>();
   readonly #time: VirtualTime;
   #waiting: (() => void)[] = [];
@@ -68,7 +79,10 @@ export class SimProcess {
     return Math.max(this.#time.nowMs, this.#busyUntilMs);
   }
 
-  /** Synchronous work: the clock of the process moves on, and its timers and messages wait. */
+  /**
+   * Simulates synchronous work: the clock of the process advances while its timers and messages
+   * wait.
+   */
   work(ms: number): void {
     this.#busyUntilMs = this.nowMs + ms;
     this.pause();
@@ -90,12 +104,17 @@ export class SimProcess {
     else call();
   }
 
-  /** Pauses may overlap: the process goes on when `resume` has been called for each. */
+  /**
+   * Pauses the process. Pauses may overlap, and the process continues when `resume` has been called
+   * for each.
+   */
   pause(): void {
     this.#pauses++;
   }
 
-  /** Waiting calls run one after the other, each as an event of its own. */
+  /**
+   * Ends one pause. After the last one, the waiting calls run in order, each as a separate event.
+   */
   resume(): void {
     if (this.#pauses > 0) this.#pauses--;
     if (this.#pauses > 0) return;

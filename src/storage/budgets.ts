@@ -9,16 +9,20 @@ const MAX_CACHED_FRAME_BYTES = 16 << 20;
 /** Memory for the index entries that all logs have read from the disk. One log takes up to half. */
 const MAX_CACHED_INDEX_BYTES = 8 << 20;
 
-/** What the files of all logs of a node share. One log alone reaches none of the byte limits. */
+/**
+ * The caches and limits that all logs of a node share. One log alone never reaches a byte limit.
+ */
 export class StorageBudgets {
   /** The files that are open for reading. */
   readonly segmentFiles: FilePool;
   readonly compactedFiles: FilePool;
   readonly frames = new Budget(MAX_CACHED_FRAME_BYTES);
   readonly indexEntries = new Budget(MAX_CACHED_INDEX_BYTES);
-  /** A read of a segment's whole index needs much memory, so there is one at a time. */
+  /** Reading a segment's whole index needs much memory, so only one such read runs at a time. */
   readonly surveys = new Sequencer();
-  /** To create a journal syncs a megabyte. Many at once would keep the disk from all else. */
+  /**
+   * Creating a journal syncs a megabyte, so many creations at once would delay all other disk work.
+   */
   readonly newJournals = new Semaphore(1);
 
   constructor(fileSystem: FileSystem) {

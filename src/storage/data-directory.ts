@@ -10,7 +10,7 @@ import { DEFAULT_SPACE_MARKS, DirectorySpace, type SpaceMarks } from "./disk/res
 import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
 import type { DiskIdentity } from "./types.ts";
 
-/** Random enough that two disks never share an id. */
+/** A disk id has enough random bytes that two disks never get the same id. */
 const DISK_ID_BYTES = 16;
 
 export interface DataDirectoryOptions extends LogOptions {
@@ -18,7 +18,7 @@ export interface DataDirectoryOptions extends LogOptions {
   readonly random: Random;
   /** Default: {@link DEFAULT_SPACE_MARKS}. */
   readonly space?: SpaceMarks;
-  /** Opens a retired directory, too: its log may be the one with which the cluster goes on. */
+  /** Whether to open a retired directory too. A rescued cluster may continue with its log. */
   readonly forRescue?: boolean;
 }
 
@@ -28,11 +28,12 @@ export interface DataDirectory extends LogDirectory {
 }
 
 /**
- * Locks a data directory for this process, and opens everything in it but the log. Checks it before
- * it changes anything.
- * @throws FatalError("io") when another process uses it or the disk fails, FatalError("config")
- *   when it is another node's, a newer program's, retired or no data directory,
- *   FatalError("corruption") when the identity is lost.
+ * Locks a data directory for this process, and opens everything in it except the log. Checks the
+ * directory before changing anything.
+ * @throws FatalError("io") if another process uses the directory or the disk fails.
+ * @throws FatalError("config") if the directory belongs to another node, was written by a newer
+ *   program, is retired or is not a data directory.
+ * @throws FatalError("corruption") if the identity is lost.
  */
 export async function openDataDirectory(
   fileSystem: FileSystem,
@@ -96,10 +97,12 @@ async function openRecords(
       ...identity.current,
       cluster: { ...cluster, firstChain: initialChain(cluster) },
     });
-  // Nobody votes or appends before the cluster is known: an absent hard state is a fresh one.
+  // A node neither votes nor appends before it knows its cluster, so until then a missing hard
+  // state counts as a fresh one.
   const unused = cluster === undefined && (log ?? []).length === 0;
   const stored = winnerOf(hardStatePair)?.value;
-  // Who votes now is in the log, which is not open yet: the disk of any member gets another id.
+  // The current voters are recorded in the log, which is not open yet. So every member that has
+  // lost its hard state gets a new disk id, whether it is a voter or not.
   const isLost = stored === undefined ? !unused : !stored.trusted && isFounder(identity.current);
   if (isLost)
     await identity.save(
@@ -115,7 +118,7 @@ function isFounder({ nodeId, diskId, cluster }: DiskIdentity): boolean {
   return cluster?.voters.some((v) => v.nodeId === nodeId && v.diskId === diskId) ?? false;
 }
 
-/** The same node with a new disk id, which the cluster does not know yet. */
+/** Returns the identity with a new disk id, which the cluster does not know yet. */
 export function withNewDisk(identity: DiskIdentity, random: Random, forgot: string): DiskIdentity {
   return { ...identity, diskId: randomHex(random, DISK_ID_BYTES), forgot };
 }

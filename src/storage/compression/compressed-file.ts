@@ -35,9 +35,10 @@ export class CompressedFile implements File {
   }
 
   /**
-   * Opens the compressed file in `file`, which is closed with it. Absent: `file` is plain, or both
-   * heads are corrupt, so that it counts as a corrupt plain file.
-   * @throws FatalError("config") when a later version wrote it
+   * Opens `file` as a compressed file. Closing the result also closes `file`.
+   * @returns undefined if `file` is plain. A file with two corrupt heads counts as a corrupt plain
+   *   file.
+   * @throws FatalError("config") if a later version of Balsa wrote the file.
    */
   static async over(file: File): Promise<CompressedFile | undefined> {
     const fixed = await readAt(file, 0, HEAD_FIXED_BYTES);
@@ -69,7 +70,7 @@ export class CompressedFile implements File {
     return Math.max(0, end - position);
   }
 
-  /** Verifies both heads and the length; each read verifies its blocks. */
+  /** Verifies both heads and the length of the file. Blocks are verified when they are read. */
   async checkHeads(): Promise<HeadFault | undefined> {
     const head = encodeHead(this.#head);
     const end = [head, encodeTrailer(head.length)];
@@ -117,7 +118,10 @@ export class CompressedFile implements File {
   }
 }
 
-/** Reads the head after the blocks, which counts only if the file has the length that it says. */
+/**
+ * Reads the copy of the head that follows the blocks. The copy is valid only if the file has the
+ * length that the copy states.
+ */
 async function lastHead(
   file: File,
   bytes: number,
@@ -150,15 +154,15 @@ function ofLaterVersion({ path: file }: File, byte: number): Error {
  */
 const COMPRESSION_VERSION = 1;
 const HEAD_FIXED_BYTES = 32;
-/** The trailer after the second head: headBytes u32, crc u32 of it, magic. */
+/** The size of the trailer after the second head: headBytes u32, its crc u32, and the magic. */
 const TRAILER_BYTES = 16;
-/** Plain bytes in each block except the last. */
+/** The number of uncompressed bytes in each block except the last. */
 export const DEFAULT_BLOCK_BYTES = 1 << 16;
 const MAX_BLOCK_BYTES = 1 << 20;
 const MAGIC = Buffer.from("BALSAZIP");
 const PLACE_BYTES = 8;
 
-/** One block as it is stored. */
+/** The size and checksum of one stored block. */
 export interface BlockPlace {
   readonly storedBytes: number;
   /** CRC-32 of the stored bytes. */
@@ -176,7 +180,7 @@ export function headBytesFor(blocks: number): number {
   return HEAD_FIXED_BYTES + PLACE_BYTES * blocks + 4;
 }
 
-/** Plain bytes in block `at`. */
+/** Returns the number of uncompressed bytes in block number `at`. */
 export function logicalBytesOf({ blockBytes, logicalBytes }: Head, at: number): number {
   return Math.min(blockBytes, logicalBytes - at * blockBytes);
 }
@@ -198,13 +202,16 @@ export function encodeHead({ blockBytes, logicalBytes, blocks }: Head): Uint8Arr
   return bytes;
 }
 
-/** Length of the head that begins with `fixed`, not verified; absent: no head begins so. */
+/**
+ * Returns the unverified length of the head that begins with `fixed`, or undefined if these bytes
+ * are not the start of a head.
+ */
 export function headLength(fixed: Uint8Array): number | undefined {
   if (fixed.length < HEAD_FIXED_BYTES || MAGIC.compare(fixed, 0, 8) !== 0) return undefined;
   return headBytesFor(viewOf(fixed).getUint32(24, true));
 }
 
-/** Decodes a whole head; `version`: another program wrote it. */
+/** Decodes a whole head. Returns "version" if the head has an unknown format version. */
 export function decodeHead(bytes: Uint8Array): Head | "corrupt" | "version" {
   if (headLength(bytes) !== bytes.length) return "corrupt";
   const view = viewOf(bytes);
@@ -238,7 +245,7 @@ export function encodeTrailer(headBytes: number): Uint8Array {
   return bytes;
 }
 
-/** Length of the head before the trailer; absent: the trailer is corrupt. */
+/** Returns the length of the head before the trailer, or undefined if the trailer is corrupt. */
 function decodeTrailer(bytes: Uint8Array): number | undefined {
   if (bytes.length !== TRAILER_BYTES || MAGIC.compare(bytes, 8) !== 0) return undefined;
   const view = viewOf(bytes);
@@ -260,7 +267,7 @@ export function deflateBlock(plain: Uint8Array): { readonly stored: Uint8Array }
   return { stored, storedBytes: stored.length, crc: crc32(stored) };
 }
 
-/** Inflates a stored block; absent: it is corrupt. */
+/** Inflates a stored block. Returns undefined if the block is corrupt. */
 export function inflateBlock(
   stored: Uint8Array,
   { storedBytes, crc }: BlockPlace,
@@ -272,7 +279,7 @@ export function inflateBlock(
     const plain = inflateRawSync(stored, { maxOutputLength: logicalBytes });
     return plain.length === logicalBytes ? plain : undefined;
   } catch {
-    // Not deflated, or longer than it may be.
+    // The bytes are not valid deflate data, or they inflate to more than the block's size.
     return undefined;
   }
 }
@@ -290,7 +297,7 @@ export function deflateName(path: string): string {
   return `${path}${SUFFIX}`;
 }
 
-/** The name that `deflateName` was given; absent: `name` is the name of another file. */
+/** Reverses `deflateName`. Returns undefined if `name` is not such a name. */
 export function deflatedFrom(name: string): string | undefined {
   return name.endsWith(SUFFIX) ? name.slice(0, -SUFFIX.length) : undefined;
 }

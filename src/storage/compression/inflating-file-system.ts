@@ -12,7 +12,7 @@ import {
   removeDeflated,
 } from "./compressed-file.ts";
 
-/** The same file system, which opens compressed segments and compacted files as plain ones. */
+/** Wraps a file system so that compressed segments and compacted files read as plain files. */
 export function inflatingFileSystem(beneath: FileSystem): FileSystem {
   return altered(beneath, {
     async open(path, mode, writes) {
@@ -28,19 +28,23 @@ export function inflatingFileSystem(beneath: FileSystem): FileSystem {
   });
 }
 
-/** Corruption in a compressed file outside its blocks; absent: none, or `file` is plain. */
+/**
+ * Checks a compressed file for corruption outside its blocks. Returns undefined if there is none,
+ * or if `file` is plain.
+ */
 export async function headFaultOf(file: File): Promise<HeadFault | undefined> {
   return file instanceof CompressedFile ? file.checkHeads() : undefined;
 }
 
-/** The size of a compressed file on the disk; absent: `file` is plain. */
+/** Returns the size of a compressed file on disk, or undefined if `file` is plain. */
 export function storedBytesOf(file: File): number | undefined {
   return file instanceof CompressedFile ? file.storedBytes : undefined;
 }
 
 /**
- * A compressed file that is opened for writing. The first write or sync replaces it by the plain
- * file. Only recovery uses it, before others open the file: they would still read the old one.
+ * A compressed file that is open for writing. The first write or sync replaces it with the plain
+ * file. Only recovery uses this class, before any reader opens the file, because such a reader
+ * would keep reading the old file.
  */
 class ExpandingFile implements File {
   readonly path: string;
@@ -105,8 +109,8 @@ export async function expandFile(fileSystem: FileSystem, file: CompressedFile): 
 }
 
 /**
- * Expands a whole file in memory, if it is compressed. Corrupt blocks become zeros; with a corrupt
- * first head the result is `file`.
+ * Expands a whole file in memory, if it is compressed. Corrupt blocks become zeros. If the first
+ * head is corrupt, returns `file` unchanged.
  */
 export function plainBytes(file: Uint8Array): Uint8Array {
   const head = decodeHead(file.subarray(0, headLength(file) ?? 0));

@@ -1,7 +1,7 @@
 import { FatalError } from "../../common/errors.ts";
 import type { FrameFault } from "../../common/frame.ts";
 
-/** The place of a finding, as exactly as it is known. */
+/** The location of a corruption, as exactly as it is known. */
 interface Place {
   readonly file: string;
   readonly byte: number;
@@ -20,17 +20,17 @@ export const FAULT_WORDS: Readonly<Record<FrameFault, string>> = {
 const START_EMPTY =
   "keep this data directory, start the node with an empty one, and the others bring it up to date";
 
-/** The error for corruption that was found. It names the place and the next step. */
+/** Creates the error for a corruption. The message names the place and the next step. */
 export function corruptionAt(place: Place, what: string, next: string = START_EMPTY): FatalError {
   return new FatalError("corruption", `${placeText(place)}: ${what}; next: ${next}`);
 }
 
-/** The error for a file that must exist and does not. */
+/** Creates the error for a required file that is missing. */
 export function absent(file: string, why: string): FatalError {
   return new FatalError("corruption", `${file}: absent, although ${why}; next: ${START_EMPTY}`);
 }
 
-/** The error for bytes of another version. */
+/** Creates the error for data in an unknown format version. */
 export function unknownVersion(place: Place, what: string): FatalError {
   return new FatalError(
     "config",

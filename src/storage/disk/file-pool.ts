@@ -6,7 +6,7 @@ const MAX_OPEN_FILES = 32;
 interface PooledFile {
   readonly file: Promise<File>;
   readers: number;
-  /** No longer in the pool: the last reader closes it. */
+  /** Whether the file has left the pool. If so, its last reader closes it. */
   dropped: boolean;
 }
 
@@ -17,7 +17,7 @@ interface PooledFile {
 export class FilePool {
   readonly #fileSystem: FileSystem;
   readonly #files = new Map<string, PooledFile>();
-  /** Reads that wait for a free file, in order. */
+  /** The reads that wait for room in the pool, in order of arrival. */
   readonly #waiting: (() => void)[] = [];
 
   constructor(fileSystem: FileSystem) {
@@ -25,8 +25,8 @@ export class FilePool {
   }
 
   /**
-   * Runs `read` with the file at `path`, which stays open while it runs. `read` must not use
-   * another file of the pool: readers that hold one and wait for one would wait for each other.
+   * Runs `read` with the file at `path`, and keeps the file open meanwhile. `read` must not use
+   * another file of the pool, because readers that hold one file and wait for another can deadlock.
    */
   async use<T>(path: string, read: (file: File) => Promise<T>): Promise<T> {
     while (!this.#files.has(path) && !this.#hasRoom())
@@ -47,7 +47,7 @@ export class FilePool {
     if (pooled !== undefined) await this.#drop(path, pooled);
   }
 
-  /** Closes the files in `directory`. Those of other logs stay open. */
+  /** Closes the files in `directory`. The files of other logs stay open. */
   async close(directory: string): Promise<void> {
     const prefix = join(directory, "");
     for (const path of [...this.#files.keys()])
@@ -58,11 +58,11 @@ export class FilePool {
     let pooled = this.#files.get(path);
     if (pooled === undefined) {
       pooled = { file: this.#fileSystem.open(path, "read"), readers: 0, dropped: false };
-      // A file that was only read loses nothing when closing it fails.
+      // The evicted file was only read, so nothing is lost if closing it fails.
       this.#makeRoom().catch(() => undefined);
     }
     pooled.readers++;
-    // Re-inserted: the map's order is the order of last use.
+    // Insert the file again, so that the map stays ordered by last use.
     this.#files.delete(path);
     this.#files.set(path, pooled);
     const opened = pooled;

@@ -1,29 +1,37 @@
 import { FatalError } from "../../common/errors.ts";
 
 /**
- * The disk, as the log needs it. `node-file-system.ts` is the only implementation that touches
- * the machine; the simulator has one that forgets what was not synced.
+ * The disk operations that the log needs. `node-file-system.ts` is the only implementation that
+ * uses a real disk. The simulator's implementation can lose whatever was not synced.
  */
 export interface FileSystem {
   /**
-   * `create`: must not exist yet. `write`: must exist. `read`: must exist, never written.
-   * `synced` says that nearly every write will be a {@link File.writeAndSync}, and makes it faster;
-   * for a file that takes many writes and one sync it would cost a sync for each.
+   * Opens a file.
+   * @param mode For `create` the file must not exist yet. For `write` and `read` it must exist.
+   * @param writes `synced` announces that nearly every write will be a {@link File.writeAndSync},
+   *   and makes that call faster. Every write then costs a sync, so do not use it for a file that
+   *   takes many writes and one sync.
    */
   open(path: string, mode: "create" | "write" | "read", writes?: "synced"): Promise<File>;
-  /** Names in a directory, sorted; `undefined` when the directory does not exist. */
+  /** Returns the sorted names in a directory, or undefined if the directory does not exist. */
   list(path: string): Promise<readonly string[] | undefined>;
   /** Creates the directory and its parents, and syncs each parent that got a new name. */
   makeDirectory(path: string): Promise<void>;
-  /** Replaces `to` if that is a file. `from` may be a directory. Durable after `syncDirectory`. */
+  /**
+   * Renames a file or directory, and replaces `to` if that is a file. The change is durable after
+   * `syncDirectory`.
+   */
   rename(from: string, to: string): Promise<void>;
-  /** Durable after `syncDirectory`. */
+  /** Deletes a file. The change is durable after `syncDirectory`. */
   unlink(path: string): Promise<void>;
-  /** Removes a directory with all in it, if it exists. Durable after `syncDirectory`. */
+  /**
+   * Removes a directory and its contents, if it exists. The change is durable after
+   * `syncDirectory`.
+   */
   removeDirectory(path: string): Promise<void>;
   /** Makes creations, renames and unlinks in `path` durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Bytes that an ordinary process may still write below `path`. */
+  /** Returns the number of bytes that an unprivileged process may still write below `path`. */
   freeBytes(path: string): Promise<number>;
   /**
    * Locks the data directory for this process until it ends.
@@ -37,19 +45,19 @@ export interface DirectoryLock {
 }
 
 /**
- * One open file. At most one write, sync or truncate at a time per file; reads at any time. A disk
- * may hang: then a promise stays pending, and the event loop goes on.
+ * An open file. The caller runs at most one write, sync or truncate at a time, but may read at any
+ * time. If the disk hangs, the promise stays pending and the event loop keeps running.
  */
 export interface File {
   readonly path: string;
   size(): Promise<number>;
   /** Fills `into` from `position`; returns the bytes read, fewer only at the end of the file. */
   read(into: Uint8Array, position: number): Promise<number>;
-  /** Writes all of `chunks`, one after the other, from `position`; short writes are looped. */
+  /** Writes all `chunks` in order, starting at `position`. Continues after a short write. */
   write(chunks: readonly Uint8Array[], position: number): Promise<void>;
   /**
-   * Writes as `write` does and resolves when these bytes are on the disk. It says nothing about
-   * other bytes: what was written before must be synced already.
+   * Writes like `write`, and resolves when these bytes are durable. It does not sync other bytes,
+   * so the caller must have synced all earlier writes.
    */
   writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void>;
   /** Resolves when everything written before the call is on the disk (fdatasync). */
@@ -73,7 +81,7 @@ export async function withFile<T>(
   }
 }
 
-/** Error codes of the system: the reason in words, and the fix. */
+/** Maps each system error code to a reason in words and a suggested fix. */
 const REASONS: Readonly<Record<string, readonly [reason: string, fix: string]>> = {
   ENOSPC: ["the disk is full", "free some space on it, then start the node again"],
   EDQUOT: ["the disk quota is used up", "raise it or free some space, then start the node again"],
@@ -90,7 +98,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, fix: string]>> 
   ENFILE: ["too many files are open on this machine", "raise fs.file-max, then start again"],
 };
 
-/** The error for a failed call to the disk: path, reason and fix in one line. */
+/** Creates the error for a failed disk operation, with the path, reason and fix in one line. */
 export function ioError(
   action: string,
   path: string,
@@ -105,7 +113,7 @@ export function ioError(
   return new FatalError("io", `cannot ${action} ${path}: ${reason}${suffix}; ${fix}`, from);
 }
 
-/** The system's name of an error: `ENOSPC`. */
+/** Returns the system's code for an error, such as `ENOSPC`. */
 export function codeOf(error: unknown): string | undefined {
   if (!(error instanceof Error) || !("code" in error)) return undefined;
   return typeof error.code === "string" ? error.code : undefined;
@@ -120,25 +128,24 @@ export async function failing<T>(action: string, path: string, work: Promise<T>)
   }
 }
 
-/** Whether it failed because there is no such file. */
+/** Whether the error means that the file does not exist. */
 export function isAbsent(thrown: unknown): boolean {
   return thrown instanceof FatalError && codeOf(thrown.cause) === "ENOENT";
 }
 
-/** Whether it failed because the disk, or this user's share of it, is full. */
+/** Whether the error means that the disk is full or the user's quota is used up. */
 export function isNoRoom(thrown: unknown): boolean {
   const code = thrown instanceof FatalError ? codeOf(thrown.cause) : undefined;
   return code === "ENOSPC" || code === "EDQUOT";
 }
 
-/** Bytes in all `chunks` together. */
 export function byteLengthOf(chunks: readonly Uint8Array[]): number {
   let sum = 0;
   for (const chunk of chunks) sum += chunk.length;
   return sum;
 }
 
-/** The file system `beneath`, except for these changes. */
+/** Returns a file system that behaves like `beneath`, except for the methods in `changes`. */
 export function altered(beneath: FileSystem, changes: Partial<FileSystem>): FileSystem {
   return {
     open: (path, mode, writes) => beneath.open(path, mode, writes),

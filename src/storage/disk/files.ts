@@ -4,8 +4,8 @@ import { type File, type FileSystem, withFile } from "./file-system.ts";
 import { directoryOf, nameOf } from "./layout.ts";
 
 /**
- * Writes a whole file as `beside`, which must not exist, and renames it to `path`: at every moment
- * the name means either the old file or the new one. Readers of the old file go on reading it.
+ * Replaces a file atomically: writes the new file as `beside`, which must not exist, and renames it
+ * to `path`. Readers that have the old file open keep reading the old file.
  */
 export async function replaceFile(
   fileSystem: FileSystem,
@@ -29,7 +29,7 @@ export async function removeIfPresent(fileSystem: FileSystem, path: string): Pro
   if (await exists(fileSystem, path)) await fileSystem.unlink(path);
 }
 
-/** Runs `read`; absent: it failed because a running node has deleted `path` meanwhile. */
+/** Runs `read`. Returns undefined if it failed because a running node has deleted `path`. */
 export async function unlessDeleted<T>(
   fileSystem: FileSystem,
   path: string,
@@ -43,12 +43,11 @@ export async function unlessDeleted<T>(
   }
 }
 
-/** Reads the whole file at `path`. */
 export async function readWhole(fileSystem: FileSystem, path: string): Promise<Uint8Array> {
   return withFile(fileSystem, path, "read", async (file) => readAt(file, 0, await file.size()));
 }
 
-/** `length` bytes from `position`, or as many as there are. */
+/** Reads `length` bytes from `position`, or fewer if the file ends first. */
 export async function readAt(
   file: Pick<File, "read">,
   position: number,
@@ -60,7 +59,7 @@ export async function readAt(
 
 const PIECE_BYTES = 1 << 20;
 
-/** Feeds `length` bytes from `position` on to `hash`; false when the file ends before. */
+/** Feeds `length` bytes from `position` into `hash`. Returns false if the file ends first. */
 export async function hashOfFile(
   file: File,
   position: number,
@@ -76,7 +75,7 @@ export async function hashOfFile(
   return true;
 }
 
-/** Bytes that must be there. */
+/** Reads `length` bytes from `position`, and asserts that the file has them all. */
 export async function readExactly(
   file: File,
   position: number,

@@ -13,16 +13,16 @@ import {
   winnerOf,
 } from "./paired-record.ts";
 
-/** The record, and whether this node may vote. The answer no stays in the record for good. */
+/** The hard state, and whether the node may vote. A false `trusted` survives restarts. */
 export interface StoredHardState {
   readonly record: HardStateRecord;
   readonly trusted: boolean;
 }
 
 /**
- * The body: `{currentTerm, votedFor?, incarnation, firstSegment?, activeSegment?, snapshot?,
- * compactedTo?, reset?, recent?, trusted}`. The entry that `reset` begins after is that of
- * `snapshot`; `recent` is 1 while the newest entries may be in the journal.
+ * The format of the hard state. The body is `{currentTerm, votedFor?, incarnation, firstSegment?,
+ * activeSegment?, snapshot?, compactedTo?, reset?, recent?, trusted}`. A log with `reset` begins
+ * after the entry `snapshot`. `recent` is 1 while the newest entries may be in the journal.
  */
 export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
   name: HARD_STATE_FILE,
@@ -30,7 +30,8 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
   // A program that does not know the journal must not start while entries may be in it.
   version: 2,
   versionOf: ({ record }) => (record.journal ? 2 : 1),
-  // One sector: short to write, and never grows, so a sync has no file size to write.
+  // The file is one sector, which is quick to write. It never grows, so a sync does not have to
+  // write a new file size.
   fileBytes: 512,
   encode({ record: { snapshot, compactedTo, reset, journal, ...record }, trusted }) {
     const { nextOffset, chain, timestamp } = reset ?? {};
@@ -107,18 +108,18 @@ const FRESH: HardStateRecord = {
 };
 
 /**
- * How many terms a new cluster leaves out that begins with an old log. Nobody knows how many
- * elections the old one had since. Producers which still run accept no leader of an older term than
- * they know, and no two entries may have the same index and term.
+ * The number of terms that a new cluster skips when it begins with an old cluster's log. The old
+ * cluster may have held more elections than that log shows. Producers that are still running reject
+ * a leader of an older term than they know, and no two entries may have the same index and term.
  */
 export const SKIPPED_TERMS = 1000;
 
-/** Term, vote and manifest in `hard-state.0` and `hard-state.1`. */
+/** Stores the term, the vote and the manifest in `hard-state.0` and `hard-state.1`. */
 export class HardStateStore {
   readonly #record: PairedRecord<StoredHardState>;
   /** Patches that wait for the next write. */
   #patch: Partial<HardStateRecord> = {};
-  /** The write that will hold them; absent when none waits. */
+  /** The write that will store `#patch`. Undefined if no patch is waiting. */
   #next: Promise<void> | undefined;
 
   private constructor(record: PairedRecord<StoredHardState>) {
@@ -126,11 +127,10 @@ export class HardStateStore {
   }
 
   /**
-   * Opens or creates the record, repairs its files, and counts this boot: the incarnation has grown
-   * by one, durably, when this resolves.
-   * @param unused nothing can have been voted or promised here yet: an absent record is a fresh
-   *   one.
-   * @param notes what was found, one sentence each, is added here.
+   * Opens or creates the record, repairs its files, and durably increases the incarnation by one.
+   * @param unused True if the node cannot have voted or promised anything yet. A missing record
+   *   then counts as a fresh one.
+   * @param notes Receives one sentence for each problem that was found.
    */
   static async open(
     fileSystem: FileSystem,
@@ -154,15 +154,16 @@ export class HardStateStore {
     return this.#record.current.record;
   }
 
-  /** False when the record was lost once: this node may have voted, and must not vote. */
+  /** False if the record was ever lost. The node may then have voted, and must not vote. */
   get trusted(): boolean {
     return this.#record.current.trusted;
   }
 
   /**
-   * Merges `patch` into the latest record; resolves when both files are synced. Calls may overlap:
-   * patches that arrive during a write share the next one.
-   * @throws FatalError("io") for good: the process must stop.
+   * Merges `patch` into the latest record, and resolves when both files are synced. Calls may
+   * overlap: patches that arrive during a write share the next write.
+   * @throws FatalError("io") if the write fails. The failure is permanent, and the process must
+   *   stop.
    */
   update(patch: Partial<HardStateRecord>): Promise<void> {
     this.#patch = { ...this.#patch, ...patch };
@@ -175,13 +176,16 @@ export class HardStateStore {
       begun = true;
       return next;
     });
-    // The next write begins before the caller continues, whose updates go into a later one.
+    // The extra step lets the next write begin before the caller continues, so the caller's further
+    // updates go into a later write.
     const reported = written.then(() => undefined);
     if (!begun) this.#next = reported;
     return reported;
   }
 
-  /** A new cluster begins with this disk. What it promised or forgot before does not count. */
+  /**
+   * Starts a new cluster on this disk. Earlier votes and an earlier loss of the record are ignored.
+   */
   beginCluster(currentTerm: Term): Promise<void> {
     return this.#record.update(({ record }) => ({
       record: { ...record, currentTerm, votedFor: undefined },

@@ -14,17 +14,18 @@ import {
 } from "./paired-record.ts";
 
 /**
- * The body: `{nodeId, diskId, forgot?, retired?, cluster?: {clusterId, voters: [{nodeId, diskId}],
- * formed, initialVersion?, firstChain?}, hasLogs?, log?: {id, name, preferred, settings}}`. Its
- * version is that of the whole data directory.
+ * The format of the identity. The body is `{nodeId, diskId, forgot?, retired?, cluster?:
+ * {clusterId, voters: [{nodeId, diskId}], formed, initialVersion?, firstChain?}, hasLogs?, log?:
+ * {id, name, preferred, settings}}`. The version of this record is the version of the whole data
+ * directory.
  */
 export const IDENTITY_FORMAT: RecordFormat<DiskIdentity> = {
   name: IDENTITY_FILE,
   magic: "BALSA-ID",
   version: 2,
-  // An older program would overlook the named logs.
+  // Named logs require version 2, because an older program would overlook them.
   versionOf: ({ hasLogs, log }) => (hasLogs === true || log !== undefined ? 2 : 1),
-  // Room for more voters than a cluster should have.
+  // This size leaves room for more voters than a cluster should have.
   fileBytes: 4096,
   encode: (identity) => ({ ...identity }),
   decode({ nodeId, diskId, cluster, hasLogs, log, ...reasons }) {
@@ -65,9 +66,9 @@ function decodeCluster(fields: JsonFields): ClusterIdentity | undefined {
 
 /**
  * Opens `identity.0` and `identity.1`.
- * @param fresh what a directory that is still empty becomes; absent where it is not empty.
- * @param notes what was found, one sentence each, is added here.
- * @throws FatalError("corruption") when neither file of a used directory is valid.
+ * @param fresh The identity to give to an empty directory. Undefined if the directory is not empty.
+ * @param notes Receives one sentence for each problem that was found.
+ * @throws FatalError("corruption") if neither file of a used directory is valid.
  */
 export async function openIdentity(
   fileSystem: FileSystem,
@@ -96,7 +97,10 @@ function lost({ directory, paths, files }: RecordPair<DiskIdentity>): FatalError
   );
 }
 
-/** Why a directory with the identity `found` cannot hold the log `id` of the disk `root`. */
+/**
+ * Returns the reason why a directory with the identity `found` cannot be the log `id` of the data
+ * directory `root`, or undefined if it can.
+ */
 export function misplacedLog(
   id: string,
   found: DiskIdentity,
@@ -109,8 +113,9 @@ export function misplacedLog(
 }
 
 /**
- * The chain value before entry 1. It is computed from cluster id and voters when the cluster is
- * founded, so that the logs of two clusters never match, and kept when either changes later.
+ * Returns the chain value before entry 1. The value is computed from the cluster id and the voters
+ * when the cluster is founded, so that the logs of two clusters never match. It stays the same if
+ * the id or the voters change later.
  */
 export function initialChain(cluster: ClusterIdentity): number {
   if (cluster.firstChain !== undefined) return cluster.firstChain;

@@ -8,14 +8,14 @@ import { KNOWN_DISKS_FILE } from "./layout.ts";
 import { PairedRecord, type RecordFormat, type RecordPair, winnerOf } from "./paired-record.ts";
 
 /**
- * The body: `{clusterVersion, marks: [{nodeId, diskId, term, incarnation, forgot?}],
- * before: [{nodeId, term, incarnation}]}`.
+ * The format of the disk marks. The body is `{clusterVersion, marks: [{nodeId, diskId, term,
+ * incarnation, forgot?}], before: [{nodeId, term, incarnation}]}`.
  */
 export const KNOWN_DISKS_FORMAT: RecordFormat<KnownDisks> = {
   name: KNOWN_DISKS_FILE,
   magic: "BALSA-KD",
   version: 1,
-  // Room for more voters than a cluster should have.
+  // This size leaves room for more voters than a cluster should have.
   fileBytes: 4096,
   encode: ({ clusterVersion, marks, before }) => ({
     clusterVersion,
@@ -35,7 +35,7 @@ export const KNOWN_DISKS_FORMAT: RecordFormat<KnownDisks> = {
   },
 };
 
-/** What it means when neither file is valid. */
+/** The text that tells the user what happens if neither file is valid. */
 export const WITHOUT_KNOWN_DISKS = "the node asks the other voters again what their disks hold";
 
 function progressOf({ term, incarnation }: JsonFields): DiskProgress | undefined {
@@ -43,7 +43,7 @@ function progressOf({ term, incarnation }: JsonFields): DiskProgress | undefined
   return { term: Term(term), incarnation };
 }
 
-/** The list as a map; absent when anything in it is not as it should be. */
+/** Converts a list to a map by node id. Returns undefined if any item is invalid. */
 function byNode<T>(
   list: unknown,
   read: (fields: JsonFields) => T | undefined,
@@ -60,10 +60,11 @@ function byNode<T>(
 }
 
 /**
- * Opens `disks.0` and `disks.1` for a start that is not counted yet. The record keeps what this
- * disk held before, for every voter with which it has no older number to compare.
- * @param held what this disk holds now, before this start is counted.
- * @param notes what was found, one sentence each, is added here.
+ * Opens `disks.0` and `disks.1`, before the incarnation is increased for this start. For each other
+ * voter, the record stores `held` as this disk's state before the start, unless it already has an
+ * older state that is still to be compared with that voter.
+ * @param held The term and incarnation on this disk, before the increase.
+ * @param notes Receives one sentence for each problem that was found.
  */
 export async function openKnownDisks(
   fileSystem: FileSystem,

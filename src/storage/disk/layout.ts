@@ -1,20 +1,20 @@
 /** Names in a data directory. */
 export const LOCK_FILE = "LOCK";
-/** Sockets of the processes that use the directory or want to. */
+/** The name prefix of the sockets of processes that hold or request the directory's lock. */
 export const CLAIM_PREFIX = "LOCK.";
 export const IDENTITY_FILE = "identity";
 export const HARD_STATE_FILE = "hard-state";
 export const KNOWN_DISKS_FILE = "disks";
 export const LOG_DIRECTORY = "log";
 export const SNAPSHOT_DIRECTORY = "snapshots";
-/** Has a directory for each named log, with the layout of a data directory. */
+/** This directory has a subdirectory for each named log, laid out like a data directory. */
 export const LOGS_DIRECTORY = "logs";
 export const LOG_LIST_FILE = "log-list";
-/** Small groups of entries that are in no segment yet. */
+/** The journal holds small groups of entries that are not yet in a segment. */
 export const JOURNAL_FILE = "journal";
-/** What readers fetched from the remote store. */
+/** This directory caches the data that readers have fetched from the remote store. */
 export const REMOTE_CACHE_DIRECTORY = "remote-cache";
-/** Space kept back for a full disk. */
+/** This file reserves disk space, and is deleted when the disk is nearly full. */
 export const RESERVE_FILE = "RESERVE";
 
 /** The two files of a paired record, in the order in which they are written. */
@@ -34,7 +34,7 @@ const OURS: ReadonlySet<string> = new Set([
   JOURNAL_FILE,
   REMOTE_CACHE_DIRECTORY,
   RESERVE_FILE,
-  // Exists where the directory is a mount point.
+  // This name exists if the directory is a mount point.
   "lost+found",
 ]);
 
@@ -43,7 +43,7 @@ export function isOurs(name: string): boolean {
   return OURS.has(name) || name.startsWith(CLAIM_PREFIX) || name.startsWith("node.ndjson");
 }
 
-/** Joins names that this program chose: no check for `..` is needed. */
+/** Joins a directory and a name. This program chooses the names, so `..` needs no check. */
 export function join(directory: string, name: string): string {
   return directory.endsWith("/") ? `${directory}${name}` : `${directory}/${name}`;
 }
@@ -57,7 +57,7 @@ export function nameOf(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }
 
-/** The path without its last part; `.` where there is only one. */
+/** Returns the path without its last part, or `.` if the path has only one part. */
 export function directoryOf(path: string): string {
   const at = path.lastIndexOf("/");
   return at < 0 ? "." : path.slice(0, at) || "/";

@@ -6,27 +6,34 @@ import type { RecordFormat } from "./paired-record.ts";
 const STATES = ["creating", "ready", "deleting"] as const;
 
 /**
- * - `creating`: its directory may be absent or incomplete. Its replica has sent nothing.
- * - `ready`: its directory must exist.
- * - `deleting`: what is left of its directory is to be removed.
+ * The state of a named log on this disk.
+ * - `creating`: The directory may be missing or incomplete. The replica has sent nothing yet.
+ * - `ready`: The directory must exist.
+ * - `deleting`: The rest of the directory must be removed.
  */
 export type ListedState = (typeof STATES)[number];
 
-/** The named logs of one disk. It tells a log that is new here from one that was lost. */
+/**
+ * The list of the named logs on one disk. It lets the node distinguish a log that is new to this
+ * disk from a log that the disk has lost.
+ */
 export interface LogList {
-  /** The highest sequence that was ever listed. A log up to it that is not listed was deleted. */
+  /**
+   * The highest sequence number of any log that was ever listed. A log with this or a lower number
+   * that is not in the list has been deleted.
+   */
   readonly created: number;
   readonly logs: ReadonlyMap<LogId, ListedState>;
 }
 
 export const EMPTY_LOG_LIST: LogList = { created: 0, logs: new Map() };
 
-/** The body: `{created, logs: [{id, state}]}`. */
+/** The format of the list. The body is `{created, logs: [{id, state}]}`. */
 export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   name: LOG_LIST_FILE,
   magic: "BALSA-LL",
   version: 1,
-  // Room for twice the logs that a cluster may have.
+  // This size leaves room for twice as many logs as a cluster may have.
   fileBytes: 16_384,
   encode: ({ created, logs }) => ({
     created,
@@ -45,7 +52,7 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   },
 };
 
-/** The list of a disk on which the directories of these logs are complete. */
+/** Returns a list in which all `logs` are in the state `ready`. */
 export function readyList(created: number, logs: readonly { readonly id: LogId }[]): LogList {
   return { created, logs: new Map(logs.map(({ id }) => [id, "ready"])) };
 }

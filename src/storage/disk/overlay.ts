@@ -2,11 +2,14 @@ import { type File, type FileSystem, ioError, withFile } from "./file-system.ts"
 import { directoryOf, nameOf } from "./layout.ts";
 
 /**
- * The file system `beneath`, with changes that stay in memory: what a start would do can be tried
- * on a data directory without a change to the disk. The caller has the lock.
+ * Wraps `beneath` so that all changes stay in memory. This allows a dry run of a node's start on a
+ * data directory. The caller must hold the directory's lock.
  */
 export function overlayOf(beneath: FileSystem): FileSystem {
-  /** What the names mean now; absent: the same as beneath. `undefined`: there is no such file. */
+  /**
+   * The changed files, by path. The value is undefined for a deleted file. Paths that are not in
+   * the map are read from `beneath`.
+   */
   const changed = new Map<string, ChangedFile | undefined>();
   const directories = new Set<string>();
 
@@ -54,15 +57,15 @@ export function overlayOf(beneath: FileSystem): FileSystem {
   };
 }
 
-/** A file that was opened to be written: the bytes beneath, and those written since. */
+/** A file that was opened for writing. It combines the original bytes with the writes in memory. */
 class ChangedFile {
   readonly #beneath: FileSystem;
-  /** Absent: the file is new. */
+  /** The path of the original file. Undefined if the file is new. */
   readonly #path: string | undefined;
-  /** So many bytes of the file beneath still count. */
+  /** The number of bytes of the original file that have not been truncated away. */
   #oldBytes: number;
   #size: number;
-  /** Later ones count. */
+  /** The writes in order. Where they overlap, the later write wins. */
   #written: { readonly position: number; readonly bytes: Uint8Array }[] = [];
 
   constructor(beneath: FileSystem, path: string | undefined, size: number) {

@@ -7,7 +7,7 @@ import { type File, type FileSystem, withFile } from "./file-system.ts";
 import { readAt } from "./files.ts";
 import { join, pairOf } from "./layout.ts";
 
-/** Both files as they were found; nothing has been changed yet. */
+/** The contents of both files of a record as they were read, before any repair. */
 export interface RecordPair<T> {
   readonly directory: string;
   readonly format: RecordFormat<T>;
@@ -17,7 +17,10 @@ export interface RecordPair<T> {
 
 type Valid<T> = Extract<RecordFile<T>, { kind: "valid" }>;
 
-/** @throws FatalError("config") when a newer program wrote the record. */
+/**
+ * Reads both files of a record.
+ * @throws FatalError("config") if a newer program wrote the record.
+ */
 export async function readRecordPair<T>(
   fileSystem: FileSystem,
   directory: string,
@@ -64,14 +67,14 @@ export async function readRecordFile<T>(
   });
 }
 
-/** The valid record of the highest generation; the first file's where both have the same. */
+/** Returns the valid record with the highest generation. In a tie, the first file wins. */
 export function winnerOf<T>({ files }: RecordPair<T>): Valid<T> | undefined {
   const [first, second] = files;
   if (first.kind !== "valid") return second.kind === "valid" ? second : undefined;
   return second.kind === "valid" && second.generation > first.generation ? second : first;
 }
 
-/** One sentence for each file that {@link PairedRecord.open} writes again. */
+/** Returns one sentence for each corrupt or missing file that {@link PairedRecord.open} repairs. */
 export function repairNotes<T>({ paths, files }: RecordPair<T>): readonly string[] {
   return files.flatMap((file, which) => {
     if (file.kind === "corrupt")
@@ -81,15 +84,16 @@ export function repairNotes<T>({ paths, files }: RecordPair<T>): readonly string
 }
 
 /**
- * A record in two files. Every write goes to the first file, synced, then to the second, synced. So
- * a crash can corrupt only one of them, and that one only with a value that was not reported yet.
+ * A record that is stored in two files. Each update is written and synced to the first file, and
+ * then to the second. A crash can therefore corrupt only one file, and only during an update that
+ * the caller has not yet seen complete.
  */
 export class PairedRecord<T> {
   readonly #format: RecordFormat<T>;
   readonly #files: readonly [File, File];
   #generation: number;
   #current: T;
-  /** The newest update; absent once it is written. */
+  /** The newest update. Undefined once it has been written. */
   #last: Promise<void> | undefined;
   #closed = false;
 
@@ -101,8 +105,8 @@ export class PairedRecord<T> {
   }
 
   /**
-   * Opens the files that `pair` describes. If one of them is valid, the other is repaired from it
-   * before anything else; if none is, both get `fresh`.
+   * Opens the files that `pair` describes. If one file is valid, the other is first repaired from
+   * it. If neither is valid, `fresh` is written to both.
    */
   static async open<T>(
     fileSystem: FileSystem,
@@ -127,9 +131,9 @@ export class PairedRecord<T> {
   }
 
   /**
-   * Replaces the record by what `change` makes of it, after the updates before; resolves when both
-   * files hold it.
-   * @throws FatalError("io") for good: after a failed write or sync no update succeeds.
+   * Replaces the record with the result of `change`, after all earlier updates. Resolves when both
+   * files hold the new value.
+   * @throws FatalError("io") if a write or sync fails. All later updates then fail too.
    */
   update(change: (current: T) => T): Promise<void> {
     if (this.#closed) return new Promise(() => undefined);
@@ -146,12 +150,11 @@ export class PairedRecord<T> {
     return written;
   }
 
-  /** Replaces the record. */
   save(next: T): Promise<void> {
     return this.update(() => next);
   }
 
-  /** Waits for the updates so far; later ones never settle. */
+  /** Waits for the pending updates and closes the files. Later updates never settle. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#last?.catch(() => undefined);
@@ -168,13 +171,15 @@ export class PairedRecord<T> {
 }
 
 /**
- * Which files to write again at start, in this order, so that at every moment one of them is on
- * the device. The page cache is not the disk: what was read may be lost by the next power loss.
+ * Returns the files to rewrite at start, in an order that keeps one of them durable at every
+ * moment. A file that was just read may exist only in the page cache, and be lost in a power
+ * failure.
  *
- * - Same generation in both: the second was written after the first was synced, so the first is
- *   safe and the second may not be.
- * - First newer: it may not be safe, and the older second is; first, then second.
- * - One of them absent, corrupt or behind: that one.
+ * - If both have the same generation, the first was synced before the second was written. Only the
+ *   second may be unsynced, so it is rewritten.
+ * - If the first is newer, it may be unsynced, while the older second is durable. The first is
+ *   rewritten, and then the second.
+ * - Otherwise, the file that is missing, corrupt or older is rewritten.
  */
 function filesToRepair<T>({ files: [first, second] }: RecordPair<T>): readonly (0 | 1)[] {
   if (second.kind !== "valid") return [1];
@@ -221,22 +226,25 @@ const BODY_LENGTH_AT = 24;
 const ZERO_AT = 28;
 const BODY_AT = 32;
 
-/** Records are small: of a larger file nothing is read. */
+/** Records are small, so a file above this size counts as corrupt and is not read. */
 export const MAX_RECORD_FILE_BYTES = 64 << 10;
 
-/** What distinguishes one kind of record from another. */
+/** The file name, version and encoding of one kind of record. */
 export interface RecordFormat<T> {
-  /** `hard-state`: its files are `hard-state.0` and `hard-state.1`. */
+  /** The base name of the files: `hard-state` stands for `hard-state.0` and `hard-state.1`. */
   readonly name: string;
   readonly magic: string;
   /** The newest version that this program reads. */
   readonly version: number;
-  /** The version that a value needs, for programs that know no newer one. Default: `version`. */
+  /**
+   * Returns the lowest version that can store `value`, so that older programs can still read the
+   * record where possible. If omitted, `version` is written.
+   */
   readonly versionOf?: (value: T) => number;
-  /** Size of each file; the body and 32 bytes fit into it. */
+  /** The size of each file. It must have room for the 32-byte header and the body. */
   readonly fileBytes: number;
   encode(value: T): Readonly<Record<string, unknown>>;
-  /** Absent when the fields are not what they should be. */
+  /** Returns undefined if the fields are invalid. */
   decode(body: Readonly<Record<string, unknown>>): T | undefined;
 }
 
@@ -304,7 +312,7 @@ function parse(text: string): Readonly<Record<string, unknown>> | undefined {
   }
 }
 
-/** Gives a record this value, whatever its files hold. For a directory that no node has open. */
+/** Overwrites a record with `value`. No node may have the directory open. */
 export async function writeRecord<T>(
   fileSystem: FileSystem,
   directory: string,

@@ -1,10 +1,13 @@
 import { LogError } from "../../common/errors.ts";
 import type { RunPorts } from "../compaction/types.ts";
 
-/** Bytes between two pauses: short pauses spread the work evenly. */
+/** The number of bytes between two pauses. Frequent short pauses spread the work evenly. */
 const PIECE_BYTES = 1 << 20;
 
-/** Counts what a run reads and writes, limits its rate, and ends it when it is aborted. */
+/**
+ * Counts the bytes that a compaction run reads and writes, limits their rate, and ends the run when
+ * it is aborted.
+ */
 export class RateLimiter {
   readonly #pause: RunPorts["pause"];
   readonly #bytesPerSecond: number;
@@ -15,7 +18,7 @@ export class RateLimiter {
   bytesRead = 0;
   bytesWritten = 0;
 
-  /** `bytesPerSecond` 0: as fast as it goes. */
+  /** A `bytesPerSecond` of 0 means no limit. */
   constructor(pause: RunPorts["pause"], bytesPerSecond: number, signal: AbortSignal | undefined) {
     this.#pause = pause;
     this.#bytesPerSecond = bytesPerSecond;
@@ -35,7 +38,7 @@ export class RateLimiter {
     await this.#spend(bytes);
   }
 
-  /** @throws LogError ABORTED */
+  /** @throws LogError ABORTED if the run has been aborted. */
   check(): void {
     if (this.#signal?.aborted === true)
       throw new LogError("ABORTED", "the compaction was stopped; nothing was changed");

@@ -4,15 +4,16 @@ import { join, RESERVE_FILE } from "./layout.ts";
 
 /** How much free space a node needs. */
 export interface SpaceMarks {
-  /** Below it the disk counts as low. */
+  /** With less free space than this, the disk counts as low on space. */
   readonly lowBytes: number;
-  /** Size of `RESERVE`; 0: none is made. */
+  /** The size of the `RESERVE` file. If it is 0, the file is not created. */
   readonly reserveBytes: number;
 }
 
 /**
- * Frames and index entries of all that may be accepted and not yet committed still fit when the
- * disk is found to be low: index entries take at most 48 bytes for each 88 of frames.
+ * The default limits. When the disk becomes low on space, there is still room for all entries that
+ * may be accepted but uncommitted, including their index entries. Index entries take at most 48
+ * bytes for every 88 bytes of frames.
  */
 export const DEFAULT_SPACE_MARKS: SpaceMarks = {
   lowBytes: 2 * MAX_UNCOMMITTED_BYTES,
@@ -25,20 +26,20 @@ const PIECE_BYTES = 1 << 20;
 export interface DiskSpace {
   /** Bytes that may still be written, without the reserve. */
   readonly freeBytes: number;
-  /** Below the mark: appends should be refused. */
+  /** Whether the disk is low on space, in which case the node should refuse appends. */
   readonly low: boolean;
 }
 
 /**
- * Watches the free space of a data directory, and keeps some of it back in `RESERVE`. Changes
- * nothing until the first check.
+ * Monitors the free space of a data directory, and reserves some space in the file `RESERVE`. It
+ * changes nothing on disk before the first check.
  */
 export class DirectorySpace {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
   readonly #marks: SpaceMarks;
   #looking: Promise<DiskSpace> | undefined;
-  /** Whether `RESERVE` is complete and durable; not known before the first check. */
+  /** Whether `RESERVE` is complete and durable. Undefined before the first check. */
   #reserved: boolean | undefined;
   #freeBytes = Number.POSITIVE_INFINITY;
 
@@ -49,9 +50,9 @@ export class DirectorySpace {
   }
 
   /**
-   * Measures the free space. Removes the reserve when the disk is low, and creates it again when
-   * there is enough space for it and the mark. Called at start and about every second; overlapping
-   * calls share one measurement.
+   * Measures the free space. Deletes the reserve when space is low, and creates it again when there
+   * is room for both the reserve and `lowBytes`. The node calls this at start and about every
+   * second. Overlapping calls share one measurement.
    */
   check(): Promise<DiskSpace> {
     this.#looking ??= this.#measure().finally(() => {
@@ -60,15 +61,15 @@ export class DirectorySpace {
     return this.#looking;
   }
 
-  /** Whether the disk is not low, and would not be with a file of `bytes` more. */
+  /** Whether a new file of `bytes` bytes fits without making the disk low on space. */
   async hasRoomFor(bytes: number): Promise<boolean> {
     const { freeBytes, low } = await this.check();
     return !low && freeBytes - bytes >= this.#marks.lowBytes;
   }
 
   /**
-   * What a compaction may use, as of the last check. It frees space, so it may go below the mark,
-   * but leaves half of that to the log.
+   * The number of bytes that a compaction may use, as of the last check. A compaction frees space,
+   * so it may go below `lowBytes`, but it must leave half of `lowBytes` to the log.
    */
   get spareBytes(): number {
     return Math.max(0, this.#freeBytes - this.#marks.lowBytes / 2);
@@ -89,9 +90,9 @@ export class DirectorySpace {
       await this.#release();
       return { freeBytes: await this.#fileSystem.freeBytes(this.#directory), low: true };
     }
-    // There is enough space again only if it is enough with the reserve in place.
+    // Space stays low until there would be enough even with the reserve in place.
     if (free < lowBytes + reserveBytes) {
-      // Part of one may be there, from a process that ended while it made it.
+      // A process that ended while it created the reserve may have left a partial file.
       await this.#release();
       return { freeBytes: await this.#fileSystem.freeBytes(this.#directory), low: true };
     }
@@ -132,7 +133,10 @@ export class DirectorySpace {
   }
 }
 
-/** Noise, because a file system that compresses would keep nothing back for zeros. */
+/**
+ * Fills the file with pseudo-random bytes. Zeros would reserve no space on a file system that
+ * compresses.
+ */
 async function fill(file: File, length: number): Promise<void> {
   const piece = new Uint8Array(Math.min(PIECE_BYTES, length));
   let state = 0x9e3779b9;

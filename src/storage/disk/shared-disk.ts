@@ -3,25 +3,28 @@ import { Semaphore } from "../../common/semaphore.ts";
 import { altered, type File, type FileSystem } from "./file-system.ts";
 import { HARD_STATE_FILE, KNOWN_DISKS_FILE, nameOf, pairOf } from "./layout.ts";
 
-/** As many as Node.js has threads for files. More would wait there, where no vote can overtake. */
+/**
+ * The number of concurrent syncs equals the number of threads that Node.js has for files. Further
+ * syncs would wait in Node's own queue, where the sync of a vote cannot overtake them.
+ */
 const MAX_SYNCS = 4;
 
-/** An election waits for these files. */
+/** Elections wait for these files, so their syncs go first. */
 const URGENT_NAMES: readonly string[] = [...pairOf(HARD_STATE_FILE), ...pairOf(KNOWN_DISKS_FILE)];
 
 export interface SharedDisk extends FileSystem {
   readonly syncs: {
-    /** Whether some wait for their turn. */
+    /** Whether any sync is waiting for its turn. */
     areWaiting(): boolean;
-    /** How many have ended so far. */
+    /** Returns the number of syncs that have completed. */
     done(): number;
   };
 }
 
 /**
- * The same file system for many logs at once. Their syncs take turns, those of votes first. Of the
- * files that logs keep open to write, at most `maxOpenFiles` have a descriptor while they are not
- * in use; the others are opened again when they are needed.
+ * Wraps a file system for use by many logs at once. Syncs wait in a queue, in which the syncs of
+ * votes go first. Logs keep some files open for writing. At most `maxOpenFiles` of these keep their
+ * descriptor while idle, and the others are reopened on demand.
  */
 export function sharedDisk(beneath: FileSystem, maxOpenFiles: number): SharedDisk {
   const permits = new Semaphore(MAX_SYNCS);
@@ -53,14 +56,23 @@ class SharedFile implements File {
   readonly path: string;
   readonly #disk: Disk;
   readonly #priority: "urgent" | undefined;
-  /** A log keeps it open for long. Other files are closed soon, and may be renamed before. */
+  /**
+   * Whether a log keeps this file open for a long time. Only such files are closed and reopened,
+   * because other files are closed soon anyway and may be renamed while open.
+   */
   readonly #isKept: boolean;
-  /** Absent while it has no descriptor. */
+  /** The underlying file. Undefined while the descriptor is closed. */
   #file: Promise<File> | undefined;
-  /** The closing of its last descriptor. A failure belongs to the next call. */
+  /**
+   * Resolves when the previous descriptor is closed. If closing fails, the next call gets the
+   * error.
+   */
   #parked: Promise<void> = Promise.resolve();
   #calls = 0;
-  /** Another descriptor might not be told that these bytes were lost. */
+  /**
+   * Whether the file has unsynced writes. If so, it must keep its descriptor, because a sync
+   * through a new descriptor might not report that these writes were lost.
+   */
   #isUnsynced = false;
   #isClosed = false;
 
@@ -109,7 +121,9 @@ class SharedFile implements File {
     await (await this.#file)?.close();
   }
 
-  /** A file that waits for its turn needs no descriptor. */
+  /**
+   * Queues a sync. The file is reopened only when its turn comes, so waiting needs no descriptor.
+   */
   #inTurn(call: (file: File) => Promise<void>): Promise<void> {
     return this.#disk.inTurn(() => this.#use(call), this.#priority);
   }

@@ -32,7 +32,7 @@ const AES_GCM: CipherFunctions = {
   },
 };
 
-/** @param keys the newest one last */
+/** @param keys The encryption keys, with the newest one last. */
 export function aesCipher(keys: readonly Uint8Array[]): PayloadCipher {
   return new PayloadCipher(keys, AES_GCM);
 }

@@ -31,58 +31,64 @@ import { CheckpointStore } from "./snapshots/checkpoints.ts";
 import type { DiskIdentity, KnownDisks, LogListener } from "./types.ts";
 
 export interface LogOptions {
-  /** Absent: the log writes every group into its segment at once, without a journal. */
+  /** If omitted, the log has no journal and writes every group directly to its segment. */
   readonly scheduler?: Scheduler | undefined;
-  /** The journal is created after the first append of records, and not at the start. */
+  /** Whether to create the journal after the first append of records instead of at start. */
   readonly isJournalLazy?: boolean | undefined;
-  /** Newest frames of the log that are kept in memory. Default: `MAX_TAIL_CACHE_BYTES`. */
+  /** The bytes of the newest frames to keep in memory. The default is `MAX_TAIL_CACHE_BYTES`. */
   readonly cacheBytes?: number;
-  /** Absent: the log shares nothing with others. */
+  /** If omitted, the log shares no caches or limits with other logs. */
   readonly budgets?: StorageBudgets | undefined;
 }
 
-/** What the directory of every log has, beside its entries. */
+/** The state that every log's directory holds besides the entries. */
 interface Records {
   readonly identity: Pick<PairedRecord<DiskIdentity>, "current">;
   readonly disks: PairedRecord<KnownDisks>;
   readonly hardState: HardStateStore;
-  /** What the disk held before this start. */
+  /** The term and incarnation that the disk held before this start. */
   readonly held: DiskProgress;
   readonly checkpoints: CheckpointStore;
-  /** Of the whole disk. */
+  /** The free space of the whole disk, which all logs share. */
   readonly space: DirectorySpace;
-  /** What was found and repaired at start, one sentence each, for the log. */
+  /** One sentence for each problem that was found or repaired at start. The node logs them. */
   readonly notes: string[];
 }
 
 /** The files of one log: the data directory itself, or a directory in its `logs`. */
 export interface LogDirectory extends Records {
   /**
-   * Opens and recovers the log. The cluster must be known: its id and voters seed the chain.
-   * @throws FatalError("corruption") naming the place when corruption is found.
+   * Opens and recovers the log. The cluster must be known, because its id and voters seed the
+   * chain.
+   * @throws FatalError("corruption") with the location, if the log is corrupt.
    */
   openLog(listener: LogListener): Promise<WriteAheadLog>;
   close(): Promise<void>;
 }
 
-/** What was found in a directory whose identity is durable, and says so if the disk forgot. */
+/**
+ * What the caller has read from the directory. The identity must already be durable, and must
+ * record any loss of state.
+ */
 interface Found extends Pick<Records, "identity" | "notes" | "space"> {
   readonly hardStatePair: RecordPair<StoredHardState>;
-  /** Nothing can have been voted or appended here: an absent hard state is a fresh one. */
+  /**
+   * True if the node cannot have voted or appended yet. A missing hard state is then a fresh one.
+   */
   readonly unused: boolean;
 }
 
 /**
- * Whether a directory with these names has had an identity. Hard state is written only after the
- * identity is durable. Without it and without a log, an invalid identity is left from a first boot
- * that a crash cut short.
+ * Whether a directory with these names has ever had a durable identity. The hard state is written
+ * only after the identity is durable. If there is neither a hard state nor a log, an invalid
+ * identity comes from a crash during the first start.
  */
 export function isUsed(names: readonly string[]): boolean {
   const used = [...pairOf(HARD_STATE_FILE), LOG_DIRECTORY, LOGS_DIRECTORY, SNAPSHOT_DIRECTORY];
   return used.some((name) => names.includes(name));
 }
 
-/** Opens everything in the directory but the log, and counts this start. */
+/** Opens everything in the directory except the log, and increases the incarnation. */
 export async function openLogDirectory(
   fileSystem: FileSystem,
   path: string,
@@ -103,7 +109,7 @@ export async function openLogDirectory(
       log = await openLog(fileSystem, path, records, listener, options);
       return log;
     },
-    /** The log first, for it writes the hard state. */
+    /** Closes the log first, because the log writes to the hard state. */
     async close() {
       await log?.close();
       await checkpoints.close();
@@ -144,7 +150,8 @@ async function openLog(
     journaling: scheduler && { scheduler, space, isLazy: isJournalLazy },
   });
   const { term } = log.tail.last;
-  // Entries of a new term may be durable before the term is; no vote of it was reported.
+  // Entries of a new term may become durable before the term does. In that case the node has not
+  // sent a vote in that term.
   if (term > hardState.current.currentTerm)
     await hardState.update({ currentTerm: term, votedFor: undefined });
   return log;

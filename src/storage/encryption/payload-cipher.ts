@@ -17,8 +17,9 @@ import { type Random, randomHex } from "../../common/ports.ts";
  *
  *  0 key id, 8 bytes | 8 random value, 16 bytes | 24 encrypted batch … | tag, 16 bytes
  *
- * The random value, the cluster's key and the id of a named log make the key of the cipher, the
- * offset of the first record is the nonce, and the identity of the frame's header is authenticated.
+ * The cipher's key is derived from the random value, the cluster's key and the id of a named log.
+ * The nonce is the offset of the first record. The header fields that identify the frame are
+ * authenticated.
  */
 export const KEY_BYTES = 32;
 const RANDOM_BYTES = 16;
@@ -29,15 +30,19 @@ const NO_SALT = new Uint8Array(0);
 const PAYLOAD_PURPOSE = "balsa payload";
 const NAME_PURPOSE = "balsa name";
 
-/** So many keys of ciphers are kept: one for each leadership and compacted file read lately. */
+/**
+ * The number of derived keys that are cached. Each leadership and each compacted file has its own.
+ */
 const MAX_CIPHER_KEYS = 256;
 
-/** What encrypts and decrypts: `aes-gcm.ts`, or simpler functions in a simulation. */
+/** The cryptographic functions: those in `aes-gcm.ts`, or simpler ones in a simulation. */
 export interface CipherFunctions {
   derive(key: Uint8Array, salt: Uint8Array, purpose: string, length: number): Uint8Array;
   /** Writes `plain` encrypted, and then its tag, to the beginning of `into`. */
   encrypt(into: Uint8Array, parameters: CipherParameters, plain: Uint8Array): void;
-  /** Absent: something is not what was encrypted. */
+  /**
+   * Returns undefined if authentication fails: the data or a parameter differs from the original.
+   */
   decrypt(encrypted: Uint8Array, parameters: CipherParameters): Uint8Array | undefined;
 }
 
@@ -45,7 +50,7 @@ export interface CipherFunctions {
 export interface CipherParameters {
   readonly key: Uint8Array;
   readonly nonce: Uint8Array;
-  /** Authenticated, not encrypted. */
+  /** Additional data that is authenticated but not encrypted. */
   readonly header: Uint8Array;
 }
 
@@ -55,20 +60,20 @@ function nonceOf(offset: number): Uint8Array {
   return nonce;
 }
 
-/** The keys of a cluster, as one node has them. It encrypts and decrypts for one log. */
+/** Encrypts and decrypts the payloads of one log, with the cluster keys that this node has. */
 export class PayloadCipher {
   /** Ids of the keys, oldest first. */
   readonly keyIds: readonly string[];
-  /** Absent: the default log. */
+  /** The id of the named log. Undefined for the default log. */
   readonly #logId: string | undefined;
   readonly #keys: ReadonlyMap<string, Uint8Array>;
   readonly #functions: CipherFunctions;
-  /** Shared by all logs of the node. */
+  /** The cache of derived keys, which all logs of the node share. */
   #cipherKeys = new Map<string, Uint8Array>();
 
-  /** @param keys the newest one last */
+  /** @param keys The encryption keys, with the newest one last. */
   constructor(keys: readonly Uint8Array[], functions: CipherFunctions, logId?: string) {
-    // The id of a key is made from the key: another key never passes for it.
+    // A key's id is derived from the key, so one key cannot be mistaken for another.
     const idOf = (key: Uint8Array) =>
       Buffer.from(functions.derive(key, NO_SALT, "balsa key id", KEY_ID_BYTES)).toString("hex");
     this.#functions = functions;
@@ -77,7 +82,7 @@ export class PayloadCipher {
     this.#logId = logId;
   }
 
-  /** The same keys for a log. What one log has encrypted does not open in another. */
+  /** Returns a cipher with the same keys for another log. One log cannot decrypt another's data. */
   forLog(logId: string | undefined): PayloadCipher {
     if (logId === this.#logId) return this;
     const cipher = new PayloadCipher(this.keys, this.#functions, logId);
@@ -90,7 +95,7 @@ export class PayloadCipher {
     return [...this.#keys.values()];
   }
 
-  /** Encrypts what one leader, or one compacted file, gets. */
+  /** Creates the sealer that encrypts the batches of one leadership or one compacted file. */
   sealer(keyId: string, random: Random): PayloadSealer {
     const key = this.#keys.get(keyId);
     if (key === undefined) throw missingKey(keyId, this.keyIds);
@@ -99,9 +104,9 @@ export class PayloadCipher {
   }
 
   /**
-   * The plain payload of an encrypted frame.
-   * @throws LogError UNAVAILABLE without its key, CORRUPT when header or payload are not those that
-   *   were encrypted together
+   * Decrypts the payload of a frame.
+   * @throws LogError UNAVAILABLE if this node does not have the key.
+   * @throws LogError CORRUPT if the header or the payload has changed since it was encrypted.
    */
   open(frame: Uint8Array): Uint8Array {
     const payload = frame.subarray(FRAME_HEADER_BYTES);
@@ -117,8 +122,8 @@ export class PayloadCipher {
   }
 
   /**
-   * Encrypts a name for the log's entries and checkpoints, as text. It fits only to `hash`, the
-   * hash under which the log finds it.
+   * Encrypts a name as base64 text, for use in entries and checkpoints. Decrypting it requires the
+   * same `hash`, which is the hash by which the log looks the name up.
    */
   sealName(keyId: string, random: Random, name: string, hash: string): string {
     const key = this.#keys.get(keyId);
@@ -126,14 +131,17 @@ export class PayloadCipher {
     const plain = Buffer.from(name);
     const randomValue = Buffer.from(randomHex(random, RANDOM_BYTES), "hex");
     const sealed = Buffer.alloc(plain.length + TAG_BYTES);
-    // A name has a key of its own, so the nonce may always be 0.
+    // Each name gets its own derived key, so the nonce may always be 0.
     const cipherKey = this.#derive(key, randomValue, NAME_PURPOSE);
     const header = Buffer.from(hash, "hex");
     this.#functions.encrypt(sealed, { key: cipherKey, nonce: nonceOf(0), header }, plain);
     return Buffer.concat([Buffer.from(keyId, "hex"), randomValue, sealed]).toString("base64");
   }
 
-  /** Absent without its key, and where it was not encrypted for `hash`. */
+  /**
+   * Decrypts a name. Returns undefined if the key is missing or the name was not encrypted for
+   * `hash`.
+   */
   openName(text: string, hash: string): string | undefined {
     const bytes = Buffer.from(text, "base64");
     const key = this.#keys.get(bytes.subarray(0, KEY_ID_BYTES).toString("hex"));
@@ -178,9 +186,10 @@ function altered(index: number): LogError {
 }
 
 /**
- * Uses no nonce twice under one key, whatever its caller does: a random value serves only offsets
- * that rise. Where an offset returns, because entries were cut off the log, there is a new value.
- * No value outlives the sealer that drew it, so a restart or a copied disk cannot bring one back.
+ * A sealer that never uses a nonce twice with the same key, whatever its caller does. It keeps a
+ * random value only while the offsets increase. If an offset repeats, because the log was
+ * truncated, it draws a new value. Each sealer draws its own values, so a restart or a copied disk
+ * cannot reuse one.
  */
 class RandomValueSealer implements PayloadSealer {
   readonly #keyId: Uint8Array;

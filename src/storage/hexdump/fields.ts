@@ -5,17 +5,17 @@ import { type Footer, FOOTER_TRAILER_BYTES } from "../log/sealed-segment.ts";
 /** One field of a binary structure. */
 export interface Field {
   readonly name: string;
-  /** First byte, from the start of the structure. */
+  /** The position of the first byte, counted from the start of the structure. */
   readonly at: number;
   readonly length: number;
-  /** The value of the bytes, as text. */
+  /** Reads the field's value and formats it as text. */
   readonly read: (view: DataView, at: number) => string;
 }
 
 /** A field with its bytes and its place in a file. */
 export interface ReadField {
   readonly name: string;
-  /** First byte, from the start of the file. */
+  /** The position of the first byte, counted from the start of the file. */
   readonly position: number;
   readonly bytes: Uint8Array;
   readonly value: string;
@@ -23,7 +23,7 @@ export interface ReadField {
 
 const TWO_32 = 0x1_0000_0000n;
 
-/** Little endian, of one to eight bytes; exact also where it is too large to be a safe integer. */
+/** Reads a little-endian number of one to eight bytes. A bigint keeps large values exact. */
 function unsigned(view: DataView, at: number, length: number): bigint {
   let value = 0n;
   for (let byte = length - 1; byte >= 0; byte--)
@@ -35,14 +35,14 @@ function number(name: string, at: number, length: 1 | 2 | 3 | 4 | 5 | 8): Field 
   return { name, at, length, read: (view, from) => String(unsigned(view, from, length)) };
 }
 
-/** A checksum or a chain: eight hexadecimal digits, as `dump` prints them. */
+/** Describes a checksum or chain field, shown as eight hexadecimal digits as in `dump`. */
 function sum(name: string, at: number): Field {
   const read = (view: DataView, from: number) =>
     view.getUint32(from, true).toString(16).padStart(8, "0");
   return { name, at, length: 4, read };
 }
 
-/** Milliseconds since 1970. */
+/** Describes a timestamp field, in milliseconds since 1970. */
 function time(name: string, at: number): Field {
   const read = (view: DataView, from: number) => {
     const ms = unsigned(view, from, 8);
@@ -52,14 +52,14 @@ function time(name: string, at: number): Field {
   return { name, at, length: 8, read };
 }
 
-/** ASCII text that identifies the structure. */
+/** Describes a field with the ASCII text that identifies the structure. */
 function magic(at: number, name = "magic"): Field {
   const read = (view: DataView, from: number) =>
     JSON.stringify(Buffer.from(view.buffer, view.byteOffset + from, 8).toString("latin1"));
   return { name, at, length: 8, read };
 }
 
-/** A value relative to `base`: shown as it is stored, and as an absolute number. */
+/** Describes a field that is relative to `base`. It shows the stored and the absolute value. */
 function relative(
   name: string,
   at: number,
@@ -91,7 +91,7 @@ export function readFields(
     }));
 }
 
-/** The 88 bytes before a payload, byte by byte: `docs/internals/formats.md`. */
+/** The fields of the 88-byte frame header. See `docs/internals/formats.md`. */
 export const FRAME_FIELDS: readonly Field[] = [
   number("version", 0, 1),
   { name: "type", at: 1, length: 1, read: typeText },
@@ -129,7 +129,10 @@ export const INDEX_HEADER_FIELDS: readonly Field[] = [
   sum("crc", 44),
 ];
 
-/** One index entry. Without the start of its segment, relative values have no absolute number. */
+/**
+ * Returns the fields of an index entry. If `start` is undefined, relative values are shown without
+ * their absolute value.
+ */
 export function indexEntryFields(start: SegmentStart | undefined): readonly Field[] {
   return [
     relative("index", 0, 4, start?.firstIndex, "entry"),
@@ -179,7 +182,7 @@ const FIXED: readonly Field[] = [
 ];
 const FIXED_BYTES = 152;
 
-/** A footer's fields: the fixed ones, its three lists, and what ends the file. */
+/** Returns the fields of a segment's footer: the fixed fields, three lists and the trailer. */
 export function footerFields(footer: Footer): readonly Field[] {
   const fields = [...FIXED];
   let at = FIXED_BYTES;
@@ -222,7 +225,7 @@ export const MANIFEST_FIELDS: readonly Field[] = [
   number("bodyLength", 12, 4),
 ];
 
-/** A SHA-256, eight bytes a line. */
+/** Describes a SHA-256 hash as four fields, so that each line shows eight bytes. */
 export function sha256Fields(from: number): readonly Field[] {
   return [0, 1, 2, 3].map((part): Field => {
     const name = `sha256[${8 * part}]`;
@@ -240,7 +243,7 @@ export const COMPACTED_INDEX_ENTRY_FIELDS: readonly Field[] = [
   sum("crc", 28),
 ];
 
-/** The end of a compacted file. */
+/** The fields of the footer of a compacted file. */
 export const COMPACTED_FOOTER_FIELDS: readonly Field[] = [
   magic(0),
   number("version", 8, 4),

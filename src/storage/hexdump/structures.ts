@@ -39,7 +39,7 @@ import {
   sha256Fields,
 } from "./fields.ts";
 
-/** Something with a layout, as it lies in a file. */
+/** A binary structure as it is stored in a file, such as a frame or a footer. */
 export interface Structure {
   readonly kind:
     | "frame"
@@ -52,20 +52,21 @@ export interface Structure {
   readonly file: string;
   readonly position: number;
   /**
-   * Entry that a frame or an index entry is of; absent where nobody can tell, and for the others.
+   * The log index of a frame or an index entry. Undefined if it cannot be determined, and for all
+   * other structures.
    */
   readonly index: number | undefined;
   readonly fields: readonly ReadField[];
-  /** Of a frame, a checkpoint or a manifest: what follows its header. Empty for the others. */
+  /** The bytes after the header of a frame, checkpoint or manifest. Empty for other structures. */
   readonly payload: Uint8Array;
-  /** Why it is not what should lie there; absent when it is. */
+  /** What is wrong with the structure. Undefined if it is intact. */
   readonly fault: string | undefined;
 }
 
-/** A batch may have megabytes: nobody reads them as numbers. */
+/** The limit on the payload bytes shown. Nobody reads a batch of megabytes in hexadecimal. */
 const MAX_PICTURED_BYTES = 16 << 10;
 
-/** The structure as plain values, for JSON. */
+/** Converts a structure to plain values for JSON. */
 export function pictureOfStructure(structure: Structure): StructurePicture {
   const { kind, file, position, index, fields, payload, fault } = structure;
   return {
@@ -83,12 +84,12 @@ export function pictureOfStructure(structure: Structure): StructurePicture {
   };
 }
 
-/** `0a 05 68` */
+/** Formats bytes in hexadecimal, such as `0a 05 68`. */
 export function hex(bytes: Uint8Array): string {
   return [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
 }
 
-/** A frame that another node has sent, at its place there. */
+/** Describes a frame that another node has sent, with its file and position on that node. */
 export function pictureOfFrame(
   file: string,
   position: number,
@@ -101,8 +102,8 @@ export function pictureOfFrame(
 }
 
 /**
- * The bytes of an entry or of a segment's ends in a data directory. Empty where its file is not
- * there: it was deleted, or only the remote storage has it.
+ * Describes the bytes of an entry, or of a segment's index header and footer, in a data directory.
+ * The result is empty if the file has been deleted or exists only in the remote store.
  */
 export async function inspectSubject(
   fileSystem: FileSystem,
@@ -121,7 +122,7 @@ export async function inspectSubject(
 }
 
 /**
- * The frame of an entry, and its index entry. An entry of the last moment may be only in the
+ * Describes the frame and the index entry of one entry. A very recent entry may exist only in the
  * journal of the data directory.
  */
 export async function inspectEntry(
@@ -135,7 +136,7 @@ export async function inspectEntry(
   return found;
 }
 
-/** What describes a whole segment: the header of its index, and its footer once it is sealed. */
+/** Describes the index header of a segment, and its footer if the segment is sealed. */
 export async function inspectSegment(
   fileSystem: FileSystem,
   logFile: string,
@@ -148,8 +149,8 @@ export async function inspectSegment(
 }
 
 /**
- * A segment, its index, and the frames behind it that only the journal has. Of the entries in the
- * segment only `entry`: it may have a million.
+ * Yields the structures of a segment and its index, and then the later frames that only the journal
+ * has. A segment may have a million entries, so only `entry` is yielded from it.
  */
 async function* structuresAround(
   fileSystem: FileSystem,
@@ -174,8 +175,8 @@ const FAULT_WORDS = {
 } as const;
 
 /**
- * The index entries of an `.index` file; else the frames and footers of the segments of `path`, and
- * the frames that only its journal has.
+ * Yields the index entries if `path` is an `.index` file, and otherwise the frames and footers of
+ * the segments at `path`. Then yields the frames that only the journal has.
  */
 export async function* segmentStructuresIn(
   fileSystem: FileSystem,
@@ -222,7 +223,7 @@ async function* structuresOfLog(
   }
 }
 
-/** Read again from the file: of a corrupt frame, what lies there is what matters. */
+/** Reads a frame from the file again, so that a corrupt frame is shown with its actual bytes. */
 async function frameOf(opened: File, frame: DumpedFrame): Promise<Structure> {
   const { file, position, length = FRAME_HEADER_BYTES, header, fault } = frame;
   const bytes = await readAt(opened, position, length);
@@ -271,14 +272,14 @@ async function* indexEntriesIn(opened: File, entry?: number): AsyncIterable<Stru
   }
 }
 
-/** Nothing but where it is. */
+/** Returns a structure with only its kind and location filled in. */
 function plain(kind: Structure["kind"], file: string, position: number) {
   return { kind, file, position, index: undefined, payload: NOTHING, fault: undefined };
 }
 
 const SHA_BYTES = 32;
 
-/** The checkpoints, manifests and compacted files that `path` is or has. */
+/** Yields the structures of the checkpoints, manifests and compacted files at or below `path`. */
 export async function* snapshotStructuresIn(
   fileSystem: FileSystem,
   path: string,
@@ -287,7 +288,7 @@ export async function* snapshotStructuresIn(
   yield* compactedIn(fileSystem, path);
 }
 
-/** A header, what follows it, and the SHA-256 of both. */
+/** Yields a checkpoint or manifest (header and body), and then its SHA-256 checksum. */
 async function* summed(
   fileSystem: FileSystem,
   { path: file, damage: fault, ...found }: SnapshotFile,
@@ -304,7 +305,7 @@ async function* summed(
   yield { ...plain("checksum", file, end), fields: sum };
 }
 
-/** Frame after frame; behind the last one of a file its index entries and its footer. */
+/** Yields the frames of each compacted file, followed by that file's index entries and footer. */
 async function* compactedIn(fileSystem: FileSystem, path: string): AsyncIterable<Structure> {
   let opened: File | undefined;
   try {
@@ -314,7 +315,7 @@ async function* compactedIn(fileSystem: FileSystem, path: string): AsyncIterable
         await opened?.close();
         opened = await fileSystem.open(frame.file, "read");
       }
-      // The footer, where it is corrupt, is shown below.
+      // A corrupt footer is skipped here, because `endOf` yields it.
       if (frame.header !== undefined || frame.length === undefined)
         yield await frameOf(opened, frame);
     }

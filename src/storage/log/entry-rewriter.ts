@@ -11,10 +11,10 @@ import { frameOf, type SealedRepair } from "./rebuild.ts";
 import type { OpenSegment } from "./segment.ts";
 import type { LogWriter } from "./writer.ts";
 
-/** An entry as another node names it. */
+/** An entry as another node identifies it: by index, term and chain. */
 type ChainedEntry = EntryId & { readonly chain: number };
 
-/** Puts corrupt entries back, and says which entries this log has. */
+/** Repairs corrupt entries, and tells other nodes whether this log has an entry. */
 export class EntryRewriter {
   readonly #contents: LogContents;
   readonly #reader: FrameReader;
@@ -44,7 +44,7 @@ export class EntryRewriter {
     }
   }
 
-  /** As `WriteAheadLog.possession`. */
+  /** Implements `WriteAheadLog.possession`. */
   async possession(wanted: ChainedEntry): Promise<Possession> {
     const { faults, terms } = this.#contents;
     const { index, term, chain } = wanted;
@@ -53,14 +53,15 @@ export class EntryRewriter {
       try {
         const { chunks, prevChain } = await this.#reader.read(index, 1, index);
         const frame = Buffer.concat(chunks);
-        // It may have been cut, and another one put in its place, meanwhile.
+        // The entry may have been truncated and replaced during the read.
         if (frameOf(frame, prevChain)?.header.chain === chain) return { kind: "have", frame };
       } catch (thrown) {
         if (!(thrown instanceof LogError)) throw thrown;
       }
     }
-    // Another chain under the same index and term is corruption or divergence, never a denial: on
-    // the strength of denials a leader cuts its log. Nor does a node deny what it once had.
+    // A different chain at the same index and term means corruption or divergence. The answer must
+    // not be `dontHave` then, because a leader truncates its log based on such answers. For the
+    // same reason, a node never answers `dontHave` for an entry that it has trimmed.
     const gone = index <= this.#contents.start.last.index;
     return { kind: gone || terms.idAt(index)?.term === term ? "haveFaulty" : "dontHave" };
   }
@@ -77,7 +78,7 @@ export class EntryRewriter {
     }
   }
 
-  /** As `WriteAheadLog.repair`. */
+  /** Implements `WriteAheadLog.repair`. */
   async repair(given: Uint8Array): Promise<void> {
     const { faults, segments } = this.#contents;
     const bytes = Uint8Array.from(given);
@@ -114,7 +115,10 @@ export class EntryRewriter {
     return frame;
   }
 
-  /** Writes in place, between appends: no read uses the bytes of a corrupt entry. */
+  /**
+   * Overwrites the frame in place, between appends. This is safe because no read uses the bytes of
+   * a corrupt entry.
+   */
   async #repairOpen(segment: OpenSegment, entry: FaultyEntry, frame: Frame): Promise<void> {
     const { faults, segments } = this.#contents;
     const { index, position } = entry;
@@ -124,7 +128,8 @@ export class EntryRewriter {
       if (faults.get(index) === entry && files !== undefined && segments.holds(segment)) {
         await files.log.write([frame.bytes], position);
         await files.log.sync();
-        // A cut that was called meanwhile is carried out after this, and has removed the entry.
+        // A truncation requested during the write has already removed the entry from memory. It
+        // reaches the disk after this step.
         if (faults.get(index) === entry) {
           segment.repaired(frame);
           this.#contents.repaired([index]);

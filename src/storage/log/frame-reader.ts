@@ -20,18 +20,18 @@ import type { LogHalt } from "./log-halt.ts";
 import type { SealedRepair } from "./rebuild.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 
-/** A read below this size costs as much as one of it. */
+/** The minimum size of a read. A smaller read would cost just as much. */
 const MIN_READ_BYTES = 4 << 10;
 
-/** How often index entries are written again before the disk itself counts as broken. */
+/** How often corrupt index entries are rebuilt before the disk itself counts as failed. */
 const MAX_TRIES = 3;
 
-/** Where a run of frames begins on disk, and what it must continue. */
+/** Where a run of frames begins on disk, and the chain that it must continue. */
 interface RunStart {
-  /** Of the first entry. */
+  /** The index entry of the run's first frame. */
   readonly indexEntry: IndexEntry;
   readonly prevChain: number;
-  /** End of the frames that may be read. */
+  /** The file position at which the readable frames end. */
   readonly end: number;
 }
 
@@ -60,7 +60,7 @@ export class FrameReader {
     this.#halt = halt;
   }
 
-  /** As `WriteAheadLog.read`. */
+  /** Implements `WriteAheadLog.read`. */
   read(
     from: LogIndex,
     maxBytes: number,
@@ -98,13 +98,13 @@ export class FrameReader {
       if (!cut && !(thrown instanceof LogError)) this.#halt.fail(thrown);
       if (!cut || this.#halt.stopped) throw thrown;
     }
-    // A suffix was cut meanwhile, and what was read may have been part of it.
+    // The log was truncated during the read, which may have returned removed frames. Read again.
     return this.read(from, maxBytes, upTo, trail);
   }
 
   /**
-   * Frames of one segment from the disk, ending before a corrupt one.
-   * @throws LogError CORRUPT when the first one is corrupt.
+   * Reads frames of one segment from the disk, and stops before a corrupt frame.
+   * @throws LogError CORRUPT if the first frame is corrupt.
    */
   async readSegment(
     segment: Segment,
@@ -128,14 +128,17 @@ export class FrameReader {
       } catch (thrown) {
         if (segments.holds(segment)) throw thrown;
       }
-      // Its files may be gone, and others may have their names.
+      // If the segment has left the log, its files may be deleted or replaced by others of the same
+      // name.
       if (found === undefined || !segments.holds(segment)) throw this.#contents.trimmedError();
       if (cuts !== this.#contents.cuts) throw corruptError(found);
       if (repairs === this.#contents.repairs) this.#contents.foundCorrupt([found]);
     }
   }
 
-  /** Runs a lookup. Corrupt index entries that it meets are rebuilt first, from the frames. */
+  /**
+   * Runs a lookup. If it finds corrupt index entries, rebuilds them from the frames and retries.
+   */
   async lookUp<T>(work: () => Promise<T>): Promise<T> {
     for (let tries = 1; ; tries++) {
       try {
@@ -160,8 +163,8 @@ export class FrameReader {
   }
 
   /**
-   * Frames of one `.log` file, which must hold `upTo`, in one read; or the first entry if it is
-   * corrupt.
+   * Reads a run of frames from one `.log` file, which must hold `upTo`. If the first frame is
+   * corrupt, returns that entry instead.
    * @throws IndexEntryCorruption
    */
   async #readFile(
@@ -223,7 +226,7 @@ export class FrameReader {
   }
 }
 
-/** The intact frames at the beginning of `bytes`; absent when the first one is corrupt. */
+/** Returns the intact frames at the start of `bytes`, or undefined if the first is corrupt. */
 function intactRun(
   { indexEntry, prevChain }: RunStart,
   bytes: Uint8Array,
@@ -256,7 +259,7 @@ function intactRun(
   };
 }
 
-/** Length of the first frame, as far as its header can be believed. */
+/** Returns the length of the first frame from its unverified header, capped at the maximum. */
 function wantedBytes(bytes: Uint8Array): number {
   if (bytes.length < FRAME_HEADER_BYTES) return 0;
   return Math.min(frameLengthAt(viewOf(bytes), 0), FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES);

@@ -31,52 +31,55 @@ const NOTHING: Uint8Array = new Uint8Array(0);
 
 type MaybePromise<T> = T | Promise<T>;
 
-/** Whole frames, one after the other. */
+/** A run of consecutive, intact frames. */
 export interface FoundFrames {
   readonly kind: "frames";
   readonly position: number;
   readonly frames: FrameBlock;
 }
 
-/** Bytes that are not the frame that should lie there. */
+/** A position at which the expected frame is missing or corrupt. */
 export interface FoundFault {
   readonly kind: "fault";
   readonly position: number;
-  /** The entry that should lie there; 0 where that is not known. */
+  /** The index of the expected entry, or 0 if it is unknown. */
   readonly index: LogIndex;
-  /** `misplaced`: an intact frame of another place. `end`: the file ends before the frame. */
+  /**
+   * The kind of fault. `misplaced` is an intact frame that belongs elsewhere. `end` means that the
+   * file ends before the frame.
+   */
   readonly fault: FrameFault | "misplaced" | "end";
   readonly what: string;
-  /** Absent where the header is corrupt. */
+  /** The frame's header. Undefined if the header is corrupt. */
   readonly header: FrameHeader | undefined;
-  /** Whether the header belongs there, by its numbers. */
+  /** Whether the header has the expected index, offset and segment. */
   readonly isNext: boolean;
-  /** Whether the header continues the chain, which it can say without the payload. */
+  /** Whether the header continues the chain. This check does not need the payload. */
   readonly follows: boolean;
 }
 
 /**
- * Reads the frames of a file from its beginning, many at a time. Each is verified by its checksums,
- * by the chain, and by the numbers that must follow those of the frame before it.
+ * Reads the frames of a file from its beginning, many at a time. Verifies each frame's checksums
+ * and chain, and checks that its index and offset follow those of the previous frame.
  */
 export class FrameWalk {
   protected readonly log: File;
-  /** Where the frames end at the latest. */
+  /** The file position beyond which there are no frames. */
   protected readonly end: number;
-  /** What the next frame must continue; each absent where that is not known. */
+  /** This and the following fields say what the next frame must match. Undefined means unknown. */
   protected segmentFirstIndex: LogIndex | undefined;
   protected nextIndex: LogIndex | undefined;
   protected nextOffset: Offset | undefined;
   protected lastTerm = 0 as Term;
   protected lastTimestamp = 0;
   protected lastChain: number | undefined;
-  /** From one frame to the next. */
+  /** How much the index grows from one frame to the next. */
   protected readonly indexStep: 0 | 1 = 1;
   #position = 0;
-  /** Memory of what was read last. */
+  /** The read buffer, which every read reuses. */
   #window = NOTHING;
 
-  /** @param start absent: the first frame is believed. */
+  /** @param start Where the segment begins. If undefined, the first frame is trusted. */
   constructor(log: File, end: number, start: SegmentStart | undefined) {
     this.log = log;
     this.end = end;
@@ -87,22 +90,22 @@ export class FrameWalk {
     this.lastChain = start?.prevChain;
   }
 
-  /** The end of the last entry seen. */
+  /** The file position after the last entry seen. */
   get position(): number {
     return this.#position;
   }
 
-  /** The entry that comes next. */
+  /** The index of the next entry, or 0 if it is unknown. */
   get index(): LogIndex {
     return this.nextIndex ?? (0 as LogIndex);
   }
 
-  /** Chain of the last entry seen; absent where it is not known. */
+  /** The chain of the last entry seen. Undefined if it is unknown. */
   get chain(): number | undefined {
     return this.lastChain;
   }
 
-  /** What the next segment must begin with, if this one ends here; absent where not known. */
+  /** Where the next segment must begin if this segment ends here. Undefined if that is unknown. */
   get nextStart(): SegmentStart | undefined {
     const { nextIndex: firstIndex, nextOffset: baseOffset, lastTerm, lastChain } = this;
     if (firstIndex === undefined || baseOffset === undefined || lastChain === undefined)
@@ -111,9 +114,9 @@ export class FrameWalk {
   }
 
   /**
-   * The next frames, or why the next one is not there; the walk then stays where it is until
-   * {@link skip}. Absent at the end. The next call overwrites the bytes of the frames: otherwise a
-   * start would leave tens of megabytes to the garbage collector.
+   * Returns the next frames, a fault, or undefined at the end. After a fault, the walk does not
+   * advance until {@link skip} is called. The next call overwrites the returned bytes, because new
+   * buffers would leave tens of megabytes of garbage at every start.
    */
   async read(): Promise<FoundFrames | FoundFault | undefined> {
     const position = this.#position;
@@ -153,7 +156,9 @@ export class FrameWalk {
     return bytes.subarray(0, await this.log.read(bytes, this.#position));
   }
 
-  /** The intact frames at the start of `bytes`, and why no other follows them there. */
+  /**
+   * Consumes the intact frames at the start of `bytes`. Returns them and the reason for stopping.
+   */
   #take(bytes: Uint8Array): { frames: FrameBlock; fault: FoundFault["fault"] } {
     const view = viewOf(bytes);
     const starts: number[] = [];
@@ -161,7 +166,7 @@ export class FrameWalk {
     let end = 0;
     while (end < bytes.length) {
       const length = checkFrame(view, end, this.lastChain);
-      // A chain that does not fit is distinguished from a frame of another place by its numbers.
+      // The index, offset and segment distinguish a misplaced frame from one with a wrong chain.
       if ((typeof length === "number" || length === "chain") && !this.isNext(view, end)) {
         fault = "misplaced";
         break;
@@ -182,7 +187,7 @@ export class FrameWalk {
     return { frames: new FrameBlock(bytes.subarray(0, end), starts), fault };
   }
 
-  /** Whether the intact header at `at` belongs here, by its numbers. */
+  /** Whether the intact header at `at` has the expected index, offset and segment. */
   protected isNext(view: DataView, at: number): boolean {
     const { nextIndex, nextOffset, segmentFirstIndex } = this;
     return (
@@ -192,7 +197,7 @@ export class FrameWalk {
     );
   }
 
-  /** Goes on behind an entry that begins with record `offset` and has `length` bytes. */
+  /** Advances past an entry that begins with record `offset` and has `length` bytes. */
   protected pass(entry: FrameHeader | IndexEntry, offset: Offset, length: number): void {
     this.#position += length;
     this.nextIndex = (entry.index + this.indexStep) as LogIndex;
@@ -203,9 +208,9 @@ export class FrameWalk {
   }
 
   /**
-   * Goes on at the next frame that can be found: behind the corrupt one where its header is intact,
-   * else at the next intact header of a later entry.
-   * @returns whether there is one.
+   * Skips a corrupt frame. If its header is intact, the walk continues right after the frame.
+   * Otherwise it searches for the next intact header.
+   * @returns false if the search finds no header.
    */
   async skip({ header, fault }: FoundFault): Promise<boolean> {
     if (header !== undefined && (fault === "payload" || fault === "chain")) {
@@ -232,16 +237,18 @@ function wordsOf(fault: FoundFault["fault"]): string {
 
 export type Walked = FoundFrames | FoundFaulty;
 
-/** An entry whose frame is corrupt, and that its index entry or its header still identifies. */
+/** An entry whose frame is corrupt, but whose index entry or header still identifies it. */
 export interface FoundFaulty {
   readonly kind: "faulty";
   readonly indexEntry: IndexEntry;
   readonly what: string;
-  /** Why the frame must have been there. */
+  /** The reason why the frame must have been durable. */
   readonly proof: string;
 }
 
-/** A corrupt frame of an unknown entry, or one where two histories meet. */
+/**
+ * A corrupt frame whose entry cannot be identified, or whose index entry contradicts the frames.
+ */
 interface FoundLost {
   readonly kind: "lost";
   readonly fault: FoundFault;
@@ -250,23 +257,26 @@ interface FoundLost {
   readonly error: FatalError;
 }
 
-/** A segment's frames, and what else is known of them. */
+/** A segment's `.log` file, and what other sources say about its frames. */
 interface SegmentSource {
   readonly log: File;
-  /** Where the frames end at the latest. */
+  /** The file position beyond which there are no frames. */
   readonly end: number;
-  /** Absent: the first frame is believed. */
+  /** Where the segment begins. If undefined, the first frame is trusted. */
   readonly start: SegmentStart | undefined;
-  /** The index entry of an entry; absent where it is not intact. */
+  /** Returns the index entry for `index`, or undefined if it is not intact. */
   readonly indexEntryOf: (index: LogIndex) => MaybePromise<IndexEntry | undefined>;
-  /** Why an entry must lie at `position`; absent where nothing says that one ever did. */
+  /**
+   * Returns the reason why a durable frame must be at `position`, or undefined if there is none.
+   */
   readonly proof: (index: LogIndex, position: number) => MaybePromise<string | undefined>;
 }
 
 /**
- * Reads a segment, and decides what corrupt bytes mean. Bytes that nothing proves to have been a
- * durable frame are the end of the log. An entry that is proven keeps its identity if its index
- * entry is intact, or its header (which the chain confirms without the payload).
+ * Reads a segment, and decides whether invalid bytes are a torn write or corruption. If nothing
+ * proves that a durable frame was there, the bytes are the end of the log. Otherwise the entry is
+ * corrupt. It can still be identified by an intact index entry, or by an intact header, which the
+ * chain confirms without the payload.
  */
 export class SegmentWalk extends FrameWalk {
   readonly #source: SegmentSource;
@@ -277,14 +287,16 @@ export class SegmentWalk extends FrameWalk {
     this.#source = source;
   }
 
-  /** Why no further entry follows, once {@link next} has nothing more. */
+  /** The fault that ended the walk. It is set once {@link next} has returned undefined. */
   get torn(): FoundFault | undefined {
     return this.#torn;
   }
 
   /**
-   * @throws FatalError("corruption") where an entry has lost its identity, or where index
-   *   entry and frame contradict each other; FatalError("config") at a frame of another version.
+   * Returns the next intact frames or corrupt entry, or undefined at the end.
+   * @throws FatalError("corruption") if a corrupt entry cannot be identified, or if its index entry
+   *   and its frame contradict each other.
+   * @throws FatalError("config") if a frame has an unknown version.
    */
   async next(): Promise<Walked | undefined> {
     const found = await this.examine();
@@ -292,7 +304,10 @@ export class SegmentWalk extends FrameWalk {
     return found;
   }
 
-  /** As {@link next}, but only reports an entry without identity; {@link skip} goes on after it. */
+  /**
+   * Works like {@link next}, but returns a lost entry instead of throwing. The caller can then
+   * continue with {@link skip}.
+   */
   async examine(): Promise<Walked | FoundLost | undefined> {
     if (this.#torn !== undefined) return undefined;
     const found = (await this.read()) ?? this.fault("end");
@@ -350,11 +365,11 @@ export class SegmentWalk extends FrameWalk {
   }
 }
 
-/** The frame that is looked for. */
+/** The conditions for the frame that {@link findFrame} looks for. */
 interface Wanted {
-  /** Absent: any segment's. */
+  /** The segment that the frame must belong to. If undefined, any segment matches. */
   readonly segmentFirstIndex: LogIndex | undefined;
-  /** Of this entry or a later one. */
+  /** The lowest index that the frame may have. */
   readonly index: LogIndex;
 }
 
@@ -380,7 +395,7 @@ function findHeader(
   const view = viewOf(bytes);
   const firstLow = segmentFirstIndex === undefined ? undefined : segmentFirstIndex % 0x1_0000_0000;
   for (let at = 0; at + FRAME_HEADER_BYTES <= bytes.length; at++) {
-    // Two words that rarely fit by chance, before a checksum is spent on them.
+    // First compare two fields that rarely match by chance, to avoid computing most checksums.
     if (bytes[at] !== FRAME_VERSION) continue;
     if (firstLow !== undefined && view.getUint32(at + 32, true) !== firstLow) continue;
     const header = decodeHeader(bytes, at, view);

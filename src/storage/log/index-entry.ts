@@ -31,9 +31,9 @@ const MAX_LAG = 0x7fff_ffff;
 
 export interface IndexEntry {
   readonly index: LogIndex;
-  /** Of the frame in the `.log` file. */
+  /** The position of the frame in the `.log` file. */
   readonly position: number;
-  /** Header and payload. */
+  /** The length of the frame, including its header. */
   readonly length: number;
   /** Base offset of the entry. */
   readonly offset: Offset;
@@ -55,7 +55,9 @@ export function indexEntryPosition(start: SegmentStart, index: number): number {
   return INDEX_HEADER_BYTES + (index - start.firstIndex) * INDEX_ENTRY_BYTES;
 }
 
-/** Writes everything but known commit and checksum, which {@link signIndexEntry} adds. */
+/**
+ * Writes all fields except the known commit and the checksum, which {@link signIndexEntry} adds.
+ */
 export function writeIndexEntry(
   view: DataView,
   at: number,
@@ -73,7 +75,10 @@ export function writeIndexEntry(
   writeU64(view, at + TIMESTAMP_AT, indexEntry.timestamp);
 }
 
-/** `commitLag` is the entry's index minus the known commit; negative when that is ahead. */
+/**
+ * Writes the known commit and the checksum. `commitLag` is the entry's index minus the known
+ * commit, so it is negative if the known commit is higher.
+ */
 export function signIndexEntry(view: DataView, at: number, commitLag: number, seed: number): void {
   view.setInt32(at + COMMIT_LAG_AT, Math.max(-MAX_LAG, Math.min(MAX_LAG, commitLag)), true);
   view.setUint32(at + CRC_AT, indexEntryCrc(view, at, seed), true);
@@ -136,13 +141,17 @@ const HEADER_CRC_AT = 44;
 export interface SegmentStart {
   readonly baseOffset: Offset;
   readonly firstIndex: LogIndex;
-  /** Term and chain of the entry before the first: 0 and the chain seed before entry 1. */
+  /**
+   * The term and chain of the entry before the segment. Before entry 1, they are 0 and the chain
+   * seed.
+   */
   readonly prevTerm: Term;
   readonly prevChain: number;
 }
 
 /**
- * A header as read. `crc` seeds the checksums of its index entries, which ties them to the file.
+ * A decoded index header. Its `crc` seeds the checksums of the index entries, which ties them to
+ * this file.
  */
 export interface IndexHeader extends SegmentStart {
   readonly crc: number;
@@ -162,12 +171,17 @@ export function encodeIndexHeader(start: SegmentStart): Uint8Array {
   return bytes;
 }
 
-/** The checksum of the header that `start` gives: the seed of its index entries' checksums. */
+/**
+ * Returns the checksum of the index header for `start`, which seeds the index entries' checksums.
+ */
 export function indexEntrySeed(start: SegmentStart): number {
   return viewOf(encodeIndexHeader(start)).getUint32(HEADER_CRC_AT, true);
 }
 
-/** `cut`: too short. `corrupt`: the checksum is wrong. `version`: written by another version. */
+/**
+ * Why a header is unreadable: it is too short (`cut`), has a wrong checksum or magic (`corrupt`),
+ * or has an unknown format (`version`).
+ */
 export type IndexHeaderFault = "cut" | "corrupt" | "version";
 
 export function decodeIndexHeader(bytes: Uint8Array): IndexHeader | IndexHeaderFault {
@@ -187,7 +201,7 @@ export function decodeIndexHeader(bytes: Uint8Array): IndexHeader | IndexHeaderF
   };
 }
 
-/** The header of the `.index` file at `path`; absent where it is not intact. */
+/** Reads the header of the `.index` file at `path`. Returns undefined if it is not intact. */
 export async function readIndexHeader(
   fileSystem: FileSystem,
   path: string,

@@ -8,27 +8,27 @@ import type { SealedSegment } from "./sealed-segment.ts";
 import { lastAtMost } from "./search.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 
-/** Index entries read at once: 32 KiB, so a lookup in a long segment costs a read or two. */
+/** The index entries in one page of 32 KiB. A lookup in a long segment costs one or two reads. */
 const PAGE_INDEX_ENTRIES = 680;
-/** Pages kept: 2 MiB, whatever the size of the log. */
+/** The number of cached pages. They take 2 MiB, whatever the size of the log. */
 const MAX_PAGES = 64;
 
 /**
- * Pages read at once when a segment is surveyed: 36 MiB, which is all of a segment of 64 MiB even
- * if its entries are as small as possible.
+ * The number of pages in one read of a survey, which reads a segment's whole index. These 36 MiB
+ * cover the index of a 64 MiB segment even if its entries are as small as possible.
  */
 const SURVEY_PAGES = Math.floor((36 * 2 ** 20) / (PAGE_INDEX_ENTRIES * INDEX_ENTRY_BYTES));
 
 /** Index entries of a sealed segment as read from its `.index` file: one page, or several. */
 interface Page {
   readonly segment: SealedSegment;
-  /** Of the first page. */
+  /** The number of the first page. */
   readonly number: number;
   readonly view: DataView;
   readonly count: number;
-  /** Of the file that it was read from. */
+  /** The version of the `.index` file that the page was read from. */
   readonly version: number;
-  /** When it was read: between equal epochs no file was replaced and no segment removed. */
+  /** The epoch at the time of the read. It grows when a file is replaced or a segment removed. */
   readonly epoch: number;
 }
 
@@ -40,7 +40,7 @@ function pagesOf(segment: SealedSegment): number {
   return Math.ceil(indexEntriesOf(segment) / PAGE_INDEX_ENTRIES);
 }
 
-/** The page that holds `target` if keys grow evenly. */
+/** Returns the page that would hold `target` if the keys grew evenly. */
 function guessPage(segment: SealedSegment, key: IndexEntryKey, target: number): number {
   const { baseOffset, nextOffset, firstTimestamp, lastTimestamp } = segment;
   const [first, last] =
@@ -57,7 +57,10 @@ function pageKey({ stem }: SealedSegment, number: number): string {
   return `${stem} ${number}`;
 }
 
-/** Index entries of sealed segments, from a bounded cache of pages. Each is verified when used. */
+/**
+ * Reads the index entries of sealed segments through a bounded cache of pages, and verifies each
+ * index entry when it is used.
+ */
 export class IndexEntryPages implements Holder {
   readonly #files: SegmentFiles;
   readonly #pages = new Map<string, Promise<Page>>();
@@ -112,8 +115,9 @@ export class IndexEntryPages implements Holder {
   }
 
   /**
-   * Verifies all index entries of a segment on the disk, past the cache.
-   * @returns their bytes. @throws IndexEntryCorruption
+   * Verifies all index entries of a segment on disk, bypassing the cache.
+   * @returns their size in bytes.
+   * @throws IndexEntryCorruption
    */
   async verify(segment: SealedSegment): Promise<number> {
     for (let number = 0; number < pagesOf(segment); number++) {
@@ -124,9 +128,9 @@ export class IndexEntryPages implements Holder {
   }
 
   /**
-   * The last entry whose `key` is at most `target`; absent when the first one's is greater. Takes
-   * one read where keys grow evenly or the segment was surveyed, and one more, of all index
-   * entries, where not.
+   * Returns the last entry whose `key` is at most `target`, or undefined if there is none. One read
+   * is enough if the keys grow evenly or the page bounds are cached. Otherwise a second read
+   * surveys all index entries.
    */
   async floor(
     segment: SealedSegment,
@@ -157,7 +161,7 @@ export class IndexEntryPages implements Holder {
     );
   }
 
-  /** Where the pages of `segment` begin. One survey at a time, because each needs much memory. */
+  /** Returns the page bounds of `segment`. Surveys need much memory, so only one runs at a time. */
   #boundsFor(
     segment: SealedSegment,
     key: IndexEntryKey,
@@ -171,7 +175,9 @@ export class IndexEntryPages implements Holder {
     );
   }
 
-  /** Reads every index entry; keeps where pages begin, and the pages that the search needs. */
+  /**
+   * Reads the whole index of a segment. Caches the page bounds and the pages that the search needs.
+   */
   async #survey(
     segment: SealedSegment,
     key: IndexEntryKey,
@@ -209,7 +215,10 @@ export class IndexEntryPages implements Holder {
     return at < 0 ? undefined : ((page.segment.firstIndex + at) as LogIndex);
   }
 
-  /** Caches a copy of page `number` if it is among these, so that the rest can be freed. */
+  /**
+   * Caches a copy of page `number` if `indexEntries` contains it. The copy lets the large buffer be
+   * freed.
+   */
   #keep(indexEntries: Page, number: number): void {
     const from = (number - indexEntries.number) * PAGE_INDEX_ENTRIES;
     const key = pageKey(indexEntries.segment, number);
@@ -256,7 +265,7 @@ export class IndexEntryPages implements Holder {
   }
 
   #use(key: string, page: Promise<Page>): void {
-    // Re-inserted: the map's order is the order of last use.
+    // Insert the page again, so that the map stays ordered by last use.
     this.#pages.delete(key);
     this.#pages.set(key, page);
     const oldest = this.#pages.keys().next();
@@ -265,7 +274,7 @@ export class IndexEntryPages implements Holder {
     this.#files.budgets.indexEntries.report(this, bytes);
   }
 
-  /** Pages number..to in one read. */
+  /** Reads the pages from `number` to `to`, inclusive, in one read. */
   async #load(
     segment: SealedSegment,
     number: number,
@@ -295,15 +304,18 @@ export class IndexEntryPages implements Holder {
   }
 }
 
-/** What index entries are searched by. Both grow with the index within a segment. */
+/** The fields by which index entries are searched. Neither decreases within a segment. */
 export type IndexEntryKey = "offset" | "timestamp";
 
-/** Pages whose bounds are cached: 1 MiB, as many as 58 segments of 64 MiB have at most. */
+/**
+ * The number of pages whose bounds are cached. They take 1 MiB and cover at least 58 segments of 64
+ * MiB.
+ */
 const MAX_BOUNDED_PAGES = 64 * 1024;
 
 /**
- * First offset and time of every page of index entries of a sealed segment: 16 bytes for 32 KiB of
- * index entries.
+ * The first offset and timestamp of every index page of a sealed segment. This takes 16 bytes for
+ * each page of 32 KiB.
  */
 export class PageBounds {
   readonly pages: number;
@@ -315,14 +327,16 @@ export class PageBounds {
     this.#keys = { offset: new Float64Array(pages), timestamp: new Float64Array(pages) };
   }
 
-  /** Adds the next page by its first index entry. */
+  /** Adds the next page, given its first index entry. */
   add(first: Readonly<Record<IndexEntryKey, number>>): void {
     this.#keys.offset[this.#known] = first.offset;
     this.#keys.timestamp[this.#known] = first.timestamp;
     this.#known++;
   }
 
-  /** The last page, of those added, that begins at or before `target`; the first if none does. */
+  /**
+   * Returns the last added page that begins at or before `target`, or the first page if none does.
+   */
   pageOf(key: IndexEntryKey, target: number): number {
     const firsts = this.#keys[key];
     return Math.max(
@@ -332,7 +346,7 @@ export class PageBounds {
   }
 }
 
-/** The bounds of the segments that were used last, within {@link MAX_BOUNDED_PAGES}. */
+/** Caches the page bounds of recently used segments, up to {@link MAX_BOUNDED_PAGES} pages. */
 export class BoundsCache {
   readonly #bounds = new Map<string, PageBounds>();
   readonly #maxPages: number;
@@ -349,7 +363,7 @@ export class BoundsCache {
   get(stem: string): PageBounds | undefined {
     const found = this.#bounds.get(stem);
     if (found === undefined) return undefined;
-    // Re-inserted: the map's order is the order of last use.
+    // Insert the bounds again, so that the map stays ordered by last use.
     this.#bounds.delete(stem);
     this.#bounds.set(stem, found);
     return found;
@@ -371,11 +385,14 @@ export class BoundsCache {
   }
 }
 
-/** A lookup found corrupt or missing index entries of a sealed segment. Stays inside the log. */
+/**
+ * Signals that index entries of a sealed segment are corrupt or missing. The log handles this error
+ * itself, so its callers never see it.
+ */
 export class IndexEntryCorruption extends Error {
   override readonly name = "IndexEntryCorruption";
   readonly segment: SealedSegment;
-  /** Which of the files that had the name it was: a later one may be intact. */
+  /** The version of the `.index` file that was corrupt. A later version may be intact. */
   readonly version: number;
 
   constructor(segment: SealedSegment, version: number, what: string) {

@@ -15,29 +15,30 @@ import {
 } from "./index-entry.ts";
 import { countProven } from "./proof.ts";
 
-/** An `.index` file as found. */
+/** The result of reading a whole `.index` file. */
 export interface IndexEntryScan {
   readonly path: string;
   readonly start: SegmentStart;
-  /** Why the header must be written again; absent when it is intact. */
+  /** Why the header must be rewritten. Undefined if it is intact. */
   readonly headerFault: string | undefined;
   readonly fileBytes: number;
   /**
-   * Index entries up to the last intact one. Each of them proves its frame, and all frames before.
+   * The number of index entries up to and including the last intact one. An intact index entry
+   * proves that its frame and all earlier frames were synced.
    */
   readonly proven: number;
-  /** The highest commit index that an intact index entry knows of. */
+  /** The highest commit index that an intact index entry records. */
   readonly knownCommit: number;
-  /** The index entry in slot `at`; absent when it is not intact. */
+  /** Returns the index entry in slot `at`, or undefined if it is not intact. */
   indexEntry(at: number): IndexEntry | undefined;
 }
 
 /**
- * Reads an `.index` file whole; `file` is absent where there is none.
- * @param expected where the segment must begin, as the segment before says; it also stands in for a
- *   header that is corrupt, because the sums of intact index entries agree only with the right one.
- * @throws FatalError("corruption") when the header is corrupt and nothing stands in for it,
- *   FatalError("config") when it was written by another version.
+ * Reads a whole `.index` file. `file` is undefined if the file does not exist.
+ * @param expected Where the segment must begin, according to the previous segment. It replaces a
+ *   corrupt header. This is safe because the index entries' checksums match only the right header.
+ * @throws FatalError("corruption") if the header is corrupt and `expected` is undefined.
+ * @throws FatalError("config") if the header has an unknown version.
  */
 export async function scanIndexEntries(
   path: string,
@@ -69,7 +70,7 @@ function readIndexEntries(
 ): Pick<IndexEntryScan, "proven" | "knownCommit" | "indexEntry"> {
   const view = viewOf(bytes);
   const seed = indexEntrySeed(start);
-  /** 1 for each slot with an intact index entry. */
+  /** Holds 1 for each slot whose index entry is intact. */
   const intact = new Uint8Array(Math.floor(view.byteLength / INDEX_ENTRY_BYTES));
   let knownCommit = 0;
   for (let at = 0; at < intact.length; at++) {

@@ -1,3 +1,4 @@
+import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_BATCH_RECORDS } from "../common/limits.ts";
 import { errorAbout, namingLog } from "../common/log-hints.ts";
@@ -543,7 +544,7 @@ function encodeResults<W>(
     return encodeInputs(inputs, codec, mistakes);
   } catch (thrown) {
     const { code, message } = LogError.from(thrown);
-    const isTooMuch = message.startsWith("the batch has") || inputs?.length > MAX_BATCH_RECORDS;
+    const isTooMuch = reasonOf(thrown) === "batchTooLarge" || inputs?.length > MAX_BATCH_RECORDS;
     if (!isTooMuch || !Array.isArray(records) || records.length < 2) throw thrown;
     throw new LogError(code, `the results of ${records.length} records: ${message}`, {
       hint:

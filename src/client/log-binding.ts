@@ -1,3 +1,4 @@
+import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
@@ -71,7 +72,7 @@ export class LogBinding {
     const error = LogError.from(thrown);
     if (error.code !== "LOG_NOT_FOUND")
       return errorAbout(this.name, this.#cluster.failed(address, error));
-    if (error.message !== deletedLog().message) return errorAbout(this.name, error);
+    if (reasonOf(error) !== "deletedLogId") return errorAbout(this.name, error);
     return changed(error, deletedLog(this.name).message, {});
   }
 

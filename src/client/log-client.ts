@@ -1,6 +1,7 @@
 import { setMaxListeners } from "node:events";
 import { isRefused } from "../common/address.ts";
-import { LogError, NO_TLS } from "../common/errors.ts";
+import { reasonOf } from "../common/error-reasons.ts";
+import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
 import { ClusterBinding } from "./binding.ts";
@@ -291,8 +292,7 @@ function noAnswer(addresses: readonly string[], errors: readonly LogError[]): Lo
   if (mismatch !== undefined) return mismatch;
   const [first] = errors;
   const final = ["INVALID_ARGUMENT", "PERMISSION_DENIED"];
-  const isCertain = ({ code, message }: LogError) =>
-    final.includes(code) || message.includes(NO_TLS);
+  const isCertain = (error: LogError) => final.includes(error.code) || reasonOf(error) === "noTls";
   if (first !== undefined && errors.every(isCertain)) return first;
   const message = `no member answers at ${addresses.join(", ")}`;
   const other = errors.find((error) => !isRefused(error.message));

@@ -1,3 +1,4 @@
+import { withReason } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import type { Frame, ProducerStamp } from "../common/frame.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../common/limits.ts";
@@ -107,11 +108,9 @@ function checkRecord(record: BatchRecord, position: number): void {
 }
 
 function batchTooLarge(bytes: number): LogError {
-  return new LogError(
-    "RECORD_TOO_LARGE",
-    `the batch has ${bytes} bytes; the limit is ${MAX_BATCH_BYTES}`,
-    { hint: "append fewer records in one batch" },
-  );
+  const message = `the batch has ${bytes} bytes; the limit is ${MAX_BATCH_BYTES}`;
+  const hint = "append fewer records in one batch";
+  return withReason("batchTooLarge", new LogError("RECORD_TOO_LARGE", message, { hint }));
 }
 
 const RECORD_HINT = "a record is { key, value, headers }; only the value is needed";

@@ -1,12 +1,16 @@
+import { withReason } from "./error-reasons.ts";
 import { LogError } from "./errors.ts";
 
 /** For a caller that has the id of the log. */
 export function deletedLog(name?: string): LogError {
-  const log = name === undefined ? "the log" : `the log ${name}`;
-  return new LogError("LOG_NOT_FOUND", `${log} was deleted`, {
-    hint: "a new log of the same name is another log: ask for it by its name again",
-  });
+  const hint = "a new log of the same name is another log: ask for it by its name again";
+  if (name !== undefined)
+    return new LogError("LOG_NOT_FOUND", `the log ${name} was deleted`, { hint });
+  return withReason("deletedLogId", new LogError("LOG_NOT_FOUND", DELETED_LOG_ID, { hint }));
 }
+
+/** A node's answer to the id of a deleted log. Clients of all releases recognize this text. */
+export const DELETED_LOG_ID = "the log was deleted";
 
 /** The position of the group means nothing in a later log of the same name. */
 export function deletedSource(group: string): LogError {

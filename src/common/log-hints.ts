@@ -1,3 +1,4 @@
+import { reasonOf, withReason } from "./error-reasons.ts";
 import { LogError } from "./errors.ts";
 import { DEFAULT_LOG_NAME } from "./log-id.ts";
 
@@ -50,5 +51,5 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
   const hint = error.hint && namingLog(error.hint, log);
   if (message === error.message && hint === error.hint) return error;
   const same = { actualOffset, cause, leader, logStartOffset, outcome, retryAfterMs, term };
-  return new LogError(code, message, { ...same, hint });
+  return withReason(reasonOf(error), new LogError(code, message, { ...same, hint }));
 }

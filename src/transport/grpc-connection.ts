@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
 import { type ChannelOptions, Client, connectivityState, type Metadata } from "@grpc/grpc-js";
 import type { NodeId } from "../common/brand.ts";
-import { NO_TLS } from "../common/errors.ts";
+import { reasonOf } from "../common/error-reasons.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { credentialsOf } from "../wire/grpc/grpc-internals.ts";
@@ -163,7 +163,7 @@ export class PeerConnection {
       return await secure(socket, this.#tls, { address: this.address, node });
     } catch (thrown) {
       const { message } = thrown as Error;
-      if (message.includes(NO_TLS)) this.#warn?.(`${this.nodeId} at ${message}`);
+      if (reasonOf(thrown) === "noTls") this.#warn?.(`${this.nodeId} at ${message}`);
       throw thrown;
     }
   }

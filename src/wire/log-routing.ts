@@ -1,6 +1,7 @@
 // How a call names its log. An older node ignores fields and metadata that it does not know, and
 // would serve its only log. So the calls for a named log go to twins of the two services, which
 // such a node refuses.
+import { withReason } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
 import type { CallName } from "./call-network.ts";
@@ -48,9 +49,8 @@ export function logIdIn(metadata: unknown): LogId | LogError {
 export function knowsOneLog(unknownMethod: string): LogError | undefined {
   if (!/\.NamedLog(Admin)?\/|\/(Resolve|Create|Delete)Log\b|\/ListLogs\b/.test(unknownMethod))
     return undefined;
-  return new LogError("INVALID_ARGUMENT", ONE_LOG, {
-    hint: "upgrade every node, then run `balsa upgrade`",
-  });
+  const hint = "upgrade every node, then run `balsa upgrade`";
+  return withReason("nodeTooOld", new LogError("INVALID_ARGUMENT", ONE_LOG, { hint }));
 }
 
 /** In the message of that error. */

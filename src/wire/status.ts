@@ -1,5 +1,7 @@
 import { Metadata, status as grpcStatus } from "@grpc/grpc-js";
+import { type ErrorReason, withReason } from "../common/error-reasons.ts";
 import { type ErrorCode, isErrorCode, LogError, NO_TLS, type Outcome } from "../common/errors.ts";
+import { DELETED_LOG_ID } from "../common/log-errors.ts";
 import { isOwnError, noOffset, visibleError } from "./call-network.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";
 import { STATUS_WORDING } from "./grpc/grpc-internals.ts";
@@ -152,7 +154,8 @@ export function fromStatus(failed: FailedCall, mayHaveEffect: boolean): LogError
   if (tooOld !== undefined) return tooOld;
   const bare = bareStatus(failed.code, details);
   const outcome: Outcome = mayHaveEffect && bare.reached ? "unknown" : "failed";
-  return new LogError(bare.code, bare.message, { outcome, hint: bare.hint, cause: failed });
+  const error = new LogError(bare.code, bare.message, { outcome, hint: bare.hint, cause: failed });
+  return withReason(bare.reason, error);
 }
 
 /** The error that a Balsa node wrote into the metadata; undefined when there is none. */
@@ -161,7 +164,7 @@ function readError(failed: FailedCall, message: string): LogError | undefined {
   if (!(metadata instanceof Metadata)) return undefined;
   const code = text(metadata, "balsa-code");
   if (code === undefined || !isErrorCode(code)) return undefined;
-  return new LogError(code, message === "" ? code : message, {
+  const error = new LogError(code, message === "" ? code : message, {
     outcome: text(metadata, "balsa-outcome") === "failed" ? "failed" : "unknown",
     leader: text(metadata, "balsa-leader"),
     term: integer(metadata, "balsa-term"),
@@ -171,6 +174,7 @@ function readError(failed: FailedCall, message: string): LogError | undefined {
     hint: text(metadata, "balsa-hint"),
     cause: failed,
   });
+  return withReason(message === DELETED_LOG_ID ? "deletedLogId" : undefined, error);
 }
 
 function text(metadata: Metadata, key: string): string | undefined {
@@ -191,6 +195,7 @@ interface Bare {
   /** Whether the call may have reached a handler. */
   readonly reached: boolean;
   readonly hint?: string | undefined;
+  readonly reason?: ErrorReason;
 }
 
 /** The meaning of a status that comes from grpc-js, a proxy, or another server. */
@@ -228,16 +233,12 @@ function bareStatus(code: unknown, details: string): Bare {
     case grpcStatus.DATA_LOSS:
       return { code: "CORRUPT", message, reached: true };
     case grpcStatus.UNAVAILABLE: {
-      const reason = STATUS_WORDING.lastError.exec(message)?.[1] ?? message;
-      const hint = reason.includes(NO_TLS)
-        ? "compare the certificates: `balsa certs list`"
-        : undefined;
-      return {
-        code: "UNAVAILABLE",
-        message: reason,
-        reached: !STATUS_WORDING.neverSent.test(details),
-        hint,
-      };
+      const why = STATUS_WORDING.lastError.exec(message)?.[1] ?? message;
+      const reached = !STATUS_WORDING.neverSent.test(details);
+      // grpc-js passes on only the text of the error with which a connection failed.
+      if (!why.includes(NO_TLS)) return { code: "UNAVAILABLE", message: why, reached };
+      const hint = "compare the certificates: `balsa certs list`";
+      return { code: "UNAVAILABLE", message: why, reached, hint, reason: "noTls" };
     }
     default:
       return { code: "UNAVAILABLE", message, reached: true };

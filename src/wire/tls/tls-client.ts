@@ -1,6 +1,7 @@
 import { isIP, type Socket } from "node:net";
 import { checkServerIdentity, connect, type TLSSocket } from "node:tls";
 import { hostOf } from "../../common/address.ts";
+import { withReason } from "../../common/error-reasons.ts";
 import { NO_TLS } from "../../common/errors.ts";
 import { certificateName, nameOf, wordsOf } from "./certificates.ts";
 import type { TlsCredentials } from "./tls.ts";
@@ -24,7 +25,8 @@ export function secure(
     if (!socket.writable || !socket.readable) return reject(closed());
     const fail = (reason: string | undefined) => {
       secured.destroy();
-      reject(reason === undefined ? closed() : new Error(`${address}: ${NO_TLS}: ${reason}`));
+      if (reason === undefined) reject(closed());
+      else reject(withReason("noTls", new Error(`${address}: ${NO_TLS}: ${reason}`)));
     };
     const secured = connect({
       ...credentials.options,

@@ -1,0 +1,33 @@
+/**
+ * A cause of an error that Balsa's own code must tell apart from other causes with the same code.
+ * Reasons are internal: they are not fields of the error, and they are not sent over the network.
+ */
+export type ErrorReason =
+  /** The client refused to encode a batch because it has too many bytes. */
+  | "batchTooLarge"
+  /** The caller gave the id of a deleted log, whose name the node has forgotten. */
+  | "deletedLogId"
+  /** The node runs a release that has only the default log. */
+  | "nodeTooOld"
+  /** The TLS handshake failed for another reason than a closed connection. */
+  | "noTls";
+
+const reasons = new WeakMap<Error, ErrorReason>();
+
+/** Attaches `reason` to `error`, and returns the error. */
+export function withReason<E extends Error>(reason: ErrorReason | undefined, error: E): E {
+  if (reason !== undefined) reasons.set(error, reason);
+  return error;
+}
+
+/** Returns the reason of an error, or else that of the nearest of its causes that has one. */
+export function reasonOf(thrown: unknown): ErrorReason | undefined {
+  // An application's error can be its own cause.
+  const seen = new Set<Error>();
+  for (let error = thrown; error instanceof Error && !seen.has(error); error = error.cause) {
+    const reason = reasons.get(error);
+    if (reason !== undefined) return reason;
+    seen.add(error);
+  }
+  return undefined;
+}

@@ -24,20 +24,20 @@ export interface HardState {
 
 /** The terms of all entries in a log, without the payloads. */
 export interface LogTerms {
-  /** The entry before the first one held: (0, 0) until the log is truncated at its start. */
+  /** The entry before the first one in the log. It is (0, 0) until the log's start is truncated. */
   readonly prev: EntryId;
   /** Terms of the entries after `prev`, in order. */
   readonly runs: readonly TermRun[];
   /**
-   * The configurations in its entries, in order. Before them the one that was in effect at `prev`,
-   * unless that is still the first one of the cluster.
+   * The configurations in the log's entries, in order. The list begins with the configuration that
+   * was in effect at `prev`, unless that is the founding configuration.
    */
   readonly configurations?: readonly Configuration[] | undefined;
-  /** Corrupt entries that may hold a configuration. */
+  /** The indexes of corrupt entries that may contain a configuration. */
   readonly unread?: readonly LogIndex[] | undefined;
 }
 
-/** The members that the entry at `index` names. Index 0: those that founded the cluster. */
+/** The members that the entry at `index` names. Index 0 stands for the founding members. */
 export interface Configuration {
   readonly index: LogIndex;
   readonly membership: Membership;
@@ -57,11 +57,11 @@ export type RejectReason =
 
 export interface RaftConfig {
   readonly nodeId: NodeId;
-  /** The founding members; none at a node that joined later. After that, the log decides. */
+  /** The founding members, until the log names others. A node that joined later has none. */
   readonly membership: Membership;
   /**
-   * False on a disk that the cluster does not know: then the node receives entries, but neither
-   * votes nor campaigns.
+   * False if the node runs on a disk that the cluster does not know. Such a node receives entries,
+   * but neither votes nor campaigns.
    */
   readonly mayVote: boolean;
   readonly electionTimeoutMsMin: number;
@@ -73,7 +73,7 @@ export interface RaftConfig {
   readonly maxUncommittedBytes: number;
 }
 
-/** Rejects settings with which no leader could stay or nothing could be sent. */
+/** Rejects settings with which no leader could keep its role, or nothing could be sent. */
 export function assertConfig(config: RaftConfig): void {
   const { voters } = config.membership;
   assert(new Set(voters).size === voters.length, "every voter is named once");

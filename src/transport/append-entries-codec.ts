@@ -10,7 +10,7 @@ import type {
 import { unlessZero } from "./call-codec.ts";
 import type { PeerMessage } from "./peer-transport.ts";
 
-/** The frames are not copied. */
+/** Converts a request from the wire without copying its frames. */
 export function fromAppendEntriesRequest(request: AppendEntriesRequest): PeerMessage {
   const message: AppendEntries = {
     type: "AppendEntries",
@@ -76,8 +76,8 @@ interface Encoded {
 }
 
 /**
- * Encodes the messages of a leader. Followers that keep up get equal messages one after the other,
- * which are encoded once.
+ * Encodes the messages of a leader. Followers that keep up receive identical messages one after the
+ * other, so the encoder reuses the bytes of the last message.
  */
 export class AppendEntriesEncoder {
   #last: Encoded | undefined;
@@ -93,7 +93,7 @@ export class AppendEntriesEncoder {
   }
 }
 
-/** Parts of a protobuf message are joined by writing one after the other. */
+/** Encodes only the `traced` field. Protobuf lets the caller append it to the other fields. */
 function encodeTraced(traced: readonly TracedEntry[]): Buffer {
   return raftService().AppendEntries.requestSerialize({
     traced,
@@ -114,7 +114,7 @@ function isSame(last: Encoded, message: AppendEntries, frames: readonly Uint8Arr
   );
 }
 
-/** A leader never changes an entry of its term, so the same place has the same bytes. */
+/** A leader never changes an entry of its own term, so the same memory holds the same bytes. */
 function isSameMemory(chunk: Uint8Array, other: Uint8Array | undefined): boolean {
   return (
     chunk.buffer === other?.buffer &&

@@ -35,7 +35,9 @@ import type {
   Standing,
 } from "./peer-transport.ts";
 
-/** Codecs of the unary calls. The deserialiser has checked the numbers of received messages. */
+/**
+ * This file converts unary calls to and from the wire. The deserialiser has checked the numbers.
+ */
 export function withoutFrames(message: Message): PeerMessage {
   return { message, frames: [], prevChain: 0 };
 }
@@ -153,7 +155,9 @@ export function fromWireHandshake(wire: WireMeeting): Handshake {
   };
 }
 
-/** `host:port`, which goes into the log and to clients. */
+/**
+ * The form `host:port`. A received address is checked because it goes into the log and to clients.
+ */
 const ADDRESS = /^[\w.:[\]-]{1,255}:\d{1,5}$/;
 
 const STANDINGS = {
@@ -169,7 +173,7 @@ function standingOf({ standing }: WireMeeting): Standing | undefined {
   return known.find((one) => STANDINGS[one] === standing);
 }
 
-/** A field that an older program does not send arrives as 0. */
+/** Turns 0 into undefined, because a field that an older program does not send arrives as 0. */
 export function unlessZero(value: number): number | undefined {
   return value === 0 ? undefined : value;
 }
@@ -191,7 +195,7 @@ export function toFetchEntriesResponse(answer: FetchAnswer): FetchEntriesRespons
   }
 }
 
-/** Undefined for an answer that this version does not know. */
+/** Returns undefined for an answer that this version does not know. */
 export function fromFetchEntriesResponse(wire: FetchEntriesResponse): FetchAnswer | undefined {
   switch (wire.possession) {
     case "HAVE":
@@ -266,7 +270,7 @@ export function toInstallSnapshotRequest(request: SnapshotRequest): InstallSnaps
   }
 }
 
-/** The content is not copied. */
+/** Converts a request from the wire without copying its content. */
 export function fromInstallSnapshotRequest(
   wire: InstallSnapshotRequest,
 ): SnapshotRequest | LogError {
@@ -291,7 +295,7 @@ export function toInstallSnapshotResponse(response: SnapshotResponse): InstallSn
   }
 }
 
-/** Undefined for a response that this version does not know. */
+/** Returns undefined for a response that this version does not know. */
 export function fromInstallSnapshotResponse(
   wire: InstallSnapshotResponse,
 ): SnapshotResponse | undefined {
@@ -307,7 +311,7 @@ function fromWireOffer(offer: WireSnapshotOffer): SnapshotOffer {
   return { term: term as Term, leaderId, last, totalBytes, hash };
 }
 
-/** Names and ids as Balsa makes them. An identity with others is refused. */
+/** The form of Balsa's names and ids. An identity that contains any other form is refused. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const NUMBER = /^\d{1,16}$/;
 const KEY_IDS = /^[0-9a-f]{16}(,[0-9a-f]{16}){0,31}$/;
@@ -315,7 +319,7 @@ const KEY_IDS = /^[0-9a-f]{16}(,[0-9a-f]{16}){0,31}$/;
 /** The metadata key that names the sender. */
 export const NODE_ID_KEY = "balsa-node-id";
 
-/** An identity as metadata of a call or of its answer. */
+/** Encodes an identity as the metadata of a call or of its answer. */
 export function writeIdentity(identity: PeerIdentity): Metadata {
   const metadata = new Metadata();
   metadata.set(NODE_ID_KEY, identity.nodeId);
@@ -329,7 +333,7 @@ export function writeIdentity(identity: PeerIdentity): Metadata {
   return metadata;
 }
 
-/** The identity in a call's metadata; undefined when it is absent or invalid. */
+/** Returns the identity in a call's metadata, or undefined if it is missing or invalid. */
 export function readIdentity(metadata: Metadata): PeerIdentity | undefined {
   const nodeId = only(metadata, NODE_ID_KEY);
   const diskId = only(metadata, "balsa-disk-id");
@@ -357,13 +361,13 @@ export function readIdentity(metadata: Metadata): PeerIdentity | undefined {
   };
 }
 
-/** Names the log of a call; the default log has no id. */
+/** Adds the id of a named log to the metadata of a call. The default log has no id. */
 export function withLogId(metadata: Metadata, logId: LogId | undefined): Metadata {
   if (logId !== undefined) metadata.set(LOG_ID_KEY, logId);
   return metadata;
 }
 
-/** The log of a call for a named log. @throws LogError INVALID_ARGUMENT */
+/** Returns the id of the named log that a call concerns. @throws LogError INVALID_ARGUMENT */
 export function readLogId(metadata: Metadata): LogId {
   const logId = only(metadata, LOG_ID_KEY);
   if (isLogId(logId)) return logId;

@@ -11,24 +11,24 @@ import {
 import type { Method } from "../wire/method.ts";
 import { Backoff, type PeerConnection } from "./grpc-connection.ts";
 
-/** A stream that did not open by then is tried again over a new connection. */
+/** A stream that has not opened within this time is tried again over a new connection. */
 export const OPEN_TIMEOUT_MS = 2000;
-/** Bytes that a peer may leave unread: a full window and one more message of the largest size. */
+/** How many bytes a peer may leave unread: a full window plus one message of the largest size. */
 const MAX_UNSENT_BYTES = MAX_INFLIGHT_BYTES + MAX_MESSAGE_BYTES;
-/** Messages that a peer may leave unread, heartbeats included. */
+/** How many messages a peer may leave unread, including heartbeats. */
 const MAX_UNSENT_MESSAGES = 1024;
-/** After a stream that was open for this long, the next attempt has the shortest wait. */
+/** If a stream was open for this long before it broke, the backoff starts from its minimum. */
 const GOOD_STREAM_MS = 1000;
 
 type Call = ClientDuplexStream<Buffer, unknown>;
 
-/** Who uses a stream. */
+/** The callbacks through which a stream reports to its owner. */
 export interface StreamUser<Response> {
-  /** The right peer has answered. */
+  /** Called when the expected peer has answered, so that the stream is open. */
   opened(): void;
-  /** Returns why the response cannot be true, if it cannot: the stream ends. */
+  /** Handles a response. If it is invalid, this returns the reason, and the stream ends. */
   received(response: Response): string | undefined;
-  /** The stream has ended, or the attempt to open it. This may come within a call of `send`. */
+  /** Called when the stream has ended or could not be opened, possibly from within `send`. */
   ended(wasOpen: boolean): void;
 }
 
@@ -40,7 +40,7 @@ export interface StreamPorts {
 
 type StreamMethod<Response> = Pick<Method<never, Response>, "path" | "responseDeserialize">;
 
-/** There was nothing to send. */
+/** No stream exists, and the next message opens one. */
 interface Idle {
   readonly tag: "idle";
 }
@@ -53,7 +53,7 @@ interface Connecting {
   readonly cancelTimeout: Cancel;
 }
 
-/** The right peer answered; messages flow both ways. */
+/** The expected peer has answered, and messages flow both ways. */
 interface Open {
   readonly tag: "open";
   readonly call: Call;
@@ -73,8 +73,8 @@ interface Closed {
 type State = Idle | Connecting | Open | Waiting | Closed;
 
 /**
- * A long stream from this node to another one. A message opens it, unless the last attempt failed a
- * short time ago.
+ * A long-lived stream from this node to another one. Sending a message opens the stream, unless the
+ * last attempt failed a short time ago.
  */
 export class PeerStream<Response> {
   readonly #connection: PeerConnection;
@@ -106,8 +106,9 @@ export class PeerStream<Response> {
   }
 
   /**
-   * Whether heartbeats should be left out. Behind the frames for a slow link they would pile up
-   * until the stream ends, and the next one says all that a missing one did.
+   * Whether the caller should skip heartbeats. On a slow link they would pile up behind the frames
+   * until the stream ends. Skipping is safe, because a later heartbeat contains all that an earlier
+   * one did.
    */
   get isBacklogged(): boolean {
     return this.#unsentMessages >= MAX_UNSENT_MESSAGES / 4;
@@ -120,7 +121,7 @@ export class PeerStream<Response> {
 
   /**
    * Sends an encoded request, keeps it while connecting, or drops it.
-   * @param written called when a message for an open stream has left
+   * @param written is called when the message has left, if the stream was already open
    */
   send(message: Buffer, written?: () => void): void {
     const state = this.#state;
@@ -132,7 +133,7 @@ export class PeerStream<Response> {
         if (this.#admit(message)) state.waiting.push(message);
         return;
       case "open":
-        // The core learns of the end of a stream, but not of a message that is missing in it.
+        // End the stream rather than drop a message: the core notices an end, but not a gap.
         if (this.#admit(message)) return this.#write(state.call, message, written);
         return this.#broke(state.call);
       case "backoff":
@@ -179,7 +180,7 @@ export class PeerStream<Response> {
     });
     call.on("end", () => this.#broke(call));
     call.on("error", (error: Partial<StatusObject>) => this.#failed(call, error));
-    // The call may wait behind the data of another stream, which a new connection would end.
+    // The call may be queued behind another stream's data, and reconnecting would end that stream.
     const cancelTimeout = afterCongestion(
       this.#scheduler,
       OPEN_TIMEOUT_MS,
@@ -205,7 +206,7 @@ export class PeerStream<Response> {
 
   #failed(call: Call, { code, details = "" }: Partial<StatusObject>): void {
     if (code === status.FAILED_PRECONDITION) {
-      // Another attempt at once would be refused too.
+      // An immediate retry would be refused too.
       this.#backoff.exhaust();
       this.#connection.refused(details);
     }
@@ -223,7 +224,7 @@ export class PeerStream<Response> {
     this.#setState({ tag: "backoff", cancelTimer });
   }
 
-  /** Counts the message as unsent, unless there are too many. */
+  /** Counts the message as unsent, or returns false if too much is unsent already. */
   #admit(message: Buffer): boolean {
     const bytes = this.#unsentBytes + message.length;
     if (bytes > MAX_UNSENT_BYTES || this.#unsentMessages >= MAX_UNSENT_MESSAGES) return false;

@@ -33,16 +33,16 @@ import { ReplicationSpans } from "./replication-spans.ts";
 
 interface GrpcPeerTransportOptions {
   readonly nodeId: NodeId;
-  /** `host:port` for other nodes; port 0 takes a free one. */
+  /** The `host:port` on which to listen for other nodes. Port 0 picks a free port. */
   readonly listen: string;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
-  /** Default: as many connections as a node takes at most. */
+  /** If omitted, the port has the highest limits that a node uses. */
   readonly limits?: GrpcPortLimits;
-  /** Certificate and authority of this cluster's nodes; absent: no TLS. */
+  /** The certificate and the authority of this cluster's nodes. If omitted, TLS is off. */
   readonly tls?: TlsCredentials | undefined;
-  /** Learns why connections fail because of a certificate. */
+  /** Receives the reason when a connection fails because of a certificate. */
   readonly warn?: (message: string) => void;
 }
 
@@ -66,8 +66,9 @@ function nodesOnly(warn: GrpcPeerTransportOptions["warn"]): PortGuard {
 const CLOSE_TIMEOUT_MS = 500;
 
 /**
- * The other nodes over gRPC: for the default log one stream for each follower and calls for the
- * rest; for all named logs one stream to each node (`docs/internals/wire.md`).
+ * Connects this node to the other nodes over gRPC. The default log uses one stream for each
+ * follower, and unary calls for everything else. All named logs share one stream to each node
+ * (`docs/internals/wire.md`).
  */
 export class GrpcPeerTransport implements PeerTransport {
   readonly #options: GrpcPeerTransportOptions;
@@ -115,7 +116,7 @@ export class GrpcPeerTransport implements PeerTransport {
     });
   }
 
-  /** `host:port` that is listened on; absent before `start`. */
+  /** The `host:port` on which the transport listens. Undefined before `start`. */
   get address(): string | undefined {
     return this.#address;
   }
@@ -174,8 +175,9 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   /**
-   * Makes the connections to the other nodes again, with the newest certificates of both ends. One
-   * after the other: a single follower without its leader finds no votes, but two could elect one.
+   * Reconnects to the other nodes, so that both ends use their newest certificates. It renews one
+   * connection at a time: a single follower that loses its leader wins no votes, but two could
+   * elect a new leader.
    */
   async renewConnections(): Promise<void> {
     for (const peer of [...this.#peers.values()]) await peer.renewConnection();
@@ -197,7 +199,7 @@ export class GrpcPeerTransport implements PeerTransport {
 
   async contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake> {
     assert(this.#handler !== undefined, "a transport calls nobody before it starts");
-    // The connection is for one question: soon the node knows the members by name.
+    // The connection serves only this call, because the node will soon know the members by name.
     const stranger = new GrpcPeer(address, address, this.#peerPorts(this.#handler));
     try {
       return await stranger.meet(ours, timeoutMs);
@@ -222,7 +224,7 @@ export class GrpcPeerTransport implements PeerTransport {
     return this.#reach(to).installSnapshot(source, signal);
   }
 
-  /** Ends promptly even when a peer hangs. Afterwards the handler is not called any more. */
+  /** Closes promptly even if a peer hangs. The handler is never called afterwards. */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
@@ -244,14 +246,16 @@ export class GrpcPeerTransport implements PeerTransport {
     return peer;
   }
 
-  /** The sending side to `to`; undefined for strangers, for this node, and after `close`. */
+  /**
+   * Returns the sender for `to`. It is undefined for non-members, for this node, and after `close`.
+   */
   #peer(to: NodeId): GrpcPeer | undefined {
     const known = this.#peers.get(to);
     const handler = this.#handler;
     if (this.#closed || handler === undefined) return known;
     const address = to === this.#options.nodeId ? undefined : handler.addressOf(to);
     if (known !== undefined && known.address === address) return known;
-    // The member has moved, or is none any more.
+    // The peer has a new address, or is not a member any more.
     known?.close();
     this.#peers.delete(to);
     if (address === undefined) return undefined;

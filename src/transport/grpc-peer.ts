@@ -59,29 +59,29 @@ export interface GrpcPeerPorts extends StreamPorts {
 }
 
 interface CallOptions {
-  /** Of a call for the core. A newer call replaces one with the same key. */
+  /** Set for a call that the core has requested. A newer call replaces one with the same key. */
   readonly coreKey?: string;
   readonly logId?: LogId | undefined;
 }
 
-/** How often a renewal looks whether the followers answer again. */
+/** How often `renewConnection` checks whether the followers answer again. */
 const RENEWAL_STEP_MS = 20;
 
-/** Everything that this node sends to one other: two streams, and calls. */
+/** Sends everything that goes from this node to one peer, over two streams and unary calls. */
 export class GrpcPeer {
   readonly address: string;
   readonly #connection: PeerConnection;
   readonly #scheduler: Scheduler;
   readonly #encoder: AppendEntriesEncoder;
   readonly #logs: GrpcPeerPorts["logs"];
-  /** AppendEntries of the default log. */
+  /** The stream that carries the AppendEntries of the default log. */
   readonly #stream: PeerStream<AppendEntriesResponse>;
-  /** Whether the follower has answered on it. */
+  /** Whether the follower has answered on `#stream`. */
   #isAnswered = false;
-  /** The requests of all named logs. */
+  /** The stream that carries the requests of all named logs. */
   readonly #shared: PeerStream<WireLogBatch>;
   #listener: OutgoingListener | undefined;
-  /** Calls under way. A newer call replaces one with the same key. */
+  /** The calls in progress. A newer call replaces one with the same key. */
   readonly #calls = new Map<string, ClientUnaryCall>();
   #asked = 0;
   #closed = false;
@@ -101,7 +101,7 @@ export class GrpcPeer {
     };
   }
 
-  /** What opens the stream of the named logs; absent after an attempt has failed. */
+  /** The function that opens the stream of the named logs. Undefined unless that stream is idle. */
   get opener(): OpenStream<PackedLogMessage> | undefined {
     return this.#shared.state === "idle" ? (listener) => this.#openShared(listener) : undefined;
   }
@@ -118,7 +118,7 @@ export class GrpcPeer {
     this.#request(key, raftService().RequestVote, request, fromRequestVoteResponse);
   }
 
-  /** The answer is an election. A peer that runs an older program does not know the call. */
+  /** Ignores the result, because the peer answers with an election. Older peers lack this call. */
   timeoutNow(request: Message & { type: "TimeoutNow" }): void {
     const coreKey = "timeoutNow";
     const answered = this.#ask(raftService().TimeoutNow, request, CALL_TIMEOUT_MS, { coreKey });
@@ -188,7 +188,7 @@ export class GrpcPeer {
     return sending.finished;
   }
 
-  /** The peer has called: after failed attempts, the next one need not wait. */
+  /** Ends any backoff, because the peer has called this node and so must be running. */
   isUp(): void {
     const streams = [this.#stream, this.#shared];
     const waiting = streams.filter(({ state }) => state === "backoff");
@@ -202,7 +202,9 @@ export class GrpcPeer {
     this.#stream.reset();
   }
 
-  /** Resolves when the peer follows this node again in all logs in which it did, or too late. */
+  /**
+   * Reconnects. Resolves when the peer follows this node again in the same logs, or on a timeout.
+   */
   async renewConnection(): Promise<void> {
     const { nodeId } = this.#connection;
     const leads = this.#stream.state === "open";
@@ -242,7 +244,7 @@ export class GrpcPeer {
       ended: (wasOpen) => {
         this.#isAnswered = false;
         if (!wasOpen) return;
-        // Deferred: the handler may be in the midst of a call of `send`.
+        // The report is deferred because the handler may be in the middle of a call to `send`.
         this.#scheduler.defer(() => {
           if (!this.#closed) handler.streamClosed(nodeId);
         });
@@ -270,7 +272,7 @@ export class GrpcPeer {
     return {
       pack: (message) => packLogMessage(message, this.#encoder),
       write: (messages, written) => {
-        // The member has moved, or is none any more.
+        // The peer has a new address, or is not a member any more.
         if (handler.addressOf(nodeId) !== address) return this.#shared.reset();
         this.#shared.send(raftService().Logs.requestSerialize({ messages }), written);
       },
@@ -297,7 +299,7 @@ export class GrpcPeer {
     );
   }
 
-  /** The answer of an accepted peer. */
+  /** Makes a call, and returns the answer only if this node accepts the peer's identity. */
   async #ask<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
@@ -318,7 +320,7 @@ export class GrpcPeer {
     { coreKey, logId }: CallOptions = {},
   ): Promise<{ readonly answer: Response; readonly metadata: Metadata | undefined }> {
     const key = coreKey ?? `ask ${this.#asked++}`;
-    // A late answer is of no use to the core. A repair waits for it while bytes move.
+    // A late answer is useless to the core, but a repair keeps waiting as long as bytes move.
     const sinceCongested = coreKey === undefined ? this.#connection.congestion.sinceMs : undefined;
     const answered = deferred<{ answer: Response; metadata: Metadata | undefined }>();
     const { client, identity } = this.#connection;
@@ -343,7 +345,7 @@ export class GrpcPeer {
     this.#calls.set(key, call);
     const cancelTimer = afterCongestion(this.#scheduler, timeoutMs, sinceCongested, () => {
       call.cancel();
-      // On a live connection the other core is silent, as it may be.
+      // Reconnect only if the peer was never reached: its core may leave a call unanswered.
       if (this.#connection.connecting) this.#connection.reconnect();
     });
     return answered.promise;

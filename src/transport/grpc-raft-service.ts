@@ -70,9 +70,9 @@ interface ServicePorts {
   readonly logs: LogMultiplexer<PackedLogMessage>;
   readonly encoder: AppendEntriesEncoder;
   readonly scheduler: Scheduler;
-  /** Those of the port that the other members use. */
+  /** The connections of the port that the other members use. */
   readonly connections: Connections;
-  /** Called when a peer has called to meet this node. */
+  /** Called when a peer has begun a handshake with this node. */
   readonly isUp: (peer: NodeId) => void;
 }
 
@@ -135,8 +135,9 @@ export class RaftService {
   }
 
   /**
-   * Answers the peer's call that this result belongs to. A vote's result names no request: a grant
-   * is for the term it names, and a voter that has seen a request is not behind its term.
+   * Answers the peer's pending vote call, if this result belongs to it. A result does not name its
+   * request, so the terms are compared: a granted vote has the term of its request, and a voter
+   * that has seen a real request is not behind that term.
    */
   sendVoteResult(to: NodeId, { term, voteGranted, preVote }: RequestVoteResult, wallMs = 0): void {
     const key = voteKey(to, preVote);
@@ -154,19 +155,19 @@ export class RaftService {
     this.#streams.get(to)?.send(toAppendEntriesResponse(result, wallMs));
   }
 
-  /** Data from `peer` is arriving; a heartbeat may wait behind it. */
+  /** Reports that data from `peer` is arriving, so that a heartbeat may be queued behind it. */
   dataArrives(peer: NodeId): void {
     if (this.#streams.has(peer)) this.#handler.streamBusy?.(peer);
     this.#logs.dataMoves(peer, "from");
   }
 
-  /** Afterwards the handler is not called any more. */
+  /** Ends all streams. The handler is never called afterwards. */
   close(): void {
     this.#closed = true;
     this.endStreams("closing");
   }
 
-  /** Ends the default log's streams and all snapshots; calls that wait get no answer. */
+  /** Ends the default log's streams and all snapshot transfers. Pending calls get no answer. */
   endStreams(reason: string): void {
     this.#votes.clear();
     this.#reads.clear();
@@ -176,7 +177,7 @@ export class RaftService {
     this.#snapshots.clear();
   }
 
-  /** A named log has closed. */
+  /** Ends the snapshot transfers of a named log that has closed. */
   endSnapshots(of: LogId): void {
     for (const { logId, receiving } of this.#snapshots)
       if (logId === of) receiving.refuse(new LogError("CLOSED", "the log is closed"));
@@ -296,11 +297,11 @@ export class RaftService {
     return answered;
   }
 
-  /** Everybody gets an answer: a node that is no member, or none any more, learns it here. */
+  /** Answers the handshake of any caller, so that a node that is not a member can find that out. */
   #meet(call: Call<WireMeeting>, reply: sendUnaryData<WireMeeting>): void {
     if (call.request instanceof LogError) return reply(toStatus(call.request));
     const theirs = fromWireHandshake(call.request);
-    // The port has compared this name with the certificate, whatever else the metadata lacks.
+    // The port has checked this name against the certificate, even if other metadata is missing.
     const [speaker] = call.metadata.get(NODE_ID_KEY);
     if (speaker !== undefined && speaker !== theirs.identity.nodeId)
       return reply(toStatus(invalid("the meeting is in the name of another node")));
@@ -320,7 +321,7 @@ export class RaftService {
     };
   }
 
-  /** The peer that opened the stream; undefined when it was refused. */
+  /** Returns the peer that opened the stream, or undefined if this node refused the stream. */
   #admitStream(call: IncomingCall & Pick<AppendEntriesServerCall, "emit">): NodeId | undefined {
     const peer = this.#admit(call);
     if (typeof peer === "string") return peer;
@@ -392,7 +393,9 @@ type AppendEntriesServerCall = ServerDuplexStream<
   AppendEntriesResponse
 >;
 
-/** Results that a leader may leave unread; more than its window of messages and heartbeats. */
+/**
+ * How many results a leader may leave unread. This exceeds its window of messages and heartbeats.
+ */
 const MAX_UNSENT_RESULTS = 1024;
 
 /** A leader's AppendEntries stream to this node. */
@@ -432,7 +435,7 @@ class IncomingStream {
     if (!this.#open) return;
     if (this.#unsent >= MAX_UNSENT_RESULTS) {
       const reason = "results are not being read";
-      // Deferred: the handler is in the midst of a call of `send`.
+      // The close is deferred because the handler is in the middle of a call to `send`.
       this.#scheduler.defer(() => this.close(status.RESOURCE_EXHAUSTED, reason));
       return;
     }
@@ -447,7 +450,7 @@ class IncomingStream {
     if (this.#open) this.#call.emit("error", { code, details });
   }
 
-  /** Passes the request on; returns why it cannot be true. */
+  /** Passes the request to the handler. Returns the reason if the request is invalid. */
   #receive(request: Received<AppendEntriesRequest>): string | undefined {
     if (request instanceof LogError) return request.message;
     if (request.leaderId !== this.#peer) return "leader_id is not the node that speaks";
@@ -470,8 +473,8 @@ interface Pending<Request, Response> {
 }
 
 /**
- * Calls that wait for an answer of the core, which comes late (a vote is synced first) or never.
- * Their number and their time are limited.
+ * The calls that wait for an answer from the core. The answer may come late (a vote is synced
+ * first) or never, so both the number of calls and their waiting time are limited.
  */
 export class PendingCalls<Request, Response> {
   readonly #scheduler: Scheduler;
@@ -489,7 +492,9 @@ export class PendingCalls<Request, Response> {
     return this.#calls.size;
   }
 
-  /** Replaces a call with the same key; if there are too many, the oldest one ends. */
+  /**
+   * Adds a call, replacing any with the same key. If too many are waiting, the oldest one fails.
+   */
   add(key: string, request: Request): Promise<Response> {
     this.answer(key, new LogError("ABORTED", "a newer call took its place"));
     const oldest = this.#calls.keys().next();

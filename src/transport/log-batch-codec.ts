@@ -1,4 +1,4 @@
-/** The messages of named logs on their shared stream. Bodies are those of the default log. */
+/** A message on the stream that named logs share. Its body is encoded as for the default log. */
 import { unreachable } from "../common/assert.ts";
 import { isLogId } from "../common/log-id.ts";
 import { accept } from "../wire/call-network.ts";
@@ -28,7 +28,7 @@ export type PackedLogMessage = WireLogMessage & Packed;
 
 type Content = Pick<WireLogMessage, "kind" | "body">;
 
-/** About what the fields beside the body take. */
+/** The approximate size of a message's fields other than the body. */
 const ENVELOPE_BYTES = 32;
 const NO_BYTES = Buffer.alloc(0);
 
@@ -87,7 +87,7 @@ function raftContentOf(whole: PeerMessage, encoder: AppendEntriesEncoder): Conte
   }
 }
 
-/** Leaves out what names no log, and kinds that this version does not know. */
+/** Decodes a batch. It skips messages without a valid log id, and kinds that it does not know. */
 export function unpackLogBatch({ messages }: WireLogBatch): ReceivedLogMessage[] {
   return messages.flatMap((wire): ReceivedLogMessage | [] => {
     if (!isLogId(wire.logId)) return [];

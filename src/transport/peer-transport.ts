@@ -10,34 +10,34 @@ import type { TracedEntry } from "../wire/messages/raft-messages.ts";
 export interface PeerIdentity {
   readonly nodeId: NodeId;
   readonly diskId: string;
-  /** Absent before the cluster bootstrap. */
+  /** Undefined before the cluster bootstrap. */
   readonly clusterId: string | undefined;
   readonly incarnation: number;
   /**
-   * Random number of the process: a disk that was restored from a backup may count the same start
-   * twice. Absent: an older program.
+   * A random id of the process. The incarnation is not enough, because a disk that was restored
+   * from a backup may use the same number twice. Older programs do not send this id.
    */
   readonly bootId?: string | undefined;
-  /** Newest cluster version that its program supports; absent: the first. */
+  /** The newest cluster version that the node's program supports. Undefined means the first. */
   readonly supportedVersion?: number | undefined;
-  /** Ids of the keys that it can decrypt records with; absent: none. */
+  /** The ids of the keys with which the node can decrypt records. Undefined if it has none. */
   readonly keyIds?: readonly string[] | undefined;
 }
 
 /** A Raft message, with the parts that the core does not see. */
 export interface PeerMessage {
-  /** In a received AppendEntries `entries` is empty: the handler fills it from the frames. */
+  /** In a received AppendEntries, `entries` is empty. The handler fills it from the frames. */
   readonly message: Message;
   /** Raw frames, in order, in any number of chunks. */
   readonly frames: readonly Uint8Array[];
-  /** Chain of the entry at prevLogIndex. */
+  /** The chain checksum of the entry at prevLogIndex. */
   readonly prevChain: number;
   /**
-   * In an answer to a vote or an AppendEntries: the sender's wall clock. In a heartbeat: the
-   * leader's time for new entries. Absent: unknown.
+   * In an answer to a vote or an AppendEntries, this is the sender's wall clock. In a heartbeat, it
+   * is the time that the leader gives to new entries. Undefined if it is not known.
    */
   readonly clockMs?: number | undefined;
-  /** Entries of the message that are traced. The receiver's stream traces them. */
+  /** The entries of the message that are traced. The receiver's stream creates spans for them. */
   readonly traced?: readonly TracedEntry[] | undefined;
 }
 
@@ -51,12 +51,15 @@ export function isAnswer({ type }: ReceivedMessage): boolean {
 }
 
 /**
- * What a node is in the cluster of another one: unknown to its log; named there, but not yet
- * reached at its address there; a member that was reached; or removed, as the leader knows.
+ * The status of a node in another node's cluster:
+ * - `stranger`: The other node's log does not name it.
+ * - `unreached`: The log names it, but it has not been reached at that address yet.
+ * - `member`: It is a member, and has been reached.
+ * - `removed`: The leader knows that it was removed.
  */
 export type Standing = "stranger" | "unreached" | "member" | "removed";
 
-/** Where the other members reach one. */
+/** The address at which the other members reach a member. */
 export interface MemberAddress {
   readonly nodeId: NodeId;
   readonly peerAddress: string;
@@ -71,15 +74,15 @@ export interface Handshake {
   readonly voters: readonly { readonly nodeId: NodeId; readonly diskId: string }[];
   /** The sender has seen every voter with this cluster id. */
   readonly formed: boolean;
-  /** The sender's wall clock, milliseconds since 1970; absent: unknown. */
+  /** The sender's wall clock, in milliseconds since 1970. Undefined if it is not known. */
   readonly wallMs?: number | undefined;
-  /** The cluster's version when it was founded; absent: the first. */
+  /** The version with which the cluster was founded. Undefined means the first version. */
   readonly initialVersion?: number | undefined;
-  /** The cluster's version as far as the sender has applied the log; absent: the first. */
+  /** The cluster's version, as far as the sender has applied the log. Undefined means the first. */
   readonly clusterVersion?: number | undefined;
-  /** Chain value before entry 1. */
+  /** The value of the chain checksum before entry 1. */
   readonly firstChain?: number | undefined;
-  /** currentTerm on the sender's disk. */
+  /** The currentTerm on the sender's disk. */
   readonly term?: Term | undefined;
   /** What the sender has stored about the receiver's disk. */
   readonly mark?: DiskMark | undefined;
@@ -87,11 +90,11 @@ export interface Handshake {
   readonly compared?: boolean | undefined;
   /** The members that the sender knows, with their addresses. */
   readonly members?: readonly MemberAddress[] | undefined;
-  /** What the receiver is in the sender's cluster. Only answers have it. */
+  /** The receiver's status in the sender's cluster. It is set only in answers. */
   readonly standing?: Standing | undefined;
   /** Where clients reach the sender. */
   readonly clientAddress?: string | undefined;
-  /** The sender's own log names its disk. The receiver's may be too old for that. */
+  /** True if the sender's own log names the sender's disk. The receiver's log may be too old to. */
   readonly isMember?: boolean | undefined;
   /** The named logs, as far as the sender has applied the default log. Only answers have it. */
   readonly catalogue?: CatalogueIds | undefined;
@@ -107,66 +110,72 @@ export interface FetchRequest {
 /** Whether a peer has an entry (docs/internals/repair.md). */
 export type FetchAnswer =
   | { readonly kind: "have"; readonly frame: Uint8Array }
-  /** `term`: the peer's currentTerm on disk; it accepts no entries of older leaders any more. */
+  /**
+   * `term` is the currentTerm on the peer's disk. The peer accepts no entries from older leaders.
+   */
   | { readonly kind: "dontHave"; readonly term: Term }
   /** Without `isHeld` the peer may have deleted the entry; then it has a snapshot in its place. */
   | { readonly kind: "haveFaulty"; readonly isHeld?: true | undefined };
 
-/** The node behind a transport. What concerns one log means the default log. */
+/** The node that a transport serves. The methods that concern one log apply to the default log. */
 export interface PeerHandler extends LogPeerHandler {
   identity(): PeerIdentity;
   /**
-   * Called before any message of a peer is passed on. Returns why the peer is refused, if it is.
-   * @param answered whether the peer answers at its address; else it made the call
+   * Validates a peer before any of its messages is passed on. Returns the reason if it is refused.
+   * @param answered true if the peer answered at its address, false if the peer made the call
    */
   checkPeer(peer: PeerIdentity, answered: boolean): string | undefined;
   /** Whether this node knows `peer` as another member. */
   isMember(peer: NodeId): boolean;
-  /** Where a member listens. Absent: nobody has said it yet. */
+  /** Returns the address on which a member listens, or undefined if it is not known yet. */
   addressOf(peer: NodeId): string | undefined;
-  /** A node called that is no member as far as this one knows: it was refused. */
+  /** Called when this node has refused a caller that it does not know as a member. */
   strangerCalled?(): void;
-  /** A peer refuses this node. */
+  /** Called when a peer has refused this node. */
   refusedBy?(peer: NodeId, reason: string): void;
 }
 
-/** One log behind a transport: it answers other nodes and receives their messages. */
+/** The log that a transport serves. It answers other nodes and receives their messages. */
 export interface LogPeerHandler {
-  /** For spans. Absent: the default log. */
+  /** The name of the log in tracing spans. Undefined for the default log. */
   readonly logName?: string | undefined;
   /**
-   * Takes a message; those of one stream come in order. Returns why the message cannot be true, if
-   * it cannot: its connection ends.
+   * Handles a message. The messages of one stream arrive in order. If the message is invalid, this
+   * returns the reason, and the transport ends the connection.
    */
   received(from: NodeId, message: PeerMessage): string | undefined;
   streamOpened(peer: NodeId): void;
-  /** Data moves between this node and `peer`, and a stream from or to it is open. */
+  /** Called while data moves between this node and `peer`, and a stream between them is open. */
   streamBusy?(peer: NodeId): void;
-  /** A stream from or to `peer` ended; messages on it may be lost. */
+  /** Called when a stream from or to `peer` has ended. Messages on that stream may be lost. */
   streamClosed(peer: NodeId): void;
-  /** Answers a handshake; must not fail. */
+  /** Answers a handshake. This method must not fail. */
   meet(theirs: Handshake): Promise<Handshake>;
   /** Whether this node has the entry. Rejects (LogError) while that is unknown. */
   fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer>;
-  /** Reads a piece of a file; undefined when this node does not have the whole file. */
+  /** Reads a piece of a file. Returns undefined if this node does not have the whole file. */
   piece(from: NodeId, request: PieceRequest): Promise<FilePiece | undefined>;
-  /** The part that an earlier transfer left. Rejects (LogError) when no snapshot is accepted. */
+  /**
+   * Returns the part of a snapshot that an earlier transfer left. Rejects with a LogError if this
+   * node accepts no snapshot.
+   */
   snapshotStaged(from: NodeId): Promise<StagedSnapshot | undefined>;
   /** Accepts an offer, which replaces an earlier one. Rejects (LogError) when it is refused. */
   snapshotOffered(from: NodeId, offer: SnapshotOffer): Promise<SnapshotSink>;
 }
 
 /**
- * Messages between the replicas of one log. `AppendEntries` and its results use one long stream for
- * each follower, which the leader opens when it needs it; votes and read indexes are calls.
+ * Carries messages between the replicas of one log. `AppendEntries` and its results use one
+ * long-lived stream for each follower, which the leader opens when it needs it. Votes and read
+ * indexes are unary calls.
  */
 export interface LogTransport {
   /**
-   * Sends, or drops the message. Never throws and never waits; a broken stream is reported. The
-   * frames are valid during the call only.
+   * Sends the message or drops it. This method never throws and never waits, and a broken stream is
+   * reported to the handler. The frames are valid only during the call.
    */
   send(to: NodeId, message: PeerMessage): void;
-  /** Closes this node's AppendEntries streams: all when it stops leading, or one. */
+  /** Closes the AppendEntries stream to `to`, or all of them when this node stops leading. */
   closeStreams(to?: NodeId): void;
   /** Exchanges a {@link Handshake}. Rejects when there is no answer within `timeoutMs`. */
   meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake>;
@@ -188,28 +197,34 @@ export interface LogTransport {
 
 /** The transport of a named log. */
 export interface LogChannel extends LogTransport {
-  /** Afterwards its handler is not called any more, and what comes for the log is dropped. */
+  /**
+   * Closes the channel. Its handler is never called again, and messages for the log are dropped.
+   */
   close(): void;
 }
 
-/** The connections of a node. What concerns one log means the default log. */
+/** The connections of a node. The methods that concern one log apply to the default log. */
 export interface PeerTransport extends LogTransport {
   /**
    * Listens for other nodes. @throws FatalError("config" | "io") when the address cannot be bound.
    */
   start(handler: PeerHandler): Promise<void>;
-  /** Ends all streams when this node's identity changes: the next ones begin with the new one. */
+  /**
+   * Ends all streams after this node's identity has changed, so that new ones use the new identity.
+   */
   introduceAgain(): void;
-  /** As {@link meet}, with whoever listens at `address`: a node that joins knows no names yet. */
+  /**
+   * Like {@link meet}, but with whoever listens at `address`. A joining node knows no names yet.
+   */
   contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake>;
-  /** Carries the messages of a named log from now on. To be called after `start`. */
+  /** Begins to carry the messages of a named log. It may be called only after `start`. */
   openLog(logId: LogId, handler: LogPeerHandler): LogChannel;
   close(): Promise<void>;
 }
 
 /** A file that a node requests because its own copy is corrupt (docs/internals/repair.md). */
 export type FileWanted =
-  /** The list of the peer's compacted files, which it keeps for the next requests. */
+  /** The list of the peer's compacted files. The peer keeps those files for the next requests. */
   | { readonly kind: "manifest" }
   /** The compacted file with this SHA-256, in hex. */
   | { readonly kind: "compacted"; readonly sha256: string }
@@ -221,9 +236,9 @@ export interface PieceRequest {
   readonly position: number;
 }
 
-/** Bytes of a file from the requested position on; none at its end. */
+/** The bytes of a file from the requested position on. It is empty at the end of the file. */
 export interface FilePiece {
-  /** Size of the whole file. */
+  /** The size of the whole file. */
   readonly totalBytes: number;
   readonly bytes: Uint8Array;
 }
@@ -234,12 +249,16 @@ export interface FilePiece {
  */
 export interface SnapshotOffer {
   readonly term: Term;
-  /** The sender; or the receiver, if it needs an entry that its followers have deleted. */
+  /**
+   * Usually the sender. It names the receiver if that needs an entry which its followers deleted.
+   */
   readonly leaderId: NodeId;
-  /** Last entry that the snapshot covers. */
+  /** The last entry that the snapshot covers. */
   readonly last: EntryId;
   readonly totalBytes: number;
-  /** SHA-256 of the whole content, in hex. A transfer is continued only if it is the same. */
+  /**
+   * The SHA-256 of the whole content, in hex. A transfer is resumed only if the hash is the same.
+   */
   readonly hash: string;
 }
 
@@ -252,23 +271,23 @@ export interface StagedSnapshot {
 /** The content of a snapshot, which the sender reads in pieces. */
 export interface SnapshotSource {
   readonly offer: SnapshotOffer;
-  /** Reads at most `maxBytes` from `position` on, and at least one byte below `totalBytes`. */
+  /** Reads at most `maxBytes` from `position` on, and at least one byte unless it is at the end. */
   read(position: number, maxBytes: number): Promise<Uint8Array>;
-  /** The receiver has everything up to `position`. */
+  /** Called when the receiver has everything up to `position`. */
   progressed(position: number): void;
 }
 
 /** Takes the content of one transfer. Only one call runs at a time. */
 export interface SnapshotSink {
   /**
-   * Bytes that are already here. If it is `totalBytes`, the next call is `finish`: all of the
-   * snapshot was received before, or none of it is needed.
+   * The number of bytes that the receiver already has. If it is `totalBytes`, the next call is
+   * `finish`: either the whole snapshot was received before, or none of it is needed.
    */
   readonly position: number;
   write(position: number, bytes: Uint8Array): Promise<void>;
   /** Called after the last byte. Resolves when all is verified, synced and handed to the core. */
   finish(): Promise<void>;
-  /** The stream ended before `finish` resolved. The received part stays for the next attempt. */
+  /** Called if the stream ends before `finish` resolves. The received part stays for a retry. */
   abandon(): void;
 }
 
@@ -288,10 +307,9 @@ export type SnapshotResponse =
   | { readonly kind: "acknowledged"; readonly position: number }
   | { readonly kind: "done" };
 
-/** Limits of a transfer. */
 export interface TransferWindow {
   readonly chunkBytes: number;
-  /** Bytes sent and not acknowledged; at least one chunk. */
+  /** The limit for bytes that are sent and not acknowledged. It is at least one chunk. */
   readonly windowBytes: number;
 }
 

@@ -3,16 +3,16 @@ import { LogError } from "../common/errors.ts";
 import type { TracedEntry } from "../wire/messages/raft-messages.ts";
 import { type AppendSpan, continueAppend } from "../wire/tracing.ts";
 
-/** Traced entries of one stream that are followed at a time; others have no span here. */
+/** The maximum number of open spans for one stream. Further traced entries get no span here. */
 const MAX_SPANS = 4096;
 
-/** Spans of the traced entries that a leader has sent, until this node's disk has the entry. */
+/** Keeps a span open for each traced entry from the leader, until this node has it on disk. */
 export class ReplicationSpans {
   readonly #nodeId: NodeId;
   readonly #log: string | undefined;
   readonly #spans = new Map<number, AppendSpan>();
 
-  /** @param log absent: the default log */
+  /** @param log the name of the log, or undefined for the default log */
   constructor(nodeId: NodeId, log?: string) {
     this.#log = log;
     this.#nodeId = nodeId;

@@ -24,7 +24,7 @@ interface SendingPorts {
   readonly window: TransferWindow;
   /** Writes to the stream, which keeps the order. A failure is reported with `broke`. */
   write(request: SnapshotRequest): void;
-  /** Ends the stream; called once. */
+  /** Ends the stream. It is called once. */
   end(): void;
 }
 
@@ -39,7 +39,7 @@ export class SnapshotSending {
   readonly #forgetSignal: () => void;
   #open = true;
   #offered = false;
-  /** Sent up to here. */
+  /** The position up to which the content has been sent. */
   #position = 0;
   #acknowledged = 0;
   /** Resolved when the window moves, or the transfer ends. */
@@ -80,7 +80,7 @@ export class SnapshotSending {
     }
   }
 
-  /** The stream ended, or the receiver refused the snapshot. */
+  /** Fails the transfer, because the stream ended or the receiver refused the snapshot. */
   broke(error: LogError): void {
     this.#end(error);
   }
@@ -147,13 +147,13 @@ function nonsense(what: string): LogError {
 const SHA256_HEX = /^[0-9a-f]{64}$/;
 
 interface ReceivingPorts {
-  /** The receiver. */
+  /** The name of the receiving node. */
   readonly nodeId: NodeId;
   /** @throws LogError when the log is not open here */
   readonly handler: () => Pick<LogPeerHandler, "snapshotStaged" | "snapshotOffered">;
   readonly window: TransferWindow;
   write(response: SnapshotResponse): void;
-  /** Ends the stream; called once. `refusal`: the error, if there is one. */
+  /** Ends the stream, with the error `refusal` if there is one. It is called once. */
   end(refusal: unknown): void;
 }
 
@@ -180,7 +180,7 @@ export class SnapshotReceiving {
     });
   }
 
-  /** Takes the sender's messages, in order; an error for one that is invalid. */
+  /** Takes the sender's messages, in order. An invalid message is passed as an error. */
   received(request: SnapshotRequest | LogError): void {
     if (!this.#open) return;
     if (request instanceof LogError) return this.#end(request);
@@ -195,12 +195,12 @@ export class SnapshotReceiving {
     });
   }
 
-  /** The stream ended. */
+  /** Abandons the transfer, because the stream has ended. */
   closed(): void {
     this.#leave();
   }
 
-  /** Ends the transfer: a newer one replaces it, or the node closes. */
+  /** Ends the transfer, because a newer one replaces it or the node is closing. */
   refuse(error: LogError): void {
     this.#end(error);
   }
@@ -268,7 +268,7 @@ export class SnapshotReceiving {
   #leave(): void {
     if (!this.#open) return;
     this.#open = false;
-    // After the running call: only one call of a sink runs at a time.
+    // This waits for the running call, because only one call of a sink may run at a time.
     void this.#jobs.run(() => Promise.resolve(this.#sink?.abandon()));
   }
 }

@@ -6,11 +6,12 @@ import { createRequire } from "node:module";
 import * as openTelemetry from "@opentelemetry/api";
 import { traceWith } from "./tracing.ts";
 
-// A bundler follows imports only.
+// OpenTelemetry is imported here because a bundler follows only imports.
 traceWith(openTelemetry);
 
 // grpc-js is CommonJS and requires Node's own modules. In an ESM bundle, esbuild gives it a
-// `require` that calls the global one, and throws if there is none. Nowhere else does this fail.
+// `require` that calls the global one, and throws if there is none. The call below fails only in
+// such a bundle.
 if (typeof require === "function") {
   try {
     require("node:os");

@@ -1,5 +1,5 @@
-// The port for the calls of clients. gRPC carries them in production (`calls.ts`,
-// `service/grpc-calls.ts`), and the simulator's network in a simulation.
+// This file defines the interfaces through which clients call nodes. In production gRPC implements
+// them (`grpc/calls.ts`, `service/grpc-calls.ts`), and in a simulation the simulated network does.
 import { isErrorCode, LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { AppendFailure } from "./messages/log-messages.ts";
@@ -20,16 +20,17 @@ export type RequestOf<Name extends CallName> = Parameters<Calls[Name]["requestSe
 export type ResponseOf<Name extends CallName> = ReturnType<Calls[Name]["responseDeserialize"]>;
 export type MethodOf<Name extends CallName> = Method<RequestOf<Name>, ResponseOf<Name>>;
 
-/** The caller's side: connections to nodes, each made when it is first used. */
+/** The caller's connections to nodes. Each connection is made when it is first used. */
 export interface CallNetwork {
   /**
    * @param clusterId a node of another cluster refuses the calls with `CLUSTER_MISMATCH`
-   * @param logId of the calls that concern a log; absent: the default log
+   * @param logId the log that the calls concern. If omitted, they concern the default log.
    */
   channel(address: string, clusterId: string | undefined, logId?: LogId): Channel;
   /**
-   * Milliseconds since calls to `address` (absent: to any node) last waited behind data on a slow
-   * link. Time limits begin again then. A network without it has no slow links.
+   * Returns the milliseconds since calls to `address` (if omitted, to any node) last waited behind
+   * data on a slow link. Time limits restart at that moment. A network without this method has no
+   * slow links.
    */
   sinceCongested?(address?: string): number;
   /**
@@ -41,8 +42,8 @@ export interface CallNetwork {
 }
 
 /**
- * Calls to one node. They fail with LogError only. `mayHaveEffect`: if no answer comes, the outcome
- * is unknown.
+ * Makes calls to one node. The calls fail only with a LogError. If `mayHaveEffect` is true and no
+ * answer comes, the outcome of the error is unknown.
  */
 export interface Channel {
   unary<Name extends UnaryName>(
@@ -66,25 +67,27 @@ export interface Channel {
 
 export interface ClientListener<Response> {
   message(response: Response): void;
-  /** The connection takes more, after `write` has returned false. */
+  /** Called when the connection can take more data, after `write` has returned false. */
   drain?(): void;
-  /** The call is over. `error` is absent if the node ended it in order. */
+  /** Called when the call is over. `error` is undefined if the node ended the call normally. */
   end(error: LogError | undefined): void;
 }
 
 export interface ClientStream<Request> {
   /** Returns false while the connection has more than it can take. */
   write(request: Request): boolean;
-  /** Sends no more; the node still answers. */
+  /** Tells the node that no more requests follow. The node can still answer. */
   end(): void;
   cancel(): void;
 }
 
 /** The node's side of a call. */
 export interface ServerCall {
-  /** The log that the call concerns; absent: the default log. */
+  /** The log that the call concerns. Undefined for the default log. */
   readonly logId?: LogId | undefined;
-  /** Those of the caller, for calls that name logs in their messages; absent: all. */
+  /**
+   * The caller's rights, for calls that name logs in their messages. Undefined means all rights.
+   */
   readonly rights?: readonly string[] | undefined;
   /** The caller has gone away. */
   readonly cancelled: boolean;
@@ -98,7 +101,7 @@ export interface ServerStream<Response> extends ServerCall {
    * @param written is called when the connection has taken the message, unless the call is over
    */
   write(response: Response, written?: () => void): boolean;
-  /** Ends the call after all its messages; with an error, if something was `thrown`. */
+  /** Ends the call after all its messages. If `thrown` is given, the call ends with that error. */
   end(thrown?: unknown): void;
 }
 
@@ -111,9 +114,9 @@ export interface ServerDuplex<Request, Response> extends ServerStream<Response> 
 
 export interface ServerListener<Request> {
   message(request: Received<Request>): void;
-  /** The connection takes more, after `write` has returned false. */
+  /** Called when the connection can take more data, after `write` has returned false. */
   drain(): void;
-  /** The caller sends no more. */
+  /** Called when the caller has sent its last request. */
   end(): void;
 }
 
@@ -138,7 +141,7 @@ export function accept<T>(received: Received<T>): T {
   return received;
 }
 
-/** The error as its caller may see it: the reason of a foreign exception is for the log only. */
+/** Returns the error that the caller may see. The text of an unexpected exception is hidden. */
 export function visibleError(thrown: unknown): LogError {
   if (isOwnError(thrown)) return thrown;
   const message = "the call failed inside the node; its log says why";
@@ -153,8 +156,8 @@ export function isOwnError(thrown: unknown): thrown is LogError {
 }
 
 /**
- * Why a node of cluster `own` refuses a caller that expects cluster `expected`. A node without a
- * cluster has no log yet, and refuses nobody for it.
+ * Returns the error with which a node of cluster `own` refuses a caller that expects another
+ * cluster. A node that has no cluster yet has no log either, and refuses nobody.
  */
 export function clusterMismatch(
   own: string | undefined,
@@ -167,7 +170,7 @@ export function clusterMismatch(
   });
 }
 
-/** The error of one append on a stream. A code of a later version is read as `UNAVAILABLE`. */
+/** Converts the failure of one append on a stream. An unknown code becomes `UNAVAILABLE`. */
 export function fromFailure(failure: AppendFailure): LogError {
   const { actualOffset, code, message, unknown, leader } = failure;
   return new LogError(isErrorCode(code) ? code : "UNAVAILABLE", message, {
@@ -177,7 +180,7 @@ export function fromFailure(failure: AppendFailure): LogError {
   });
 }
 
-/** Where a condition failed, a missing offset says that the log has none. */
+/** After a failed condition, a missing offset means that the log has none, which is `null`. */
 export function noOffset(code: string): null | undefined {
   return code === "EXPECTATION_FAILED" ? null : undefined;
 }

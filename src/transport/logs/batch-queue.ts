@@ -1,7 +1,7 @@
 import type { LogId } from "../../common/log-id.ts";
 import type { LogMessage, LogStream, LogStreamContext, Packed } from "./log-stream.ts";
 
-/** Messages without entries that a peer may leave unread: those of some seconds. */
+/** How many messages without entries a peer may leave unread. This is a few seconds' worth. */
 const MAX_URGENT_MESSAGES = 16_384;
 
 interface Waiting<Item> {
@@ -10,16 +10,16 @@ interface Waiting<Item> {
 }
 
 /**
- * The messages that wait for one stream. Those of one turn of the event loop go in one batch.
- * Little is handed to the stream at a time, so that small messages overtake the entries of other
- * logs, and logs take turns with their entries.
+ * Queues the messages for one stream, and sends those of one turn of the event loop as one batch.
+ * The queue hands the stream only a little data at a time, so that small messages can overtake the
+ * entries of other logs, and the logs take turns sending entries.
  */
 export class BatchQueue<Item extends Packed> {
   readonly #context: LogStreamContext;
   readonly #stream: LogStream<Item>;
   readonly #overflowed: () => void;
   #urgent: Waiting<Item>[] = [];
-  /** The entries of each log, and heartbeats that follow them. The first log is next. */
+  /** The waiting entries of each log, and the heartbeats behind them. The first log sends next. */
   readonly #entries = new Map<LogId, Waiting<Item>[]>();
   /** The newest AppendEntries of each log, if it is a heartbeat that still waits. */
   readonly #heartbeats = new Map<LogId, Waiting<Item>>();
@@ -28,21 +28,24 @@ export class BatchQueue<Item extends Packed> {
   #state: "held" | "flowing" | "ended" = "held";
   #isPlanned = false;
 
-  /** `overflowed`: the peer does not read. The stream must end, as it never skips a message. */
+  /**
+   * `overflowed` is called if the peer does not read. The stream must then end, because it may
+   * never skip a message.
+   */
   constructor(context: LogStreamContext, stream: LogStream<Item>, overflowed: () => void) {
     this.#context = context;
     this.#stream = stream;
     this.#overflowed = overflowed;
   }
 
-  /** The log with the most entries, if too many of all logs wait. */
+  /** The log with the most waiting bytes, if all logs together exceed the limit. */
   get overfullLog(): LogId | undefined {
     if (this.#bytes <= this.#context.limits.waitingBytes) return undefined;
     const sizes = [...this.#entries].map(([logId, all]) => ({ logId, bytes: bytesOf(all) }));
     return sizes.sort((a, b) => b.bytes - a.bytes)[0]?.logId;
   }
 
-  /** The stream is open. */
+  /** Begins to send, once the stream is open. */
   start(): void {
     this.#state = "flowing";
     this.#planFlush();
@@ -65,11 +68,11 @@ export class BatchQueue<Item extends Packed> {
     else this.#addEntries(waiting);
     if (this.#urgent.length <= MAX_URGENT_MESSAGES) return this.#planFlush();
     this.end();
-    // Deferred: the handler is in the midst of a call of `send`.
+    // The call is deferred because the handler is in the middle of a call to `send`.
     this.#context.scheduler.defer(this.#overflowed);
   }
 
-  /** Drops the entries of a log that wait. */
+  /** Drops the waiting entries of one log. */
   dropEntries(logId: LogId): void {
     this.#bytes -= bytesOf(this.#entries.get(logId) ?? []);
     this.#entries.delete(logId);
@@ -84,7 +87,7 @@ export class BatchQueue<Item extends Packed> {
     this.#heartbeats.delete(logId);
   }
 
-  /** It takes the place of one that still waits: it says all that the older one did. */
+  /** Queues a heartbeat. It replaces one that is still waiting, which it makes redundant. */
   #addHeartbeat(waiting: Waiting<Item>): void {
     const { logId, item } = waiting;
     const older = this.#heartbeats.get(logId);
@@ -130,7 +133,7 @@ export class BatchQueue<Item extends Packed> {
     });
   }
 
-  /** One message of the log whose turn it is. */
+  /** Takes one message from the log whose turn it is. */
   #takeEntries(): Waiting<Item> | undefined {
     const [first] = this.#entries;
     if (first === undefined) return undefined;

@@ -16,19 +16,22 @@ import {
 
 /** A log whose leader is the peer. */
 interface Followed {
-  /** When its last AppendEntries came. */
+  /** The time at which the log's last AppendEntries arrived. */
   heardMs: number;
   readonly spans: ReplicationSpans | undefined;
 }
 
-/** The stream that a peer has opened to this node: requests of all named logs, and the answers. */
+/**
+ * The stream that a peer has opened to this node. It carries the requests of all named logs, and
+ * this node's answers.
+ */
 export class IncomingStream<Item extends Packed> implements LogStreamListener {
   readonly #context: LogStreamContext;
   readonly #peer: NodeId;
   readonly #stream: LogStream<Item>;
   readonly #onEnd: () => void;
   readonly #queue: BatchQueue<Item>;
-  /** The logs that have asked something on this stream. No other may answer on it. */
+  /** The logs that have received a request on this stream. Only they may answer on it. */
   readonly #asked = new Set<LogId>();
   readonly #followed = new Map<LogId, Followed>();
   #isOpen = true;
@@ -52,13 +55,13 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
     this.#queue.add({ logId, kind: "raft", message: answer });
   }
 
-  /** The log has closed here. */
+  /** Forgets a log that has closed on this node. */
   forget(logId: LogId): void {
     this.#asked.delete(logId);
     this.#refuse(logId);
   }
 
-  /** Data arrives on the connection; heartbeats may wait behind it. */
+  /** Tells the logs that data is arriving, so that their heartbeats may be queued behind it. */
   dataMoves(): void {
     const recentMs = this.#context.clock.nowMs() - RECENT_MS;
     for (const [logId, { heardMs }] of this.#followed)
@@ -104,7 +107,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
 
   #requested(logId: LogId, handler: LogPeerHandler, request: PeerMessage): void {
     const { message } = request;
-    // Anybody may have opened this stream, so an answer on it counts for nothing.
+    // Anybody may have opened this stream, so an answer that arrives on it cannot be trusted.
     if (isAnswer(message) || !speaksFor(this.#peer, message)) return this.#refuse(logId);
     const follows = message.type === "AppendEntries";
     if (follows) {

@@ -1,4 +1,7 @@
-/** What the multiplexer needs of a stream between two nodes (docs/internals/wire.md). */
+/**
+ * This file defines what the multiplexer needs from a stream between two nodes
+ * (docs/internals/wire.md).
+ */
 import { MAX_INFLIGHT_BYTES } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { Clock, Scheduler, SinceCongested } from "../../common/ports.ts";
@@ -12,11 +15,11 @@ export type LogMessage = { readonly logId: LogId } & (
   | { readonly kind: "meet"; readonly callId: number; readonly handshake: Handshake }
   /** For this log alone, the AppendEntries stream has ended. */
   | { readonly kind: "closed" }
-  /** An answer: the log is not open there. */
+  /** This answer says that the log is not open on the answering node. */
   | { readonly kind: "unknown" }
 );
 
-/** A received message; `invalid` stands for bytes that are none. */
+/** A received message. The kind `invalid` stands for bytes that could not be decoded. */
 export type ReceivedLogMessage = LogMessage | { readonly logId: LogId; readonly kind: "invalid" };
 
 /** A message that is ready to be written. It shares no memory with its sender. */
@@ -29,34 +32,37 @@ export interface LogStream<Item extends Packed> {
   pack(message: LogMessage): Item;
   /** Calls `written` when the batch has left this process's memory. */
   write(batch: readonly Item[], written: () => void): void;
-  /** Ends the stream. Its listener may be told so at once. */
+  /** Ends the stream. The stream's listener may be notified before this returns. */
   abort(): void;
   readonly sinceCongested?: SinceCongested;
 }
 
 export interface LogStreamListener {
   received(batch: readonly ReceivedLogMessage[]): void;
-  /** The stream has ended, or could not be opened. A second call does nothing. */
+  /** Called when the stream has ended or could not be opened. A second call does nothing. */
   ended(): void;
 }
 
 /** The listener of the node that opens the stream. */
 export interface OutgoingListener extends LogStreamListener {
-  /** The right peer has answered. */
+  /** Called when the expected peer has answered, so that the stream is open. */
   opened(): void;
 }
 
 /** Limits of one stream, for all logs together. */
 export interface LogStreamLimits {
-  /** A batch is full at this size, and no other is written while as much is unwritten. */
+  /** The size at which a batch is full. No batch is written while this much is still unwritten. */
   readonly batchBytes: number;
-  /** Messages that wait. Beyond it, the log with the most entries loses them and starts again. */
+  /**
+   * The limit for waiting messages. Above it, the log with the most waiting entries loses them, and
+   * its replication starts again.
+   */
   readonly waitingBytes: number;
 }
 
 export const LOG_STREAM_LIMITS: LogStreamLimits = {
   batchBytes: 256 << 10,
-  // The window that all logs share, and the little that each may send beyond it.
+  // This covers the window that all logs share, and the little that each may send beyond it.
   waitingBytes: 2 * MAX_INFLIGHT_BYTES,
 };
 
@@ -65,7 +71,7 @@ export interface LogStreamContext {
   readonly clock: Pick<Clock, "nowMs">;
   readonly scheduler: Scheduler;
   readonly limits: LogStreamLimits;
-  /** Absent: entries are not traced. */
+  /** If omitted, entries are not traced. */
   readonly newSpans?: ((log: string | undefined) => ReplicationSpans) | undefined;
   /** The logs that are open here. */
   readonly handlers: ReadonlyMap<LogId, LogPeerHandler>;

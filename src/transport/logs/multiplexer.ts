@@ -19,13 +19,16 @@ import type {
 } from "./log-stream.ts";
 import { OutgoingStream } from "./outgoing-stream.ts";
 
-/** What does not use the shared streams: it is rare and large. */
+/** The calls that do not use the shared streams, because they are rare and large. */
 export type LogCalls = Pick<LogTransport, "fetch" | "fetchPiece" | "installSnapshot">;
 
 export type OpenStream<Item extends Packed> = (listener: OutgoingListener) => LogStream<Item>;
 
 interface MultiplexerPorts<Item extends Packed> extends Omit<LogStreamContext, "handlers"> {
-  /** What opens a stream to `peer`; absent while there can be none, and messages are dropped. */
+  /**
+   * Returns a function that opens a stream to `peer`. While no stream can be opened, it returns
+   * undefined, and messages are dropped.
+   */
   openerOf(peer: NodeId): OpenStream<Item> | undefined;
   callsOf(logId: LogId): LogCalls;
 }
@@ -81,7 +84,7 @@ export class LogMultiplexer<Item extends Packed> {
     throw new LogError("UNAVAILABLE", `the log ${logId} is not open on this node`);
   }
 
-  /** An admitted peer has opened a stream. It replaces the one before. */
+  /** Accepts a stream that a validated peer has opened. It replaces that peer's previous stream. */
   accept(peer: NodeId, stream: LogStream<Item>): LogStreamListener {
     this.#incoming.get(peer)?.abort();
     const incoming = new IncomingStream(this.#context, peer, stream, () =>
@@ -91,7 +94,7 @@ export class LogMultiplexer<Item extends Packed> {
     return incoming;
   }
 
-  /** Data moves on the connection that has the stream to `peer`, or from it. */
+  /** Reports that data is moving on the connection that carries the stream to or from `peer`. */
   dataMoves(peer: NodeId, stream: "to" | "from"): void {
     (stream === "to" ? this.#outgoing : this.#incoming).get(peer)?.dataMoves();
   }
@@ -101,12 +104,12 @@ export class LogMultiplexer<Item extends Packed> {
     return this.#outgoing.get(peer)?.answeredLogs ?? [];
   }
 
-  /** What waits for a stream is dropped with it. */
+  /** Ends all streams, and drops the messages that wait for them. */
   endStreams(): void {
     for (const stream of [...this.#outgoing.values(), ...this.#incoming.values()]) stream.abort();
   }
 
-  /** Afterwards no handler is called any more. */
+  /** Ends all streams. No handler is called afterwards. */
   close(): void {
     this.#closed = true;
     this.#handlers.clear();

@@ -17,19 +17,22 @@ import {
 
 /** A log that this node leads, and whose AppendEntries the stream carries. */
 interface Led {
-  /** Of the follower's last answer; absent before the first. */
+  /** The time of the follower's last answer. Undefined before its first answer. */
   answeredMs: number | undefined;
-  /** The peer says that the log is not open there. */
+  /** True if the peer has said that it does not have the log open. */
   isUnknown: boolean;
 }
 
-interface Meeting {
+interface PendingHandshake {
   readonly logId: LogId;
   readonly answered: Deferred<Handshake>;
   readonly cancelTimer: Cancel;
 }
 
-/** The stream that this node has opened to a peer: requests of all named logs, and the answers. */
+/**
+ * The stream that this node has opened to a peer. It carries the requests of all named logs, and
+ * the peer's answers.
+ */
 export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   readonly #context: LogStreamContext;
   readonly #peer: NodeId;
@@ -37,7 +40,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   readonly #onEnd: () => void;
   readonly #queue: BatchQueue<Item>;
   readonly #led = new Map<LogId, Led>();
-  readonly #meetings = new Map<number, Meeting>();
+  readonly #handshakes = new Map<number, PendingHandshake>();
   #lastCallId = 0;
   #state: "opening" | "open" | "ended" = "opening";
 
@@ -71,9 +74,9 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     const answered = deferred<Handshake>();
     const { scheduler } = this.#context;
     const cancelTimer = afterCongestion(scheduler, timeoutMs, this.#stream.sinceCongested, () =>
-      this.#endMeeting(callId, new LogError("TIMEOUT", `${this.#peer} did not answer`)),
+      this.#endHandshake(callId, new LogError("TIMEOUT", `${this.#peer} did not answer`)),
     );
-    this.#meetings.set(callId, { logId, answered, cancelTimer });
+    this.#handshakes.set(callId, { logId, answered, cancelTimer });
     this.#queue.add({ logId, kind: "meet", callId, handshake });
     return answered.promise;
   }
@@ -83,13 +86,13 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     if (this.#release(logId)) this.#queue.add({ logId, kind: "closed" });
   }
 
-  /** The log has closed here. */
+  /** Forgets a log that has closed on this node. */
   forget(logId: LogId): void {
     this.stopLeading(logId);
-    this.#failMeetings("the log is closed", logId);
+    this.#failHandshakes("the log is closed", logId);
   }
 
-  /** Data moves on the connection; answers may wait behind it. */
+  /** Tells the logs that data is moving, so that their answers may be queued behind it. */
   dataMoves(): void {
     if (this.#state !== "open") return;
     const recentMs = this.#context.clock.nowMs() - RECENT_MS;
@@ -122,7 +125,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     this.#state = "ended";
     this.#led.clear();
     this.#queue.end();
-    this.#failMeetings(`${this.#peer} cannot be reached`);
+    this.#failHandshakes(`${this.#peer} cannot be reached`);
     this.#onEnd();
   }
 
@@ -132,7 +135,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
       case "raft":
         return this.#answered(logId, received.message);
       case "meet":
-        return this.#met(received);
+        return this.#handshakeAnswered(received);
       case "closed":
         return void this.#release(logId);
       case "unknown":
@@ -158,18 +161,18 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     if (fault !== undefined && isResult) this.stopLeading(logId);
   }
 
-  #met({ logId, callId, handshake }: ReceivedLogMessage & { kind: "meet" }): void {
+  #handshakeAnswered({ logId, callId, handshake }: ReceivedLogMessage & { kind: "meet" }): void {
     const { nodeId } = handshake.identity;
-    if (this.#meetings.get(callId)?.logId !== logId) return;
-    if (nodeId === this.#peer) return this.#endMeeting(callId, handshake);
+    if (this.#handshakes.get(callId)?.logId !== logId) return;
+    if (nodeId === this.#peer) return this.#endHandshake(callId, handshake);
     const wrong = `${this.#peer} answers in the name of another node`;
-    this.#endMeeting(callId, new LogError("INVALID_ARGUMENT", wrong));
+    this.#endHandshake(callId, new LogError("INVALID_ARGUMENT", wrong));
   }
 
   #isUnknown(logId: LogId): void {
     const led = this.#led.get(logId);
     if (led !== undefined) led.isUnknown = true;
-    this.#failMeetings(`the log is not open on ${this.#peer}`, logId);
+    this.#failHandshakes(`the log is not open on ${this.#peer}`, logId);
   }
 
   #lead(logId: LogId): void {
@@ -186,7 +189,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     return true;
   }
 
-  /** Deferred: the handler may be in the midst of a call of `send`. */
+  /** Defers the report, because the handler may be in the middle of a call to `send`. */
   #report(logId: LogId, event: "streamOpened" | "streamClosed"): void {
     const { handlers, scheduler } = this.#context;
     const handler = handlers.get(logId);
@@ -195,19 +198,19 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     });
   }
 
-  /** Those of one log; default: of all. */
-  #failMeetings(reason: string, of?: LogId): void {
-    for (const [callId, { logId }] of this.#meetings)
+  /** Fails the pending handshakes of one log, or of all logs if `of` is omitted. */
+  #failHandshakes(reason: string, of?: LogId): void {
+    for (const [callId, { logId }] of this.#handshakes)
       if (of === undefined || logId === of)
-        this.#endMeeting(callId, new LogError("UNAVAILABLE", reason));
+        this.#endHandshake(callId, new LogError("UNAVAILABLE", reason));
   }
 
-  #endMeeting(callId: number, outcome: Handshake | LogError): void {
-    const meeting = this.#meetings.get(callId);
-    if (meeting === undefined) return;
-    this.#meetings.delete(callId);
-    meeting.cancelTimer();
-    if (outcome instanceof LogError) meeting.answered.reject(outcome);
-    else meeting.answered.resolve(outcome);
+  #endHandshake(callId: number, outcome: Handshake | LogError): void {
+    const pending = this.#handshakes.get(callId);
+    if (pending === undefined) return;
+    this.#handshakes.delete(callId);
+    pending.cancelTimer();
+    if (outcome instanceof LogError) pending.answered.reject(outcome);
+    else pending.answered.resolve(outcome);
   }
 }

@@ -1,14 +1,16 @@
-// Where a consumer group stands: for programs, commands and the page.
+// This file computes the position of a consumer group for programs, commands and the page.
 import type { GroupPosition } from "../../common/scene.ts";
 import type { WireName } from "../messages/log-messages.ts";
 
-/** The offsets of the log that a group reads. Nodes of earlier versions do not say the first. */
+/** The range of offsets in the log that a group reads. Older nodes do not report the start. */
 export interface ReadRange {
   readonly logStartOffset?: number | undefined;
   readonly highWatermark: number;
 }
 
-/** Splits what a group has not committed into the records that it can still read, and the rest. */
+/**
+ * Splits a group's uncommitted records into those that it can still read and those that are lost.
+ */
 export function backlogOf(
   next: number,
   { highWatermark, logStartOffset = 0 }: ReadRange,
@@ -17,7 +19,7 @@ export function backlogOf(
   return { lag: Math.max(0, highWatermark - next - lost), lost };
 }
 
-/** @param range of the log that has the group */
+/** @param range the offsets of the log that stores the group */
 export function positionOf({ next, source }: WireName, range: ReadRange): GroupPosition {
   const { lag, lost } = backlogOf(next, source ?? range);
   const position = { nextOffset: next, lag, ...(lost > 0 && { lost }) };

@@ -1,4 +1,4 @@
-// What the page asks of one node. Simulated and running nodes get the same calls.
+// This file has the calls that the page makes to a node, whether it is simulated or real.
 import { LogError } from "../../common/errors.ts";
 import type { LookupRecord, Query, RecordsPicture, Tables } from "../../common/scene.ts";
 import { segmentPictureOf } from "../../common/scene-changes.ts";
@@ -9,14 +9,14 @@ import { readFromIn } from "../read-from.ts";
 import { allSegments } from "./segment-pages.ts";
 import { UNLIMITED_SETTINGS } from "../settings-fields.ts";
 
-/** Rows of one page of a table. */
+/** The number of rows on one page of a table. */
 export const PAGE_ROWS = 50;
 const READ_BYTES = 64 << 10;
-/** Of a longer key or value only the beginning is shown. */
+/** A key or value that is longer than this is cut off on the page. */
 const SHOWN_BYTES = 96;
 const LOCAL = "CONSISTENCY_LOCAL";
 
-/** The contents of a table. @throws LogError */
+/** Fetches the contents of a table from the node. @throws LogError */
 export async function askTable(
   channel: Channel,
   query: Query,
@@ -76,11 +76,11 @@ function isEqual(one: Uint8Array, other: Uint8Array): boolean {
   return one.length === other.length && one.every((byte, at) => byte === other[at]);
 }
 
-/** The beginning of a key or a value: as text if it is one, otherwise in hexadecimal. */
+/** Formats the beginning of a key or a value as text if possible, and otherwise in hexadecimal. */
 export function bytesText(bytes: Uint8Array): string {
   const head = bytes.subarray(0, SHOWN_BYTES);
   const isCut = head.length < bytes.length;
-  // As a stream, a character that is cut in two is no error.
+  // In streaming mode, the decoder does not treat a character that is cut in two as an error.
   const text = new TextDecoder().decode(head, { stream: isCut });
   const isText = !/[\uFFFD\p{Cc}]/u.test(text.replaceAll(/[\t\r\n]/g, ""));
   const hex = () => Array.from(head, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
@@ -88,7 +88,7 @@ export function bytesText(bytes: Uint8Array): string {
 }
 
 /**
- * Lets a node find a record, and says how it did, or why it could not.
+ * Asks a node to find a record. Returns the steps that the node took, or why it failed.
  * @param target an offset, or `@` and a time
  */
 export async function findRecord(
@@ -122,8 +122,8 @@ function locateRequestFor(target: string): { offset: number; atTimestamp?: numbe
 }
 
 /**
- * Changes a size at the leader.
- * @param change `segmentBytes:900`, `retentionBytes:unlimited`
+ * Changes a size setting at the leader.
+ * @param change for example `segmentBytes:900` or `retentionBytes:unlimited`
  * @throws LogError
  */
 export async function changeSize(

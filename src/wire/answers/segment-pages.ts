@@ -3,21 +3,21 @@
 import type { SegmentsResponse, SegmentsRequest } from "../messages/admin-messages.ts";
 import type { StatusRequest, StatusResponse, WireNodeStatus } from "../messages/log-messages.ts";
 
-/** So many segments of each of 16 members fit into a message. */
+/** The number of segments on one page. A page for each of 16 members fits into one message. */
 const PAGE_SEGMENTS = 2000;
 
 interface Listed {
   readonly firstIndex: number;
 }
 
-/** The segments that a request asks for, in their order. */
+/** Returns the segments that a request asks for, in their original order. */
 export function pageOf<Segment extends Listed>(
   segments: readonly Segment[],
   { fromIndex = 0, maxSegments = 0 }: SegmentsRequest,
 ): readonly Segment[] {
   const rest = segments.filter(({ firstIndex }) => firstIndex >= fromIndex);
   if (maxSegments === 0 || rest.length <= maxSegments) return rest;
-  // Compacted segments come first, and may reach beyond those of the log that follow them.
+  // Compacted segments are listed first, but may begin after log segments that are listed later.
   const lowest = new Set(rest.toSorted(byFirstIndex).slice(0, maxSegments));
   return rest.filter((segment) => lowest.has(segment));
 }
@@ -27,8 +27,9 @@ function byFirstIndex(one: Listed, other: Listed): number {
 }
 
 /**
- * Where the page after this one begins: at its last segment, which may have changed by then.
- * Absent: the list is complete. A node that knows no pages sends all of it every time.
+ * Returns the index at which the next page begins, or undefined if the list is complete. The next
+ * page repeats the last segment, which may have changed by then. A node that does not support pages
+ * sends the whole list every time.
  */
 function nextFrom(page: readonly Listed[], fromIndex: number): number | undefined {
   if (page.length !== PAGE_SEGMENTS) return undefined;
@@ -36,7 +37,7 @@ function nextFrom(page: readonly Listed[], fromIndex: number): number | undefine
   return last > fromIndex ? last : undefined;
 }
 
-/** The list so far, with a newer page in place of what that covers. */
+/** Adds a page to the list. The page replaces the known segments from `fromIndex` on. */
 function withPage<Segment extends Listed>(
   known: readonly Segment[],
   page: readonly Segment[],
@@ -48,7 +49,7 @@ function withPage<Segment extends Listed>(
   ];
 }
 
-/** The answer to `Segments`, with all segments. Every page must come from the same node. */
+/** Fetches and joins all pages of a `Segments` call. Every page must come from the same node. */
 export async function allSegments(
   ask: (page: SegmentsRequest) => Promise<SegmentsResponse>,
 ): Promise<SegmentsResponse> {
@@ -66,12 +67,12 @@ export async function allSegments(
   }
 }
 
-/** The status of all members, with all their segments. Any node may answer each page. */
+/** Fetches the status of all members, with all their segments. Any node may answer each page. */
 export async function statusWithSegments(
   ask: (request: StatusRequest) => Promise<StatusResponse>,
 ): Promise<readonly WireNodeStatus[]> {
   const members = new Map<string, WireNodeStatus>();
-  /** Members whose list is not complete, and where it continues. */
+  /** For each member whose list is incomplete, the index at which the list continues. */
   const unfinished = new Map<string, number>();
   let fromIndex = 0;
   do {
@@ -84,7 +85,7 @@ export async function statusWithSegments(
       const next = nextFrom(node.segments, fromIndex);
       if (next !== undefined) unfinished.set(node.nodeId, next);
     }
-    // These have left the cluster since the page before.
+    // These members have left the cluster since the previous page.
     for (const nodeId of wanted) members.delete(nodeId);
     fromIndex = Math.min(...unfinished.values());
   } while (unfinished.size > 0);

@@ -2,9 +2,9 @@ import { LogError } from "../../common/errors.ts";
 import type { WireNodeStatus } from "../messages/log-messages.ts";
 
 /**
- * For a node that a status does not list. The node that answered may be behind, so only the leader
- * can say that there is no such member.
- * @throws LogError NO_QUORUM or UNAVAILABLE if it may be a member
+ * Confirms that a node which a status does not list is really not a member. The node that answered
+ * may be behind, so only the leader can say that there is no such member.
+ * @throws LogError NO_QUORUM or UNAVAILABLE if the node may be a member
  */
 export function confirmUnlisted(
   nodes: readonly Pick<WireNodeStatus, "peers" | "role">[],

@@ -72,7 +72,7 @@ export function encodeAppendEntries(
   return bytes;
 }
 
-/** An AppendEntriesRequest without traced entries. Its frames are a view of `bytes`. */
+/** Decodes a request that has no traced entries. The frames of the result are a view of `bytes`. */
 export function decodePlainEntries(bytes: Buffer): AppendEntriesRequest | undefined {
   return attempt(() => {
     const reader = new ProtoReader(bytes, 0, bytes.length, "INVALID_ARGUMENT");
@@ -112,7 +112,7 @@ const DISK_LOW = 0x28;
 const WALL_MS = 0x38;
 const READERS_WAIT = 0x40;
 
-/** An AppendEntriesResponse that reports neither a conflict nor a corrupt entry. */
+/** Encodes a response that reports neither a conflict nor a corrupt entry. */
 export function encodePlainResult(message: AppendEntriesResponse): Buffer | undefined {
   const { term, matchIndex, readRound, conflict, diskLow, firstFaulty, wallMs, readersWait } =
     message;

@@ -59,7 +59,7 @@ export function encodePlainRequest({ open, appends }: AppendStreamRequest): Buff
   return bytes;
 }
 
-/** Batches are views of `bytes`. */
+/** Decodes a request without copying: the batches of the result are views of `bytes`. */
 export function decodePlainRequest(bytes: Uint8Array): AppendStreamRequest | undefined {
   return attempt(() => {
     const reader = new ProtoReader(bytes, 0, bytes.length, "INVALID_ARGUMENT");

@@ -1,6 +1,6 @@
 import { varintSize, writeVarint } from "./protobuf.ts";
 
-/** Trailer in which gRPC clients of all languages look for the details of an error. */
+/** The trailer in which gRPC clients of all languages look for the details of an error. */
 export const DETAILS_KEY = "grpc-status-details-bin";
 
 const ERROR_INFO_URL = "type.googleapis.com/google.rpc.ErrorInfo";
@@ -51,7 +51,7 @@ function number(tag: number, value: number): Buffer {
   return bytes;
 }
 
-/** A field with a length: text, bytes or a message. */
+/** Encodes a length-delimited field, which holds text, bytes or a message. */
 function field(tag: number, ...parts: readonly (string | Buffer)[]): Buffer {
   const content = Buffer.concat(
     parts.map((part) => (typeof part === "string" ? Buffer.from(part) : part)),

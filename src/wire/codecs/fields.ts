@@ -1,15 +1,15 @@
-/** What the hand-written codecs share. They accept only what protobufjs reads in the same way. */
+/** These helpers of the hand-written codecs accept only what protobufjs reads in the same way. */
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import type { ProtoReader } from "./protobuf.ts";
 
 export const MAX_UINT32 = 0xffff_ffff;
 
-/** Other numbers are left to protobufjs, which rounds or wraps them. */
+/** Whether the hand-written codecs can encode the number. protobufjs rounds or wraps the others. */
 export function isPlain(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0;
 }
 
-/** protobufjs takes other bytes for longer numbers. */
+/** A longer encoding of a 32-bit number is left to protobufjs, which reads it differently. */
 const MAX_UINT32_BYTES = 5;
 
 export function uint32(reader: ProtoReader): number {
@@ -19,7 +19,9 @@ export function uint32(reader: ProtoReader): number {
   return value;
 }
 
-/** Reads a number that will be counted up. */
+/**
+ * Reads a number that the node may increase, and so must be well below the largest safe integer.
+ */
 export function counted(reader: ProtoReader): number {
   const value = reader.varint();
   if (value > MAX_RECEIVED_NUMBER) reader.fail(`a number is beyond ${MAX_RECEIVED_NUMBER}`);
@@ -28,7 +30,9 @@ export function counted(reader: ProtoReader): number {
 
 export const NO_BYTES: Uint8Array = Buffer.alloc(0);
 
-/** Leaves invalid bytes to protobufjs, which describes the error. */
+/**
+ * Returns undefined if `decode` throws, so that protobufjs reads the bytes and reports the error.
+ */
 export function attempt<T>(decode: () => T | undefined): T | undefined {
   try {
     return decode();

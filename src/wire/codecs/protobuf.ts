@@ -11,7 +11,7 @@ const MAX_TAG = 0xffff_ffff;
 /** A varint of 64 bits takes at most ten bytes. */
 const MAX_VARINT_BYTES = 10;
 
-/** The class of the Buffers that `subarray` returns, which takes three times as long. */
+/** The class of the Buffers that `subarray` returns. Using it directly is three times as fast. */
 const { [Symbol.species]: BufferView } = Buffer as unknown as {
   readonly [Symbol.species]: new (
     memory: ArrayBufferLike,
@@ -20,7 +20,9 @@ const { [Symbol.species]: BufferView } = Buffer as unknown as {
   ) => Buffer;
 };
 
-/** The code of the error for invalid bytes: from a client, or from the log. */
+/**
+ * The error code for invalid bytes. It depends on whether they come from a client or from the log.
+ */
 export type MalformedCode = "INVALID_ARGUMENT" | "CORRUPT";
 
 /**
@@ -32,7 +34,7 @@ export class ProtoReader {
   at: number;
   readonly end: number;
   readonly #code: MalformedCode;
-  /** The memory of `bytes`, from the first view on. It is slow to ask for it. */
+  /** The memory of `bytes`. The first call of `view` caches it, because `bytes.buffer` is slow. */
   #memory: ArrayBufferLike | undefined;
   #byteOffset = 0;
 
@@ -43,7 +45,7 @@ export class ProtoReader {
     this.#code = code;
   }
 
-  /** The next varint: a safe integer, or an error. */
+  /** Reads the next varint, and throws unless it is a safe integer. */
   varint(): number {
     const at = this.at;
     if (at < this.end) {
@@ -80,7 +82,7 @@ export class ProtoReader {
     return tag;
   }
 
-  /** Length of the bytes that follow, which are all there. */
+  /** Reads a length, and checks that this many bytes follow. */
   length(): number {
     const length = this.varint();
     if (length > this.end - this.at) this.fail("a length points past the end");
@@ -164,7 +166,7 @@ export function writeVarint(bytes: Uint8Array, at: number, value: number): numbe
   return next;
 }
 
-/** Fewer bytes are copied faster one by one than by a call into native code. */
+/** Up to this size, copying byte by byte is faster than a call into native code. */
 const SHORT_COPY_BYTES = 48;
 
 /** Copies `source` to `at`; returns the position after it. */

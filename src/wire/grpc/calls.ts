@@ -26,13 +26,16 @@ const OPTIONS: ClientOptions = {
   "grpc-node.flow_control_window": 4 << 20,
 };
 
-/** A paused or vanished node closes no connection; a ping without an answer ends it. */
+/** A paused or vanished node does not close its connections, so an unanswered ping ends them. */
 const KEEPALIVE: KeepaliveTimes = { everyMs: 1000, timeoutMs: 2500, withoutCalls: false };
 
 /** Connections to nodes, each made when it is first used. */
 export class NodeConnections implements CallNetwork {
   readonly #clients = new Map<string, Client>();
-  /** Apart from the others: behind records on a slow link, a member would lose its lease. */
+  /**
+   * Consumer groups have connections of their own. If a member's heartbeats waited behind records
+   * on a slow link, the member would lose its lease.
+   */
   readonly #groupClients = new Map<string, Client>();
   readonly #congestion = new Map<string, Congestion>();
   readonly #access: Access;
@@ -84,7 +87,7 @@ export class NodeConnections implements CallNetwork {
     const congestion = this.#congestion.get(address) ?? new Congestion();
     this.#congestion.set(address, congestion);
     const channel = credentialsOf(async (socket) => {
-      // While files are being replaced, the earlier ones are used.
+      // If the certificate files are just being replaced, the previous ones are used.
       await tls?.refresh().catch(() => undefined);
       // The keepalive calls this until it has the session, so the listener is added once.
       const findSession = () => {

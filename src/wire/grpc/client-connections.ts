@@ -5,29 +5,29 @@ import { NodeConnections } from "./calls.ts";
 import type { Access } from "../tls/identity.ts";
 
 /**
- * Streams on one connection. A node allows 1024 calls there, and further ones wait without an
- * error: so the rest is kept for calls that end by themselves.
+ * The maximum number of streams on one connection. A node allows 1024 calls per connection, and
+ * further calls wait without an error, so the rest is reserved for calls that end by themselves.
  */
 const STREAMS_PER_CONNECTION = 768;
-/** Streams of one client to one node: three quarters of the calls that the node's port takes. */
+/** The limit for one client's streams to one node: 3/4 of the calls that the node's port allows. */
 const MAX_CLIENT_STREAMS = 4 * STREAMS_PER_CONNECTION;
 
-/** One connection to a node, as a place for streams. */
+/** A slot for one stream on a connection to a node. */
 interface Place {
   readonly channel: Channel;
-  /** Called at the end of the stream; further calls do nothing. */
+  /** Frees the slot when the stream ends. Further calls do nothing. */
   readonly release: () => void;
 }
 
 /**
- * The connections of a client. Its tails, views, producers and groups each keep streams open; where
- * those fill the connection to a node, it opens another one.
+ * The connections of a client. Tails, views, producers and groups each keep streams open. When
+ * these streams fill the connection to a node, the client opens another connection.
  */
 export class ClientConnections extends NodeConnections {
   readonly #access: Access;
   /** The second connection to each node, the third, and so on. */
   readonly #further: NodeConnections[] = [];
-  /** By address, the open streams of each connection. */
+  /** For each address, the open streams of each connection. */
   readonly #streams = new Map<string, Set<object>[]>();
 
   constructor(access: Access) {
@@ -43,7 +43,7 @@ export class ClientConnections extends NodeConnections {
       ...first,
       async *serverStream(name, request, signal) {
         const { channel, release } = take();
-        // A caller that has given up need not come back to end the loop.
+        // A caller that has aborted may never resume the generator, so the abort frees the slot.
         signal.addEventListener("abort", release);
         try {
           yield* channel.serverStream(name, request, signal);
@@ -61,7 +61,7 @@ export class ClientConnections extends NodeConnections {
         try {
           return channel.duplex(name, { ...listener, end }, mayHaveEffect);
         } catch (thrown) {
-          // The program's function for the token has thrown.
+          // The function that the program supplied for the token has thrown.
           release();
           throw thrown;
         }

@@ -7,10 +7,10 @@ import { adminService, logService } from "../protos.ts";
 import type { Method } from "../method.ts";
 import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } from "../status.ts";
 
-/** Metadata of a call that only nodes of this cluster may serve. */
+/** The metadata key that restricts a call to the nodes of one cluster. */
 export const CLUSTER_ID_KEY = "balsa-cluster-id";
 
-/** Path and metadata of a call that is bound to a cluster and a log. */
+/** Returns the path and the metadata that bind a call to a cluster and a log. */
 function route(
   { path }: { readonly path: string },
   clusterId: string | undefined,
@@ -25,8 +25,8 @@ function route(
 }
 
 /**
- * Makes a call with one answer. Rejects with LogError only. `mayHaveEffect`: when no answer came,
- * the outcome is unknown.
+ * Makes a call with one answer, and rejects only with a LogError. If `mayHaveEffect` is true and no
+ * answer comes, the outcome of the error is unknown.
  */
 export function callUnary<Request, Response>(
   client: Client,
@@ -62,8 +62,8 @@ export function callUnary<Request, Response>(
 }
 
 /**
- * The messages of one server stream. Leaving the loop cancels the call. An error with which the
- * node ends the stream is thrown after all its messages. Throws LogError only.
+ * Yields the messages of one server stream. Leaving the loop cancels the call. If the node ends the
+ * stream with an error, it is thrown after all messages. Every error is a LogError.
  */
 export async function* callStream<Request, Response>(
   client: Client,
@@ -103,7 +103,7 @@ export async function* callStream<Request, Response>(
   }
 }
 
-/** The operators' schema is parsed only when one of its calls is made. */
+/** Looks up a method. The admin schema is parsed only when one of its calls is made. */
 function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
   const service = name in logService() ? logService() : adminService();
   return (service as unknown as Record<Name, MethodOf<Name>>)[name];

@@ -6,7 +6,7 @@ import type { BoundarySide, OperationRecord } from "../disk/index.ts";
 import type { SimProcess } from "./host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
 
-/** How a call may go wrong. */
+/** The ways in which a call to the store may go wrong. */
 export const STORE_FAULTS = [
   "slow",
   "fails",
@@ -17,21 +17,23 @@ export const STORE_FAULTS = [
 ] as const;
 type StoreFault = (typeof STORE_FAULTS)[number];
 
-/** Longer than a node waits. */
+/** A slow call takes this long, which is longer than a node waits. */
 const SLOW_MS = 15_000;
 
 type Process = Pick<SimProcess, "alive">;
 
-/** A process ends at its next call. */
+/** A request to end a process at its next call to the store. */
 interface Stop {
   readonly side: BoundarySide;
   readonly reached: (operation: OperationRecord) => void;
 }
 
-/** The remote store that all simulated nodes share. It keeps what it has confirmed. */
+/**
+ * The remote store that all simulated nodes share. It never loses an object that it has confirmed.
+ */
 export class SimRemoteStore {
   readonly objects = new Map<string, Uint8Array>();
-  /** The share of calls that go wrong. */
+  /** The fraction of calls that go wrong. */
   faultRate = 0;
   /** How often each fault happened. */
   readonly faults = new Map<StoreFault, number>();
@@ -40,7 +42,7 @@ export class SimRemoteStore {
   readonly #time: VirtualTime;
   readonly #random: Random;
   readonly #stops = new Map<Process, Stop>();
-  /** Resolved when all faults end: calls that are slow or hang wait for it. */
+  /** Resolves when all faults end. Slow and hanging calls wait for it. */
   #cleared = deferred<void>();
   #calls = 0;
 
@@ -49,9 +51,7 @@ export class SimRemoteStore {
     this.#random = random;
   }
 
-  /**
-   * The store as `nodeId` uses it. A process that has ended gets no answer, and goes no further.
-   */
+  /** Returns the store for the node `nodeId`. Calls of a process that has ended never settle. */
   of(nodeId: string, process: Process = { alive: true }): RemoteStore {
     const call = async <T>(label: string, run: () => T, fault = this.#draw()): Promise<T> => {
       const answered = this.#call(process, label, run, fault);
@@ -80,7 +80,8 @@ export class SimRemoteStore {
         return found;
       },
       delete: async (name) => {
-        // Its process may have ended when the call arrives, and the next one knows less at first.
+        // The deletion is reported now, because the process may have ended when the call arrives,
+        // and a new process knows less at first.
         this.deleting(nodeId, name);
         await call("delete", () => this.objects.delete(name));
       },
@@ -89,12 +90,14 @@ export class SimRemoteStore {
     };
   }
 
-  /** Resolves just before or after the next call of a process, which gets no answer. */
+  /**
+   * Resolves just before or after the process's next call to the store. That call gets no answer.
+   */
   stopAtCall(process: Process, side: BoundarySide): Promise<OperationRecord> {
     return new Promise((reached) => this.#stops.set(process, { side, reached }));
   }
 
-  /** No later call goes wrong or ends its process. Slow calls go on, and hanging ones fail. */
+  /** Ends all faults and pending stops. Slow calls complete, and hanging calls fail. */
   clearFaults(): void {
     this.faultRate = 0;
     this.#stops.clear();
@@ -109,7 +112,7 @@ export class SimRemoteStore {
     return fault;
   }
 
-  /** Carries out `run` after a while, and answers after another. */
+  /** Calls `run` after a random delay, and returns its result after another delay. */
   async #call<T>(
     process: Process,
     label: string,

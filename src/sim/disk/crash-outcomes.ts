@@ -5,18 +5,20 @@ import { type PendingFileChange, SimDisk } from "./sim-disk.ts";
 
 /** One possible state of the disk after a crash. */
 export interface CrashOutcome {
-  /** `power loss: torn before byte 512 of write log/…, then zeros; the rest kept`. */
+  /** A description of the crash, such as `power loss: all lost`. */
   readonly label: string;
-  /** A fork, crashed and ready for `mount()`. */
+  /** A crashed copy of the disk, ready for `mount()`. */
   readonly disk: SimDisk;
 }
 
 export interface OutcomeLimits {
-  /** Writes are torn at multiples of it. If it is smaller than a sector, sectors are torn, too. */
+  /** Writes are torn at multiples of this size. A size smaller than a sector also tears sectors. */
   readonly grainBytes?: number;
-  /** Most positions at which each write is torn. */
+  /** The largest number of positions at which each write is torn. */
   readonly maxTears?: number;
-  /** Every subset of up to so many pending changes is tried; of more, only some subsets. */
+  /**
+   * With up to this many pending changes, every subset is tried. With more, only some subsets are.
+   */
   readonly maxSubsetOf?: number;
 }
 
@@ -27,9 +29,9 @@ const DEFAULT_LIMITS: Required<OutcomeLimits> = {
 };
 
 /**
- * The states that a crash at this moment may leave: after a killed process (the page cache is
- * kept), and after power losses with different pending changes lost, kept or torn. `disk` does not
- * change.
+ * Yields the states that a crash at this moment may leave. One follows a killed process, which
+ * keeps the page cache. The others follow power losses in which different pending changes are lost,
+ * kept or torn. `disk` does not change.
  */
 export function* crashOutcomes(disk: SimDisk, limits: OutcomeLimits = {}): Iterable<CrashOutcome> {
   const bounds = { ...DEFAULT_LIMITS, ...limits };
@@ -72,7 +74,10 @@ function keepOnly(numbers: ReadonlySet<number>): CrashPolicy {
   return { write: fate, truncate: fate, entry: fate };
 }
 
-/** Every subset of a few items; of many: none, all, single ones, all but one, and prefixes. */
+/**
+ * Returns every subset of a short list. For a long list it returns the whole list, its prefixes,
+ * each item alone, and the list without each item.
+ */
 function subsets<T>(items: readonly T[], maxSubsetOf: number): readonly (readonly T[])[] {
   if (items.length <= maxSubsetOf)
     return Array.from({ length: 2 ** items.length }, (_, mask) =>
@@ -110,7 +115,7 @@ function* tears(
   }
 }
 
-/** No byte of any write arrived, and the old bytes are lost, too. */
+/** Yields the power losses in which no byte of any write arrived and the old bytes are lost too. */
 function* allTorn(grainBytes: number): Iterable<NamedPolicy> {
   for (const filling of ["zeros", "garbage"] as const) {
     const torn: Torn = { grainBytes, arrived: () => false, filling };
@@ -118,7 +123,7 @@ function* allTorn(grainBytes: number): Iterable<NamedPolicy> {
   }
 }
 
-/** The pieces of the file at which the write is torn. */
+/** Returns the numbers of the file's pieces at which to tear the write. */
 function cuts(
   position: number,
   length: number,
@@ -132,13 +137,13 @@ function cuts(
   return [...chosen];
 }
 
-/** A run that was stopped at one boundary. */
+/** A run that was stopped just before or after one disk operation. */
 export interface StoppedRun<T> {
-  /** `before 7: sync log/…`. */
+  /** A description of the boundary, such as `before 7: sync log/…`. */
   readonly label: string;
   readonly operation: OperationRecord;
   readonly side: BoundarySide;
-  /** Stopped at the boundary; for `crashOutcomes`. */
+  /** The disk, frozen at the boundary, to be passed to `crashOutcomes`. */
   readonly disk: SimDisk;
   /** What the run had noted before it stopped, such as promised durability. */
   readonly notes: T;

@@ -1,18 +1,21 @@
 import { type Random, randomInteger } from "../../common/ports.ts";
 
-/** A device writes whole sectors. Writes are torn at multiples of it. */
+/** A device writes whole sectors, so writes are torn at multiples of this size. */
 export const SECTOR_BYTES = 512;
 
 /**
- * The contents where a torn write did not arrive. `old` after the old end makes the file shorter.
+ * What a file holds where a torn write did not arrive. Past the old end of the file, `old` leaves
+ * the file shorter.
  */
 export const FILLINGS = ["old", "zeros", "garbage"] as const;
 export type Filling = (typeof FILLINGS)[number];
 
-/** Only some pieces of a write arrived. */
+/** A write of which only some pieces reached the device. */
 export interface Torn {
   readonly grainBytes: number;
-  /** `piece` counts from the start of the file. */
+  /**
+   * Returns true if the piece reached the device. Pieces are counted from the start of the file.
+   */
   arrived(piece: number): boolean;
   readonly filling: Filling;
 }
@@ -21,7 +24,7 @@ export type Fate = "lost" | "kept" | Torn;
 
 /** An operation on a file or directory that was not synced yet. */
 interface PendingOperation {
-  /** Number of the operation on this disk. */
+  /** The number of the operation on this disk. */
   readonly number: number;
   readonly label: string;
 }
@@ -30,7 +33,10 @@ interface PendingOperation {
 export interface CrashPolicy {
   write(operation: PendingOperation & { readonly position: number; readonly length: number }): Fate;
   truncate(operation: PendingOperation): "lost" | "kept";
-  /** A name created, renamed or unlinked, its directory not synced since. */
+  /**
+   * Decides about a name that was created, renamed or unlinked in a directory that was not synced
+   * since.
+   */
   entry(operation: PendingOperation): "lost" | "kept";
 }
 
@@ -46,7 +52,10 @@ export const ALL_KEPT: CrashPolicy = {
   entry: () => "kept",
 };
 
-/** Decides for each operation separately; a later one may be kept and an earlier one lost. */
+/**
+ * Returns a policy that decides each operation at random, so a later one may be kept while an
+ * earlier one is lost.
+ */
 export function randomFates(random: Random): CrashPolicy {
   const coin = () => (random.next() < 0.5 ? "lost" : "kept");
   return {

@@ -2,7 +2,7 @@ import { type Random, randomInteger } from "../../common/ports.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import { ioError } from "../../storage/disk/file-system.ts";
 
-/** Shortest and longest duration of operations in milliseconds. */
+/** The shortest and longest duration of each kind of operation, in milliseconds. */
 export interface Latencies {
   readonly read: readonly [number, number];
   readonly write: readonly [number, number];
@@ -11,7 +11,10 @@ export interface Latencies {
   readonly names: readonly [number, number];
 }
 
-/** A fast disk: a write copies to the page cache, a sync writes to the device. */
+/**
+ * The latencies of a fast disk. A write only copies to the page cache, and a sync writes to the
+ * device.
+ */
 const LATENCIES_MS: Latencies = {
   read: [0, 0.1],
   write: [0, 0.1],
@@ -19,18 +22,18 @@ const LATENCIES_MS: Latencies = {
   names: [0, 0.5],
 };
 
-/** Simulated time. Without it, operations complete in a microtask. */
+/** The simulated time of a disk. Without it, operations complete in a microtask. */
 export interface Timing {
-  /** Calls `run`, `delayMs` from now. */
+  /** Calls `run` after `delayMs`. */
   readonly after: (delayMs: number, run: () => void) => void;
   readonly random: Random;
 }
 
-/** An operation that changes the disk, in the order in which it began. */
+/** An operation that changes the disk. Operations are numbered in the order in which they began. */
 export interface OperationRecord {
-  /** 1, 2, 3 … on this disk. */
+  /** The number of the operation on this disk, counted from 1. */
   readonly number: number;
-  /** `write log/00000000000000000000.log 0+88`. */
+  /** A description such as `write log/00000000000000000000.log 0+88`. */
   readonly label: string;
 }
 
@@ -38,7 +41,10 @@ export interface OperationRecord {
 export interface FinishedOperation {
   readonly kind: OperationKind;
   readonly path: string;
-  /** `512+88` of a read or a write, `to 512` of a truncation. */
+  /**
+   * The range of a read or write, such as `512+88`, or the length of a truncation, such as `to
+   * 512`.
+   */
   readonly detail: string | undefined;
 }
 
@@ -53,15 +59,15 @@ export interface Incarnation {
 export interface Operation<T> {
   readonly kind: OperationKind;
   readonly path: string;
-  /** Follows the path in the label. */
+  /** Returns the text that follows the path in the label. */
   readonly detail?: () => string;
   /** Changes the page cache and the visible names. */
   begin?(record: OperationRecord): void;
   /** Changes the device and returns the result. */
   finish(): T;
-  /** Only part of it happens. */
+  /** Runs instead of `begin` when the operation fails, and applies only part of it. */
   fail?(record: OperationRecord): void;
-  /** The first of two parts happens; `begin` follows later. */
+  /** Applies the first half of a short write. `begin` follows later. */
   half?(record: OperationRecord): void;
 }
 
@@ -88,7 +94,7 @@ interface Stop {
   readonly reached: Deferred<OperationRecord>;
 }
 
-/** The label is computed when it is read, because most are never needed. */
+/** An operation record that computes its label on demand, because most labels are never needed. */
 class LabelledRecord implements OperationRecord {
   readonly number: number;
   readonly #operation: Operation<unknown>;
@@ -114,7 +120,7 @@ export class Operations {
   #stop: Stop | undefined;
   #frozen = false;
 
-  /** `count`: number of earlier operations on this disk. */
+  /** @param count The number of earlier operations on this disk. */
   constructor(timing: Timing | undefined, count: number) {
     this.#timing = timing;
     this.#count = count;
@@ -243,18 +249,21 @@ type OperationKind =
 
 export interface Fault {
   readonly operation: OperationKind;
-  /** Which paths; default: any. */
+  /** The paths that the fault affects. If omitted, it affects any path. */
   readonly path?: RegExp;
   /**
-   * `fail`: the call rejects with `code`; half of a write arrives, a failed sync makes the pages
-   * clean. `hang`: the call never settles. `slow`: it takes `delayMs` longer (needs timing).
-   * `short`: of a write only half is taken at first; the rest follows a moment later.
+   * What happens to the operation:
+   * - `fail`: the call rejects with `code`. Half of a write arrives, and a sync marks the pages
+   *   clean.
+   * - `hang`: the call never settles.
+   * - `slow`: the call takes `delayMs` longer. This needs simulated time.
+   * - `short`: half of a write is applied at first, and the rest a moment later.
    */
   readonly effect: "fail" | "hang" | "slow" | "short";
-  /** Default: EIO. */
+  /** The error code of a failure. The default is EIO. */
   readonly code?: "EIO" | "ENOSPC" | "EACCES" | "EROFS";
   readonly delayMs?: number;
-  /** Number of operations that it affects; default: 1. */
+  /** The number of operations that the fault affects. The default is 1. */
   readonly times?: number;
 }
 

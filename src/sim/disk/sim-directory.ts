@@ -4,7 +4,9 @@ import { SimInode } from "./sim-inode.ts";
 
 type SimNode = SimInode | SimDirectory;
 
-/** One change of names; a rename is atomic, so it is one change. */
+/**
+ * One unsynced change to the names in a directory. A rename is atomic, so it is a single change.
+ */
 export interface PendingEntry {
   readonly operation: OperationRecord;
   readonly removed: string | undefined;
@@ -34,13 +36,16 @@ export class SimDirectory {
     this.#pending.push(entry);
   }
 
-  /** Changes up to `last` have reached the device; an overlapping sync may have been first. */
+  /** Moves the changes up to `last` to the device. An overlapping sync may have done so already. */
   synced(last: PendingEntry | undefined): void {
     const covered = last === undefined ? 0 : this.#pending.indexOf(last) + 1;
     for (const entry of this.#pending.splice(0, covered)) apply(this.#device, entry);
   }
 
-  /** Power is lost here and below: each pending change is kept or lost on its own. */
+  /**
+   * Applies a power loss to this directory and everything below it. Each pending change is kept or
+   * lost independently.
+   */
   powerLost(policy: CrashPolicy): void {
     for (const entry of this.#pending.splice(0))
       if (policy.entry(entry.operation) === "kept") apply(this.#device, entry);
@@ -55,7 +60,7 @@ export class SimDirectory {
       else names.set(name, node);
   }
 
-  /** Every file and directory that is visible, or may be after a crash. */
+  /** Returns every file and directory that is visible, or may be visible after a crash. */
   nodes(): ReadonlySet<SimNode> {
     const added = this.#pending.flatMap((entry) => (entry.added ? [entry.added.node] : []));
     return new Set([...this.#device.values(), ...this.#cache.values(), ...added]);
@@ -85,11 +90,11 @@ export function isFile(node: SimNode | undefined): node is SimInode {
   return node instanceof SimInode;
 }
 
-/** Paths are parsed once and cached; the cache is cleared when it has so many. */
+/** Parsed paths are cached. The cache is cleared when it reaches this size. */
 const KNOWN_MAX = 1000;
 const known = new Map<string, readonly string[]>();
 
-/** The parts of a path. There is no working directory, so all paths begin at the root. */
+/** Splits a path into its parts. There is no working directory, so all paths begin at the root. */
 export function partsOf(path: string): readonly string[] {
   const found = known.get(path);
   if (found !== undefined) return found;
@@ -118,7 +123,7 @@ export function directoryAt(root: SimDirectory, path: string): SimDirectory | un
   return descend(root, parts, parts.length);
 }
 
-/** The directory that holds, or would hold, what `path` names. */
+/** Returns the directory that holds `path`, or would hold it. */
 export function parentAt(root: SimDirectory, path: string): SimDirectory | undefined {
   const parts = partsOf(path);
   return descend(root, parts, Math.max(0, parts.length - 1));

@@ -26,9 +26,12 @@ export class SimDisk {
   #operations: Operations;
   #incarnations: Incarnation[] = [];
   readonly #locks = new Map<string, Incarnation>();
-  /** Limit for the bytes of all files. A write beyond it is short and fails with ENOSPC. */
+  /**
+   * The limit for the total size of all files. A write beyond it is cut short and fails with
+   * ENOSPC.
+   */
   capacityBytes = Number.POSITIVE_INFINITY;
-  /** A test or fault has changed, cut or removed a file. */
+  /** True once a test or a fault has changed, cut or removed a file. */
   corrupt = false;
 
   constructor(timing?: Timing) {
@@ -36,7 +39,10 @@ export class SimDisk {
     this.#operations = new Operations(timing, 0);
   }
 
-  /** The file system for a new process. Earlier processes go on until `kill` or `crash`. */
+  /**
+   * Returns the file system for a new process. Earlier processes keep running until `kill` or
+   * `crash`.
+   */
   mount(): FileSystem {
     assert(!this.frozen, "the disk stopped at a boundary: kill or crash it first");
     const owner: Incarnation = { alive: true };
@@ -50,7 +56,7 @@ export class SimDisk {
     });
   }
 
-  /** SIGKILL of all processes: their calls never settle. The page cache stays. */
+  /** Kills all processes, so that their calls never settle. The page cache survives. */
   kill(): void {
     for (const incarnation of this.#incarnations) incarnation.alive = false;
     this.#incarnations = [];
@@ -61,7 +67,10 @@ export class SimDisk {
     });
   }
 
-  /** Power loss: as `kill`, and `policy` decides about unsynced operations. */
+  /**
+   * Simulates a power loss. It kills all processes, and `policy` decides what happens to unsynced
+   * operations.
+   */
   crash(policy: CrashPolicy): void {
     this.kill();
     this.#root.powerLost(policy);
@@ -72,7 +81,7 @@ export class SimDisk {
     return this.#operations.records;
   }
 
-  /** Number of the last operation that began. */
+  /** The number of the last operation that began. */
   get operationCount(): number {
     return this.#operations.count;
   }
@@ -87,7 +96,7 @@ export class SimDisk {
     return this.#operations.stopAt((record) => record.number === number, side);
   }
 
-  /** The same at the first operation whose label matches. */
+  /** Freezes the disk at the first operation whose label matches, and resolves at that point. */
   stopAtOperation(pattern: RegExp, side: BoundarySide): Promise<OperationRecord> {
     return this.#operations.stopAt(({ label }) => pattern.test(label), side);
   }
@@ -106,7 +115,7 @@ export class SimDisk {
     this.#operations.faults.clear();
   }
 
-  /** A deep copy without processes, boundaries and faults. */
+  /** Returns a deep copy of the disk without its processes, stops and faults. */
   fork(timing?: Timing): SimDisk {
     const copy = new SimDisk(timing);
     copy.#root = this.#root.copy();
@@ -115,7 +124,7 @@ export class SimDisk {
     return copy;
   }
 
-  /** The free space. Names need none. */
+  /** The free space. Directory entries take no space. */
   get freeBytes(): number {
     if (this.capacityBytes === Number.POSITIVE_INFINITY) return Number.MAX_SAFE_INTEGER;
     let used = 0;
@@ -125,7 +134,7 @@ export class SimDisk {
     return Math.max(0, this.capacityBytes - used);
   }
 
-  /** Unsynced writes and truncations. */
+  /** Returns the writes and truncations that are not synced. */
   pendingChanges(): readonly PendingFileChange[] {
     const found: PendingFileChange[] = [];
     forEachFile(this.#root, (inode) => {
@@ -146,7 +155,7 @@ export class SimDisk {
     return found.sort((a, b) => a.number - b.number);
   }
 
-  /** Unsynced changes of names. */
+  /** Returns the changes to directories that are not synced. */
   pendingEntries(): readonly OperationRecord[] {
     const found: OperationRecord[] = [];
     forEachDirectory(this.#root, (directory) => {
@@ -156,17 +165,19 @@ export class SimDisk {
     return found.sort((a, b) => a.number - b.number);
   }
 
-  /** The sorted paths of all visible files. */
+  /** Returns the sorted paths of all visible files. */
   files(): readonly string[] {
     return filesBelow(this.#root, "").sort();
   }
 
-  /** The contents that a read returns. Later changes do not show in them. */
+  /**
+   * Returns the file's contents as a read would see them. Later changes do not affect the result.
+   */
   readFile(path: string): Uint8Array {
     return this.#inode(path).content();
   }
 
-  /** The contents that survive every power loss. */
+  /** Returns the contents of the file that survive any power loss. */
   readDurable(path: string): Uint8Array {
     return this.#inode(path).durable();
   }
@@ -207,7 +218,7 @@ export class SimDisk {
     parentAt(this.#root, path)?.edit(nameOf(path), undefined);
   }
 
-  /** The names in a directory; none if it does not exist. */
+  /** Returns the names in a directory, or an empty list if it does not exist. */
   namesIn(path: string): readonly string[] {
     return directoryAt(this.#root, path)?.names() ?? [];
   }
@@ -236,7 +247,7 @@ export class SimDisk {
 
 export interface PendingFileChange extends OperationRecord {
   readonly kind: "write" | "truncate";
-  /** Of a write. */
+  /** The position and length of a write. Undefined for a truncation. */
   readonly position?: number;
   readonly length?: number;
 }

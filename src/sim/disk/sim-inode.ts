@@ -24,7 +24,7 @@ export class SimInode {
   #device: ByteStore;
   #cache: ByteStore;
   #pending: PendingChange[] = [];
-  /** The current operation: `File` allows one at a time. */
+  /** The operation in progress. `File` allows only one at a time. */
   busyWith: string | undefined;
 
   constructor(content: Uint8Array = new Uint8Array(0)) {
@@ -45,12 +45,12 @@ export class SimInode {
     return this.#cache.read(into, position);
   }
 
-  /** The whole page cache, as a view that never changes. */
+  /** Returns the contents in the page cache, as a view that never changes. */
   content(): Uint8Array {
     return this.#cache.share();
   }
 
-  /** The contents on the device, as a view that never changes. */
+  /** Returns the contents on the device, as a view that never changes. */
   durable(): Uint8Array {
     return this.#device.share();
   }
@@ -65,7 +65,7 @@ export class SimInode {
     this.#pending.push({ kind: "truncate", operation, length });
   }
 
-  /** The first `count` pending changes have reached the device. */
+  /** Moves the first `count` pending changes to the device. */
   synced(count: number): void {
     assert(count <= this.#pending.length, "a sync covers only what was pending when it began");
     for (const change of this.#pending.splice(0, count)) applyWhole(this.#device, change);
@@ -79,7 +79,7 @@ export class SimInode {
     for (const change of this.#pending.splice(0)) applyFate(this.#device, change, policy);
   }
 
-  /** Power is lost: the page cache is gone, the policy decides about the pending changes. */
+  /** Drops the page cache. `policy` decides which pending changes reached the device. */
   powerLost(policy: CrashPolicy): void {
     this.syncFailed(policy);
     this.#cache = this.#device.copy();
@@ -143,7 +143,10 @@ function randomBytes(random: Random, length: number): Uint8Array {
   return bytes;
 }
 
-/** Room for later writes, because most files are written in small pieces. */
+/**
+ * The smallest buffer size. It leaves room for later writes, because most files are written in
+ * small pieces.
+ */
 const LEAST_ROOM = 1024;
 
 /** The growing contents of a file. Copies share the bytes until one of them changes. */
@@ -169,7 +172,7 @@ class ByteStore {
     return end - position;
   }
 
-  /** A view that never changes: the next change is made in other memory. */
+  /** Returns a view that never changes, because the next change first copies the bytes. */
   share(): Uint8Array {
     this.#isShared = true;
     return this.#bytes.subarray(0, this.#length);
@@ -183,7 +186,7 @@ class ByteStore {
     return copy;
   }
 
-  /** Bytes between the old end and `position` read as zeros. */
+  /** Writes `bytes` at `position`. A gap between the old end and `position` reads as zeros. */
   write(bytes: Uint8Array, position: number): void {
     const end = position + bytes.length;
     const room = this.#bytes.length;
@@ -193,7 +196,7 @@ class ByteStore {
     this.#length = Math.max(this.#length, end);
   }
 
-  /** Cuts, or extends with zeros. */
+  /** Cuts the contents to `length`, or extends them with zeros. */
   resize(length: number): void {
     if (length > this.#length) this.write(new Uint8Array(length - this.#length), this.#length);
     else {
@@ -203,7 +206,7 @@ class ByteStore {
     }
   }
 
-  /** Moves the contents to memory of their own. */
+  /** Copies the contents into a new buffer that is not shared. */
   #own(room: number): void {
     const bytes = new Uint8Array(room);
     bytes.set(this.#bytes.subarray(0, this.#length));

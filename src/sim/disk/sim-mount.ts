@@ -21,14 +21,14 @@ import {
 } from "./sim-directory.ts";
 import { SimInode } from "./sim-inode.ts";
 
-/** The disk of a mount. */
+/** The parts of a disk that a mount uses. */
 interface MountedDisk {
   readonly root: () => SimDirectory;
   readonly operations: Operations;
   readonly locks: Map<string, Incarnation>;
   /** Decides what a failed sync does to unsynced bytes. */
   readonly failedSync: () => CrashPolicy;
-  /** How much larger files may grow. */
+  /** Returns the number of bytes by which files may still grow. */
   readonly freeBytes: () => number;
 }
 
@@ -257,14 +257,17 @@ class SimFile implements File {
     });
   }
 
-  /** Two operations, so that a crash may happen between them. */
+  /** Writes and syncs as two operations, so that a crash may happen between them. */
   async writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
     this.#assertSyncedBut(position, chunks);
     await this.write(chunks, position);
     await this.sync();
   }
 
-  /** The sync of a real disk may cover only these bytes, so no others may be pending. */
+  /**
+   * Asserts that no other bytes of the file are unsynced, because on a real disk this sync may
+   * cover only its own write.
+   */
   #assertSyncedBut(position: number, chunks: readonly Uint8Array[]): void {
     if (!this.#owner.alive || this.#disk.operations.frozen) return;
     const end = position + chunks.reduce((sum, { length }) => sum + length, 0);
@@ -276,7 +279,7 @@ class SimFile implements File {
     }
   }
 
-  /** The number of bytes that fit on the disk. */
+  /** Returns how many bytes of the write fit on the disk. */
   #roomFor(position: number, length: number): number {
     const growth = position + length - this.#inode.size;
     return growth <= 0
@@ -317,7 +320,7 @@ class SimFile implements File {
     return Promise.resolve();
   }
 
-  /** At most one write, sync or truncate at a time. */
+  /** Runs a write, sync or truncation, and asserts that no other is in progress on the file. */
   async #alone(operation: Operation<void>): Promise<void> {
     const { kind } = operation;
     this.#check(kind);

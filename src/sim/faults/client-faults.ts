@@ -21,7 +21,7 @@ export const CLIENT_FAULTS: readonly FaultKind[] = [
   { name: "cluster-restored", weight: 0.5, inject: restore },
 ];
 
-/** Begins a fault of a program; returns how to end it. */
+/** Begins a fault in one program, and returns the function that ends it. */
 type ProgramFault = (host: ClientProcess, injection: FaultInjection) => (() => void) | undefined;
 
 /** Applies a fault to some of the programs. */
@@ -32,36 +32,37 @@ function ofProgram(begin: ProgramFault): FaultKind["inject"] {
     if (chosen.length === 0) return injection.skip();
     const undos = chosen.map((host) => begin(host, injection));
     const end = injection.begin({ clientsOnly: true }, () => undos.forEach((undo) => undo?.()));
-    // Twice as long as others: longer than leases and the patience of some programs.
+    // These faults last twice as long as others, so that they outlast leases and some programs'
+    // retry limits.
     injection.after(2 * durationMs(random), end);
   };
 }
 
-/** SIGKILL. The program is started again. */
+/** Kills the program, which is then started again. */
 function crash({ process }: ClientProcess): undefined {
   process.end();
 }
 
-/** SIGSTOP, a long garbage collection, a laptop that sleeps. */
+/** Pauses the program, as SIGSTOP, a long garbage collection or a sleeping laptop would. */
 function pause({ process }: ClientProcess): () => void {
   process.pause();
   return () => process.resume();
 }
 
-/** The program's own code takes long for each record, and never waits. */
+/** Makes the program's own code block for a long time on each record. */
 function slowDown(host: ClientProcess, { random }: FaultInjection): () => void {
   host.recordWorkMs = randomInteger(random, 1, 100);
   return () => (host.recordWorkMs = 0);
 }
 
-/** Nothing passes to one node, or to all. */
+/** Cuts the program's link to one node or to all nodes. */
 function cut({ link }: ClientProcess, { random, simulation }: FaultInjection): () => void {
   const only = random.next() < 0.5 ? pick(random, simulation.members)?.nodeId : undefined;
   link.isCut = (address) => address === (only ?? address);
   return () => (link.isCut = () => false);
 }
 
-/** So slow that the buffers of producers fill. */
+/** Makes the link so slow that the buffers of producers fill up. */
 function narrow({ link }: ClientProcess, { random }: FaultInjection): () => void {
   link.bytesPerMs = randomInteger(random, 1, 8);
   return () => (link.bytesPerMs = Infinity);
@@ -70,12 +71,18 @@ function narrow({ link }: ClientProcess, { random }: FaultInjection): () => void
 /** Which addresses lead to the other cluster. */
 type Addresses = "one" | "all";
 
-/** A new cluster answers where the clients knew theirs: a forwarded port, a new installation. */
+/**
+ * Lets a new cluster answer at the addresses of the clients' cluster, as after a wrongly forwarded
+ * port or a new installation.
+ */
 function startEmpty(injection: FaultInjection, addresses: Addresses): void {
   answerInstead(injection, otherCluster(injection, "n1"), addresses);
 }
 
-/** A copy of a disk becomes a new cluster a while later: it has names and records, but not all. */
+/**
+ * Copies a disk, and later starts a new cluster from the copy. That cluster has some of the names
+ * and records, but not all.
+ */
 function restore(injection: FaultInjection): void {
   const { random, simulation } = injection;
   const host = pick(random, simulation.running);
@@ -94,7 +101,10 @@ function restore(injection: FaultInjection): void {
   });
 }
 
-/** Resolves with false if the disk is corrupt, or has no cluster yet. */
+/**
+ * Turns the disk into that of a new one-node cluster. Resolves with false if the disk is corrupt or
+ * has no cluster yet.
+ */
 async function rescue(disk: SimDisk, random: Random): Promise<boolean> {
   try {
     const opened = await Rescue.open({ fileSystem: inflatingFileSystem(disk.mount()), random }, [
@@ -109,14 +119,14 @@ async function rescue(disk: SimDisk, random: Random): Promise<boolean> {
   }
 }
 
-/** A cluster of one node, with the time of the simulation. */
+/** Creates a second cluster of one node that shares the simulation's time. */
 function otherCluster({ random, simulation }: FaultInjection, nodeId: string): Simulation {
   const { founders: _founders, ports: _ports, ...same } = simulation.options;
   const options = { ...same, nodes: 1, nodeIds: [nodeId] };
   return new Simulation(randomInteger(random, 0, 0x7fff_ffff), options, simulation.time);
 }
 
-/** Time for the other cluster to start and elect its leader. */
+/** The time that the other cluster gets to start and elect its leader. */
 const START_MS = 1200;
 
 function answerInstead(injection: FaultInjection, other: Simulation, addresses: Addresses): void {

@@ -8,7 +8,8 @@ import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { withBackup } from "./operator-backup.ts";
 
 /**
- * Files change, vanish or are cut at rest. Checksums find it, and other nodes' copies repair it.
+ * Faults that change, delete or truncate stored files. Checksums detect this, and copies on other
+ * nodes repair it.
  */
 export const CORRUPTION_FAULTS: readonly FaultKind[] = [
   { name: "bit-rot", weight: 3, inject: corruptFile },
@@ -18,7 +19,7 @@ export const CORRUPTION_FAULTS: readonly FaultKind[] = [
   { name: "journal-rot", weight: 1, inject: corruptJournal },
 ];
 
-/** Checkpoints, compacted files and incoming snapshots change at rest. */
+/** Faults that corrupt checkpoints, compacted files and incoming snapshots on the disk. */
 export const SNAPSHOT_CORRUPTION: readonly FaultKind[] = [
   {
     name: "checkpoint-rot",
@@ -47,7 +48,7 @@ interface FoundFile {
   readonly path: string;
 }
 
-/** A file that may be corrupt in this simulation. */
+/** Picks a file that this simulation is allowed to corrupt. */
 function findFile({ simulation, random }: FaultInjection, which: RegExp): FoundFile | undefined {
   const host = pick(random, simulation.hosts);
   if (host === undefined) return undefined;
@@ -56,7 +57,7 @@ function findFile({ simulation, random }: FaultInjection, which: RegExp): FoundF
   return path === undefined ? undefined : { host, path };
 }
 
-/** A file of a node that is down and that the cluster can do without. */
+/** Picks a file on a node that is down and that the cluster can do without. */
 function findFileToLose(injection: FaultInjection): FoundFile | undefined {
   const found = findFile(injection, /\.(log|index)$/);
   if (found === undefined || found.host.process.alive) return undefined;
@@ -150,10 +151,10 @@ function corruptBesideLaggard(injection: FaultInjection): void {
   });
 }
 
-/** The newest entries are in about so many bytes. */
+/** The newest entries lie in about this many bytes at the end of a segment. */
 const NEWEST_BYTES = 400;
 
-/** Returns false if this node's log must stay intact. */
+/** Corrupts one of the host's newest entries. Returns false if this node's log must stay intact. */
 function corruptNewestEntries(injection: FaultInjection, host: SimHost): boolean {
   const path = injection
     .anyLog()
@@ -188,9 +189,9 @@ function removeSnapshotFile(injection: FaultInjection): void {
   lose(injection, found?.host.process.alive === true ? undefined : found);
 }
 
-/** Unverified content; a verified part has a name with a number. */
+/** Matches incoming content that is not verified yet. A verified part has a number in its name. */
 const INCOMING = /\/incoming$/;
-/** An incoming snapshot exists for about so long, on a slow disk for longer. */
+/** An incoming snapshot exists for about this long. The larger values are for slow disks. */
 const INCOMING_MS = [20, 40, 400] as const;
 
 /**
@@ -214,20 +215,20 @@ function corruptIncomingSnapshot(injection: FaultInjection): void {
 }
 
 /**
- * Whether the cluster can and therefore must repair the file if it is corrupt
- * (docs/internals/repair.md): some node has every entry intact, no node loses both the frame and
- * the index entry of an entry, and of each pair of record files one is intact. The storage-fault
- * matrix judges worse corruption, where a node may also halt.
+ * Returns true if the cluster can, and therefore must, repair the file when it is corrupt
+ * (docs/internals/repair.md). That requires that some node has every entry intact, that no node
+ * loses both the frame and the index entry of an entry, and that one file of each pair of record
+ * files is intact. The storage-fault matrix covers worse corruption, where a node may also halt.
  *
- * In half of the simulations only the files of one node are corrupted. In the others each segment
- * has its own node, so that all nodes have different corrupt entries.
+ * In half of the simulations only the files of one node are corrupted. In the others a node is
+ * chosen for each segment, so that all nodes have different corrupt entries.
  */
 export function isRepairable(simulation: Simulation, host: SimHost, path: string): boolean {
   if (hasLostDisk(simulation) || !mayCorrupt(simulation)) return false;
   const name = nameOf(path);
   const dot = name.lastIndexOf(".");
   const [stem, kind] = [name.slice(0, dot), name.slice(dot + 1)];
-  // No node can be missing while they make the cluster.
+  // Every node is needed to form the cluster, so identity files stay intact until then.
   if (stem === IDENTITY_FILE && !isFormed(simulation)) return false;
   if (kind === "0" || kind === "1") return kind === `${draw(simulation, host.nodeId) & 1}`;
   const chosen = isScattered(simulation)
@@ -246,12 +247,15 @@ function hasLostDisk({ members }: Simulation): boolean {
   return members.some(({ wiped }) => wiped);
 }
 
-/** The only voter could not repair its log. So where members change, half of the runs keep two. */
+/**
+ * Returns true if this simulation may corrupt logs. A single voter could not repair its log, so
+ * with membership changes only half of the runs corrupt logs, and those keep at least two voters.
+ */
 export function mayCorrupt({ options, seed }: Simulation): boolean {
   return options.founders === undefined || seed % 2 === 1;
 }
 
-/** Whether the node may halt and stay down: only one node of a simulation may. */
+/** Returns true if the node may halt and stay down. Only one node of a simulation may. */
 function mayEndForGood(simulation: Simulation, host: SimHost): boolean {
   return isVictim(simulation, host) && mayCorrupt(simulation) && canSpare(simulation, host);
 }
@@ -263,12 +267,15 @@ function isVictim(simulation: Simulation, host: SimHost): boolean {
   );
 }
 
-/** Whether the corruption of the node's disk may be such that the node halts for good. */
+/** Returns true if the node's disk may be so corrupt that the node halts permanently. */
 export function isPerhapsLost(simulation: Simulation, host: SimHost): boolean {
   return isVictim(simulation, host) && host.disk.corrupt;
 }
 
-/** Whether the voters can go on without the node, where members change. */
+/**
+ * Returns true if the voters can continue without the node. This matters only in runs with
+ * membership changes.
+ */
 function canSpare(simulation: Simulation, { nodeId }: SimHost): boolean {
   const { membership, options } = simulation;
   if (options.founders === undefined) return true;
@@ -280,7 +287,7 @@ function isScattered(simulation: Simulation): boolean {
   return (draw(simulation, "scattered") & 1) === 1;
 }
 
-/** A number that is always the same for `what` in one simulation (FNV-1a). */
+/** Hashes `what` with the seed (FNV-1a), so that the result is constant within one simulation. */
 function draw({ seed }: Simulation, what: string): number {
   let hash = 0x811c_9dc5 ^ seed;
   for (const character of `${what}:${seed}`) {

@@ -12,7 +12,7 @@ import {
   pick,
 } from "./nemesis.ts";
 
-/** Disks are slow, fail once, or write only part of a write at first. */
+/** Faults in which a disk is slow, fails once, or applies only part of a write at first. */
 export const DISK_FAULTS: readonly FaultKind[] = [
   { name: "slow-disk", weight: 3, inject: slowDisk },
   { name: "short-write", weight: 2, inject: shortWrites },
@@ -21,20 +21,20 @@ export const DISK_FAULTS: readonly FaultKind[] = [
   { name: "read-error", weight: 1, inject: (injection) => failOnce(injection, "read") },
 ];
 
-/** Disks fill up, and the node must notice it in time. */
+/** Faults in which a disk fills up. The node must notice that in time. */
 export const FULL_DISK_FAULTS: readonly FaultKind[] = [
   { name: "full-disk", weight: 3, inject: fullDisk },
 ];
 
-/** Disks do not answer at all. */
+/** Faults in which a disk does not answer at all. */
 export const STUCK_DISK_FAULTS: readonly FaultKind[] = [
   { name: "stuck-disk", weight: 2, inject: stuckDisk },
   { name: "lasting-stuck-disk", weight: 1, lasting: true, inject: lastingStuckDisk },
 ];
 
 /**
- * A few syncs of one kind of file are slow, and all other operations are not. So operations
- * complete in an unusual order, which a disk that is slow in everything would keep.
+ * Slows a few syncs of one kind of file, and no other operations. Operations then complete in an
+ * unusual order, which does not happen on a disk that is slow in everything.
  */
 export const LATE_SYNC: FaultKind = { name: "late-sync", weight: 1, inject: lateSync };
 
@@ -81,7 +81,9 @@ function shortWrites(injection: FaultInjection): void {
   addFaults(injection, host, [{ operation: "write", effect: "short", times }], {});
 }
 
-/** The process ends because of the error, and the disk works again when it is restarted. */
+/**
+ * Makes one operation fail. The error ends the process, and the disk works again after the restart.
+ */
 function failOnce(injection: FaultInjection, operation: "write" | "sync" | "read"): void {
   const host = injection.victim();
   if (host === undefined) return injection.skip();
@@ -90,7 +92,7 @@ function failOnce(injection: FaultInjection, operation: "write" | "sync" | "read
   });
 }
 
-/** Space runs low for a while, or is used up at once. */
+/** Lets free space run low for a while, or uses it up at once. */
 function fullDisk(injection: FaultInjection): void {
   const host = injection.victim();
   if (host === undefined || host.disk.capacityBytes < Number.POSITIVE_INFINITY)
@@ -107,7 +109,10 @@ function fullDisk(injection: FaultInjection): void {
   injection.after(randomInteger(random, 500, atOnce ? 6000 : 20_000), end);
 }
 
-/** It has just seen room for that, and the write takes all that the fault leaves. */
+/**
+ * Returns true if the node is creating a journal. It has just seen enough room for that, and the
+ * write takes all the space that the fault leaves.
+ */
 function createsJournal({ disk }: SimHost): boolean {
   const journals = disk.files().filter((path) => nameOf(path) === JOURNAL_FILE);
   return journals.some((path) => disk.readFile(path).length < JOURNAL_BYTES);
@@ -118,12 +123,12 @@ function leaveFree({ disk }: SimHost, freeBytes: number): void {
   disk.capacityBytes = Number.MAX_SAFE_INTEGER - disk.freeBytes + freeBytes;
 }
 
-/** Longer than a node takes to check its space and to report it to the leader. */
+/** This is longer than a node needs to check its free space and report it to the leader. */
 const NOTICED_MS = 1500;
 
 /**
- * Free space falls below the low mark and stays there until all nodes know it. What is left then is
- * enough for everything that a node with a low disk still accepts.
+ * Holds the free space below the low mark until all nodes know of it. The remaining space is enough
+ * for everything that a node with a low disk still accepts.
  */
 function runLow(injection: FaultInjection, host: SimHost): void {
   const markBytes = lowBytes(injection.simulation.options);
@@ -148,7 +153,10 @@ function lastingStuckDisk(injection: FaultInjection): void {
   if (leader !== undefined) hang(injection, leader, { lasting: true, stuck: [leader.nodeId] });
 }
 
-/** A hanging operation never returns, so at the end the process is killed and started again. */
+/**
+ * Makes the disk hang. A hanging operation never returns, so the end of the fault kills and
+ * restarts the process.
+ */
 function hang(injection: FaultInjection, host: SimHost, facts: FaultFacts): () => void {
   for (const operation of ["sync", "write"] as const)
     host.disk.fault({ operation, effect: "hang", times: 10_000 });

@@ -10,9 +10,9 @@ import { canLoseDisk } from "./maintenance-faults.ts";
 import { type FaultFacts, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /**
- * A follower gets an older copy of its disk, from the same term and the same start, so that no
- * number on it shows its age. Only the leader that has the follower's acknowledgements can notice
- * it. It must stay the leader, so this is the only fault of its simulation.
+ * Gives a follower an older copy of its disk from the same term and the same start, so that nothing
+ * on the disk shows its age. Only the leader that has the follower's acknowledgements can notice
+ * this. That node must stay the leader, so this is the only fault of its simulation.
  */
 export const OLD_BACKUP: FaultKind = {
   name: "old-backup",
@@ -22,16 +22,16 @@ export const OLD_BACKUP: FaultKind = {
 };
 
 /**
- * A disk loses data in a way that the others can notice. The node must get a new disk id before it
- * counts again, and is not a voter from then on. All others are needed, so only one disk of a
- * simulation may lose its data.
+ * Faults in which a disk loses data in a way that other nodes can notice. The node cannot vote
+ * until it gets a new disk id. All other nodes are then needed, so only one disk of a simulation
+ * may lose its data.
  */
 export const FORGETTING_FAULTS: readonly FaultKind[] = [
   { name: "older-start", weight: 1, inject: (injection) => restoreOlderStart(injection) },
   { name: "lost-hard-state", weight: 1, inject: loseHardState },
 ];
 
-/** The same for a part of a disk with named logs. */
+/** Faults in which a disk loses data of its named logs in a way that other nodes can notice. */
 export const FORGOTTEN_LOG_FAULTS: readonly FaultKind[] = [
   { name: "older-log", weight: 4, logs: true, inject: restoreOlderLog },
   { name: "lost-log", weight: 2, logs: true, inject: loseLog },
@@ -49,7 +49,7 @@ function restoreBackup(injection: FaultInjection): void {
   const backup = filesOf(host);
   const { liveLogs } = simulation;
   injection.after(randomInteger(random, 2000, 12_000), () => {
-    // Nobody would notice what a leader forgot, or the first vote in a log.
+    // No node would notice if a leader lost data, or if a node forgot its first vote in a log.
     const hasLed = simulation.liveLogs.some((log) => log.leaders.has(host.nodeId));
     if (isLeader(host) || hasLed || simulation.liveLogs.some((log) => !liveLogs.includes(log)))
       return;
@@ -63,7 +63,7 @@ function restoreBackup(injection: FaultInjection): void {
 
 /**
  * Restores the copy of a disk after all other voters have met a newer process of the node.
- * @param only the log whose directory is restored; absent: the whole disk is
+ * @param only The log whose directory is restored. If omitted, the whole disk is restored.
  */
 function restoreOlderStart(injection: FaultInjection, only?: SimLog): void {
   const { simulation, random } = injection;
@@ -114,7 +114,7 @@ function loseHardState(injection: FaultInjection): void {
   noteLoss(injection, host, "hard state lost", { ...lossOf(host, log), ...mayHalt });
 }
 
-/** Whether the disk still has segments that the log has given up. */
+/** Returns true if the disk still has segments that the log has already dropped. */
 function deletesSegments(host: SimHost, log: SimLog): boolean {
   const kept = new Set(
     log
@@ -132,13 +132,16 @@ function loseLog(injection: FaultInjection): void {
   if (host !== undefined) removeLog(injection, host, log);
 }
 
-/** The host's process must be down. */
+/** Deletes the directory of a log. The host's process must be down. */
 export function removeLog(injection: FaultInjection, host: SimHost, log: SimLog): void {
   host.disk.removeDirectory(log.directory);
   noteLoss(injection, host, "directory of a log lost", lossOf(host, log));
 }
 
-/** Half the time the directories are lost with the list, so that nothing shows they were there. */
+/**
+ * Deletes the list of named logs. Half the time their directories are deleted too, so that nothing
+ * shows that they existed.
+ */
 function loseLogList(injection: FaultInjection): void {
   const [log] = injection.simulation.liveLogs;
   if (log === undefined) return injection.skip();
@@ -149,7 +152,10 @@ function loseLogList(injection: FaultInjection): void {
   noteLoss(injection, host, "list of logs lost", { wipedLog: { nodeId: host.nodeId } });
 }
 
-/** Ends a process that has `log`. Absent: no disk may lose data now, and the fault is skipped. */
+/**
+ * Ends a process that has `log`, and returns its host. If no disk may lose data now, skips the
+ * fault and returns undefined.
+ */
 function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefined {
   const { simulation, random } = injection;
   const host = pick(random, simulation.running);
@@ -162,7 +168,10 @@ function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefine
   return host;
 }
 
-/** The default log starts first, so no log ever counts a disk on which that one has lost data. */
+/**
+ * Describes the loss of a log's data. The default log starts first, so a loss in that log makes the
+ * disk count in no log at all.
+ */
 function lossOf({ nodeId }: SimHost, log: SimLog | undefined): FaultFacts {
   const logId = log?.named?.id;
   return logId === undefined ? { wiped: [nodeId] } : { wipedLog: { nodeId, logId } };
@@ -187,7 +196,7 @@ function progressOf(host: SimHost, log: SimLog): DiskProgress | undefined {
   return record && { term: record.currentTerm, incarnation: record.incarnation };
 }
 
-/** The newest record that a power loss would leave. */
+/** Reads the newest record that a power loss would leave. */
 function readNewest<T>({ disk }: SimHost, log: SimLog, format: RecordFormat<T>): T | undefined {
   const files = pairOf(format.name).map((name) => `${log.directory}/${name}`);
   const records = files
@@ -197,7 +206,7 @@ function readNewest<T>({ disk }: SimHost, log: SimLog, format: RecordFormat<T>):
   return records.toSorted((a, b) => a.generation - b.generation)[0]?.value;
 }
 
-/** The files that a power loss would leave. */
+/** Returns the contents of the files as a power loss would leave them. */
 function filesOf(host: SimHost, only?: SimLog): ReadonlyMap<string, Uint8Array> {
   const paths = only?.filesOn(host) ?? host.disk.files();
   return new Map(paths.map((path) => [path, host.disk.readDurable(path)]));

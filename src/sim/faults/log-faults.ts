@@ -30,15 +30,19 @@ export const LOG_FAULTS: readonly FaultKind[] = [
   ...FORGOTTEN_LOG_FAULTS,
 ];
 
-/** Deletes a log and creates another of its name while a node is down, which may have led it. */
+/**
+ * Deletes a log and creates another with the same name while one node is down. That node may have
+ * led the old log.
+ */
 function recreateUnseen(injection: FaultInjection): void {
   const start = recreateWithout(injection);
   if (start !== undefined) injection.after(randomInteger(injection.random, 200, 4000), start);
 }
 
 /**
- * Two of three nodes write a new log. Then one loses it, and meets only the third, which has no
- * mark of its disk in that log. If these two counted as a majority, records would be lost.
+ * Lets two of three nodes write a new log. One of them then loses the log and meets only the third
+ * node, which has no disk mark for it in that log. If these two counted as a majority, records
+ * would be lost.
  */
 function loseUnseenLog(injection: FaultInjection): void {
   const { random, simulation } = injection;
@@ -63,8 +67,8 @@ function loseUnseenLog(injection: FaultInjection): void {
 }
 
 /**
- * Stops a follower, and replaces a log by a new one.
- * @returns what starts the follower again; absent: the fault is skipped
+ * Stops a follower, and replaces a log by a new one with the same name.
+ * @returns A function that starts the follower again, or undefined if the fault is skipped.
  */
 function recreateWithout(injection: FaultInjection): (() => void) | undefined {
   const { random, simulation } = injection;

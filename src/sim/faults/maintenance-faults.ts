@@ -3,14 +3,19 @@ import type { SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import { bothWays, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
-/** Nodes are away while segments are deleted, and need a snapshot when they come back. */
+/**
+ * Faults in which a node is down while segments are deleted, so that it needs a snapshot when it
+ * returns.
+ */
 export const MAINTENANCE_FAULTS: readonly FaultKind[] = [
   { name: "wipe", weight: 1, maintenance: true, inject: wipe },
   { name: "absence", weight: 2, maintenance: true, inject: absence },
   { name: "end-in-transfer", weight: 2, maintenance: true, inject: endInTransfer },
 ];
 
-/** The remote store is slow or away, and processes end at their calls to it. */
+/**
+ * Faults in which the remote store is slow or unavailable, or a process crashes at a call to it.
+ */
 export const REMOTE_STORE_FAULTS: readonly FaultKind[] = [
   { name: "store-trouble", weight: 12, remoteStorage: true, inject: storeTrouble },
   { name: "crash-at-store", weight: 12, remoteStorage: true, inject: crashAtStore },
@@ -32,11 +37,11 @@ function crashAtStore(injection: FaultInjection): void {
   injection.crashAt(host, (side) => store.stopAtCall(host.process, side));
 }
 
-/** Longer than a leader keeps segments for a follower. */
+/** An absence lasts longer than a leader keeps segments for a follower. */
 const ABSENT_MS_MIN = 8000;
 const ABSENT_MS_MAX = 16_000;
 
-/** Disk operations of the installation of a snapshot. */
+/** The disk operations with which a node installs a snapshot. */
 const INSTALL_PLACES: readonly RegExp[] = [
   /incoming/,
   /\.checkpoint/,
@@ -82,7 +87,7 @@ export function canLoseDisk(simulation: Simulation): boolean {
   );
 }
 
-/** Whether the members cannot change before the present moment is over. */
+/** Returns true if no membership change can take effect at this moment. */
 export function isNothingChanging({ areMembersSettled, hosts, options }: Simulation): boolean {
   if (options.founders === undefined) return true;
   return areMembersSettled && hosts.every(({ process, retired }) => retired || process.alive);
@@ -109,7 +114,7 @@ function startAfter(injection: FaultInjection, host: SimHost, delayMs: number): 
   });
 }
 
-/** A snapshot takes about so long to arrive and to be installed. */
+/** A snapshot takes about this long to arrive and to be installed. */
 const TRANSFER_MS = 40;
 
 /** Ends the sender, the receiver or the stream of the next snapshot. */
@@ -129,19 +134,22 @@ function endInTransfer(injection: FaultInjection): void {
   });
 }
 
-/** The installation of a snapshot takes some dozen operations. Votes are on other paths. */
+/**
+ * The delays for each of the few dozen operations that install a snapshot. Votes use other files
+ * and are not delayed.
+ */
 const OPERATION_MS = [100, 400] as const;
 const INSTALLED = /\/(log|snapshots)(\/|$)/;
 const OPERATIONS = ["write", "sync", "syncDirectory", "create", "rename", "unlink"] as const;
-/** Long enough for another leader to be elected and to send its snapshot. */
+/** The fault lasts long enough for another leader to be elected and to send its snapshot. */
 const SLOW_MS = 3000;
 
 /** Simulations in which a `snapshot-again` waits for its snapshot. */
 const waiting = new WeakSet<Simulation>();
 
 /**
- * Sends the next complete snapshot again while a slow disk installs it: its sender does not learn
- * that it arrived, or is cut off and another node becomes leader.
+ * Causes the next complete snapshot to be sent again while a slow disk installs it. Either the
+ * sender does not learn that it arrived, or the sender is cut off and another node becomes leader.
  */
 export const SNAPSHOT_AGAIN: FaultKind = {
   name: "snapshot-again",
@@ -198,7 +206,7 @@ export const POWER_LOSS_AFTER_INSTALLATION: FaultKind = {
   },
 };
 
-/** Slows all operations of an installation until the result is called. */
+/** Slows all disk operations of a snapshot installation until the returned function is called. */
 function slowInstallation(injection: FaultInjection, { disk }: SimHost): () => void {
   const delayMs = pick(injection.random, OPERATION_MS) ?? 100;
   for (const operation of OPERATIONS)

@@ -35,7 +35,7 @@ const EVERY_KIND = [
   ...LOG_FAULTS,
 ];
 
-/** What a simulated cluster may use besides appends and reads. */
+/** The features that a simulated cluster may use besides appends and reads. */
 export const FEATURES = [
   "members",
   "names",
@@ -47,15 +47,15 @@ export const FEATURES = [
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
-/** Kinds of faults, and the features of the cluster that meets them. */
+/** A set of fault kinds, with the features of the cluster that they are injected into. */
 export interface Mix {
   readonly kinds: readonly FaultKind[];
   readonly features?: readonly Feature[];
-  /** Each seed has another combination of these. */
+  /** The features of which each seed draws its own combination. */
   readonly drawn?: readonly Feature[];
 }
 
-/** Sets of faults by name: `--faults` takes one of these, or single kinds. */
+/** The named mixes of faults. `--faults` takes one of these names, or a list of single kinds. */
 export const FAULT_MIXES = {
   /** Every fault that a cluster must survive without help. */
   default: { kinds: DEFAULT_MIX },
@@ -67,39 +67,46 @@ export const FAULT_MIXES = {
   disk: { kinds: [...DISKS, ...PROCESSES] },
   "full-disk": { kinds: FULL_DISK_FAULTS },
   "stuck-disk": { kinds: STUCK_DISK_FAULTS },
-  /** A disk loses data, among all faults of processes and links. */
+  /** A disk loses data while all process and network faults occur. */
   forgetting: { kinds: [...FORGETTING_FAULTS, ...PROCESSES, ...NETWORK_FAULTS] },
   damage: { kinds: [...PROCESS_FAULTS, ...CORRUPTION_FAULTS, ...SNAPSHOT_CORRUPTION] },
-  /** With log maintenance in every simulation, and nodes that lose or miss parts of the log. */
+  /** Every simulation has log maintenance, and nodes lose or miss parts of the log. */
   life: { kinds: [...MAINTENANCE_FAULTS, ...PROCESSES, ...NETWORK_FAULTS] },
   all: { kinds: ALL },
-  /** As `all`, on nodes that keep cold files compressed. */
+  /** The faults of `all`, on nodes that keep cold files compressed. */
   compressed: { kinds: ALL, features: ["compression"] },
-  /** As `all`, on nodes that encrypt the records, and get a new key meanwhile. */
+  /** The faults of `all`, on nodes that encrypt their records and get a new key during the run. */
   encrypted: { kinds: ALL, features: ["encryption"] },
-  /** As `all`, on nodes that move old segments to a remote store, which fails as well. */
+  /**
+   * The faults of `all`, on nodes that move old segments to a remote store, which fails as well.
+   */
   remote: { kinds: [...REMOTE_STORE_FAULTS, ...ALL], features: ["remote storage"] },
-  /** As `all`, with programs that crash and continue under a name, and a group of readers. */
+  /**
+   * The faults of `all`, with named producers that crash and continue, and with consumer groups.
+   */
   names: { kinds: ALL, features: ["names"] },
-  /** Programs, their links and their addresses fail, among the faults of processes. */
+  /** Programs, their links and their addresses fail, in addition to the process faults. */
   clients: { kinds: [...CLIENT_FAULTS, ...PROCESS_FAULTS], features: ["names"] },
-  /** Leaderships are handed over among every fault that a cluster must survive. */
+  /** Leadership is transferred while the faults of `default` occur. */
   transfers: { kinds: [...TRANSFERS, ...DEFAULT_MIX] },
-  /** Nodes are added, promoted, removed and replaced among every fault. */
+  /** Nodes are added, promoted, removed and replaced while the faults of `all` occur. */
   members: { kinds: [...MEMBER_CHANGES, ...TRANSFERS, ...ALL], features: ["members"] },
   /** Clocks are wrong by days and years while leaders change and segments are deleted. */
   clocks: { kinds: [...CLOCK_FAULTS, ...PROCESS_FAULTS, ...NETWORK_FAULTS, ...MAINTENANCE_FAULTS] },
   /** Each seed draws a combination of the features, and has the faults of all of them. */
   everything: { kinds: EVERY_KIND, drawn: FEATURES },
-  /** As `everything`, with the default log alone. */
+  /** Like `everything`, but without named logs. */
   "one-log": { kinds: EVERY_KIND, drawn: FEATURES.filter((feature) => feature !== "logs") },
-  /** Named logs are created, used and deleted among every fault. Mostly the members change, too. */
+  /**
+   * Named logs are created, used and deleted while the faults of `all` occur. In most runs the
+   * members change too.
+   */
   logs: {
     kinds: [...LOG_FAULTS, ...MEMBER_CHANGES, ...TRANSFERS, ...ALL],
     features: ["logs"],
     drawn: ["members"],
   },
-  /** Faults for one rare case each, which random faults hardly ever reach. */
+  /** Each of these faults targets one rare case that random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, OLD_DENIAL, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },
 } as const satisfies Readonly<Record<string, Mix>>;
 

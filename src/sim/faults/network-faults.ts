@@ -3,7 +3,7 @@ import type { Link } from "../observations/history.ts";
 import type { NetworkConditions } from "../network/network.ts";
 import { bothWays, durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
-/** Links are cut, and messages are lost, delayed, duplicated or reordered. */
+/** Faults that cut links, or lose, delay, duplicate or reorder messages. */
 export const NETWORK_FAULTS: readonly FaultKind[] = [
   { name: "isolate", weight: 4, inject: (injection) => cutFor(injection, around(injection)) },
   {
@@ -49,7 +49,7 @@ function lastingCut(injection: FaultInjection): void {
   if (some.length > 0) injection.cutLinks(some);
 }
 
-/** The links of one node: all, or one direction. */
+/** Returns the links of a random node, in both directions or in one. */
 function around(injection: FaultInjection, which: "both" | "in" | "out" = "both"): readonly Link[] {
   const centre = injection.victim()?.nodeId;
   if (centre === undefined) return [];
@@ -67,7 +67,7 @@ function onePair(injection: FaultInjection): readonly Link[] {
   return bothWays(one.nodeId, other.nodeId);
 }
 
-/** Each node receives only from the one before it. */
+/** Returns the links to cut so that each node receives only from the node before it. */
 function ring({ simulation }: FaultInjection): readonly Link[] {
   const names = simulation.hosts.map(({ nodeId }) => nodeId);
   const next = (at: number) => (at + 1) % names.length;
@@ -76,7 +76,7 @@ function ring({ simulation }: FaultInjection): readonly Link[] {
   );
 }
 
-/** All links between two halves. */
+/** Divides the nodes into two random groups, and returns all links between them. */
 function split({ simulation, random }: FaultInjection): readonly Link[] {
   const left = new Set(simulation.hosts.filter(() => random.next() < 0.5));
   return simulation.hosts.flatMap((one) =>
@@ -126,7 +126,7 @@ function changeConditions(injection: FaultInjection, change: Partial<NetworkCond
   injection.after(durationMs(injection.random), end);
 }
 
-/** A node reads so slowly that messages to it pile up. */
+/** Makes a node read so slowly that the messages to it pile up. */
 function slowReader(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const reader = injection.victim();

@@ -5,13 +5,16 @@ import type { SimHost } from "../cluster/host.ts";
 interface Copy {
   readonly path: string;
   readonly intact: Uint8Array;
-  /** Absent: the file was deleted. */
+  /** Undefined if the fault deleted the file. */
   readonly corrupt: Uint8Array | undefined;
 }
 
 const COPIES = new WeakMap<SimHost, Copy[]>();
 
-/** A changed byte is recognized by so many bytes before it: those after it may have changed. */
+/**
+ * A changed byte is recognized by this many bytes before it. The bytes after it may have changed
+ * since.
+ */
 const CONTEXT_BYTES = 32;
 
 /** Lets `corrupt` change, cut or delete a file, and keeps a copy as an operator's backup would. */
@@ -37,7 +40,10 @@ export function restoreBackup(host: SimHost, isMissed: boolean): void {
   COPIES.delete(host);
 }
 
-/** The file without this corruption; absent: the node has repaired, replaced or deleted it. */
+/**
+ * Returns the file without this corruption, or undefined if the node has already repaired, replaced
+ * or deleted it.
+ */
 function restoredFrom(
   { corrupt, intact, path }: Copy,
   now: Uint8Array | undefined,
@@ -48,7 +54,7 @@ function restoredFrom(
   // A compressed segment is sealed, so the copy is right although the node has expanded the file.
   if (path.endsWith(".log") && headLength(intact) !== undefined) return intact;
   if (corrupt.length < intact.length) {
-    // The node may have written on behind the place where the file ended.
+    // The node may have written more data after the point where the file was cut.
     const lost = now.subarray(corrupt.length, intact.length);
     const isCut = isEqual(now, corrupt, 0, corrupt.length) && lost.every((byte) => byte === 0);
     return isCut ? Buffer.concat([intact, now.subarray(intact.length)]) : undefined;

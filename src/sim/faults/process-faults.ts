@@ -2,7 +2,7 @@ import { randomInteger } from "../../common/ports.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import { durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
-/** Processes end, stand still, or see another time of day. */
+/** Faults that end or pause processes, or make their wall clocks jump. */
 export const PROCESS_FAULTS: readonly FaultKind[] = [
   { name: "power-loss", weight: 4, inject: (injection) => stopOne(injection, "power loss") },
   { name: "power-loss-of-all", weight: 1, inject: (injection) => stopAll(injection, "power loss") },
@@ -52,7 +52,10 @@ function restartOne(injection: FaultInjection): void {
   injection.simulation.start(host);
 }
 
-/** SIGSTOP and SIGCONT. A `stall` is the same, as short as a garbage collection. */
+/**
+ * Pauses a process, as SIGSTOP and SIGCONT do. The fault `stall` is such a pause, as short as a
+ * garbage collection.
+ */
 export function pauseFor(injection: FaultInjection, ms: number): void {
   const host = injection.victim();
   if (host === undefined) return injection.skip();
@@ -73,7 +76,9 @@ function jumpClock(injection: FaultInjection): void {
   injection.begin({})();
 }
 
-/** Not a fault, but an operator who hands leaderships over while there are faults. */
+/**
+ * The leadership transfers that an operator requests during faults. They are injected like faults.
+ */
 export const TRANSFERS: readonly FaultKind[] = [
   { name: "transfer", weight: 8, inject: transferLeadership },
   { name: "resign", weight: 4, inject: resign },
@@ -103,11 +108,12 @@ function resign(injection: FaultInjection): void {
     injection.endProcess(host, "kill");
     injection.restartSoon(host);
   };
-  // When all faults have ended by then, nobody would start the node again (seed 491).
+  // If all faults have ended by then, the node is not killed, because nothing would restart it
+  // (seed 491).
   void host.node.resign().then(() => injection.after(0, end));
 }
 
-/** A process ends at a place in its own work, not at a time of the simulation. */
+/** Faults that end a process at a certain point in its own work instead of at a certain time. */
 export const CRASH_POINT_FAULTS: readonly FaultKind[] = [
   { name: "crash-at-disk-operation", weight: 5, inject: crashAtNextOperations },
   { name: "crash-at-place", weight: 3, inject: (injection) => crashAtOneOf(injection, PLACES) },
@@ -184,7 +190,7 @@ function crashInRecovery(injection: FaultInjection): void {
 
 const DAY_MS = 86_400_000;
 
-/** Wall clocks are wrong by days or years, and later right again. */
+/** Faults that set wall clocks wrong by days or years, and correct them later. */
 export const CLOCK_FAULTS: readonly FaultKind[] = [
   { name: "clock-years-ahead", weight: 2, inject: shiftOneByYears },
   { name: "all-clocks-wrong", weight: 1, inject: shiftAllByDays },
@@ -196,7 +202,7 @@ function shiftOneByYears(injection: FaultInjection): void {
   shiftFor(injection, [host], 3650 * DAY_MS, randomInteger(injection.random, 10, 9000));
 }
 
-/** May last so long that the log's time follows the clocks. */
+/** Shifts all clocks by days, sometimes for so long that log time follows them. */
 function shiftAllByDays(injection: FaultInjection): void {
   const { random, simulation } = injection;
   const days = pick(random, [30, 1, -1, -30]) ?? 1;

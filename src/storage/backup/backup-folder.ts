@@ -26,9 +26,15 @@ const FILES = "files";
 const BACKUP_NAME = /^(\d{8}T\d{6}Z)\.backup$/;
 const UNFINISHED = ".part";
 const FIRST_VERSION = 1;
-/** A program that knows only the default log must not take it for the whole backup. */
+/**
+ * The version of a backup with named logs. A program that knows only the default log must not
+ * mistake that log for the whole backup.
+ */
 const VERSION_WITH_LOGS = 2;
-/** A program that does not know `missing` must not take the backup for a whole one. */
+/**
+ * The version of a backup that lacks a log. A program that does not know `missing` must not mistake
+ * the backup for a complete one.
+ */
 const VERSION_INCOMPLETE = 3;
 
 /** One file of a backup. */
@@ -36,14 +42,17 @@ export interface BackupFile {
   readonly kind: "segment" | "checkpoint" | "manifest" | "compacted";
   readonly name: string;
   readonly bytes: number;
-  /** In hex: of the frames of a segment, as its footer has it; of others, of the whole file. */
+  /**
+   * The SHA-256 in hex. For a segment it covers the frames, as in the footer. For other files it
+   * covers the whole file.
+   */
   readonly sha256: string;
 }
 
-/** A place in the log: after this entry. */
+/** A position in the log, just after the entry with this index. */
 export interface BackupPosition {
   readonly index: LogIndex;
-  /** Offset of the next record. */
+  /** The offset of the next record. */
   readonly offset: Offset;
   readonly timestamp: number;
 }
@@ -54,32 +63,35 @@ export function endOf({ lastIndex, nextOffset, lastTimestamp }: Footer): BackupP
   return { index: lastIndex, offset: nextOffset, timestamp: lastTimestamp };
 }
 
-/** One log in a backup: from `start` on, and the snapshot before it if it begins later. */
+/**
+ * One log in a backup. It holds the entries after `start`, and a snapshot for any entries before.
+ */
 export interface BackupLog {
   /** The node whose files were copied. */
   readonly nodeId: string;
   /** A restore can end anywhere between `start` and `end`. */
   readonly start: BackupPosition;
   readonly end: BackupPosition;
-  /** Bytes that no earlier backup had. */
+  /** The number of bytes that no earlier backup had. */
   readonly newBytes: number;
-  /** First the snapshot, if there is one, then the segments, oldest first. */
+  /** The files of the snapshot, if there is one, followed by the segments, oldest first. */
   readonly files: readonly BackupFile[];
 }
 
-/** One backup: the default log, and the others that the cluster had when the backup began. */
+/** One backup. It holds the default log and the named logs that existed when the backup began. */
 export interface Backup extends BackupLog {
-  /** The time at which it was made, as in the name of its file. */
+  /** The time at which the backup was made, as written in its file name. */
   readonly id: string;
-  /** When its first copy began, in milliseconds since 1970. */
+  /** The time at which copying began, in milliseconds since 1970. */
   readonly madeAt: number;
   readonly clusterId: string;
   readonly clusterVersion: number;
-  /** In the order of their creation; absent: there are none. */
+  /** The named logs in the order of their creation. Omitted if there are none. */
   readonly logs?: readonly (BackupLog & NamedLog)[];
   /**
-   * The logs that could not be copied; absent: the backup is whole. If the default log is among
-   * them, its fields name no files, and `end.index` only keeps the backups in order.
+   * The logs that could not be copied. Omitted if the backup is complete. If the default log is
+   * missing, the backup's own fields name no files, and `end.index` only keeps the backups in
+   * order.
    */
   readonly missing?: readonly MissingLog[];
 }
@@ -89,13 +101,13 @@ export interface MissingLog extends NamedLog {
   readonly why: string;
 }
 
-/** The logs that a backup has, the default log first. */
+/** Returns the logs that a backup holds, with the default log first. */
 export function logsOf(backup: Backup): readonly (BackupLog & Partial<NamedLog>)[] {
   const { nodeId, start, end, newBytes, files, logs = [] } = backup;
   return lacks(backup, "") ? logs : [{ nodeId, start, end, newBytes, files }, ...logs];
 }
 
-/** The backup's copy of the log with this id; "" is the default log. */
+/** Returns the backup's copy of the log with this id. The id of the default log is "". */
 export function logOf(backup: Backup, id: string): BackupLog | undefined {
   return logsOf(backup).find((log) => (log.id ?? "") === id);
 }
@@ -104,7 +116,7 @@ function lacks({ missing = [] }: Backup, id: string): boolean {
   return missing.some((log) => log.id === id);
 }
 
-/** One sentence for each log that a backup lacks. */
+/** Returns one sentence for each log that a backup lacks. */
 export function missingTexts({ id, missing = [] }: Backup): readonly string[] {
   return missing.map(({ name, why }) => `the backup ${id} lacks the log ${name}: ${why}`);
 }
@@ -115,14 +127,14 @@ export function filesOf(backup: Backup): readonly BackupFile[] {
 
 /** The `.backup` files of a folder. */
 interface BackupList {
-  /** Oldest first. */
+  /** The readable backups, oldest first. */
   readonly backups: readonly Backup[];
   readonly corrupt: readonly { readonly path: string; readonly what: string }[];
 }
 
-/** Why a file is not the one that a backup names. */
+/** Describes how a file differs from the one that a backup lists. */
 export interface FileFault {
-  /** Absent: the place is not known more precisely than `what` says. */
+  /** The position of the difference. Undefined if `what` is all that is known about it. */
   readonly byte: number | undefined;
   readonly what: string;
 }
@@ -136,14 +148,17 @@ export function backupPath(folder: string, id: string): string {
   return join(folder, `${id}.backup`);
 }
 
-/** Where a folder keeps a file: two files of the same name may differ. */
+/**
+ * Returns the path at which the folder keeps a file. The path includes part of the hash, because
+ * two files with the same name may differ.
+ */
 export function storedPath(folder: string, { name, sha256 }: BackupFile): string {
   return join(join(folder, FILES), `${name}.${sha256.slice(0, 16)}`);
 }
 
 /**
- * Creates what is absent of the folder, and removes what an interrupted copy left.
- * @throws FatalError("config") when the folder is used for something else
+ * Creates any missing part of the folder, and removes what an interrupted copy left behind.
+ * @throws FatalError("config") if the folder is used for something else
  */
 export async function prepareFolder(fileSystem: FileSystem, folder: string): Promise<void> {
   const files = join(folder, FILES);
@@ -160,9 +175,9 @@ export async function prepareFolder(fileSystem: FileSystem, folder: string): Pro
 }
 
 /**
- * Writes a file of the folder under a name that does not count, and gives it its own name when it
- * is complete, synced, and `faultIn` finds nothing wrong in it.
- * @returns what is wrong; then nothing is left of the file
+ * Writes a file under a temporary name. The file gets its real name once it is complete and synced,
+ * and `faultIn` has found nothing wrong with it.
+ * @returns The fault, if one was found. In that case the file is deleted.
  */
 export async function storeFile(
   fileSystem: FileSystem,
@@ -200,7 +215,7 @@ export async function writeBackup(
   );
 }
 
-/** The oldest format that can hold the backup. */
+/** Returns the oldest format version that can hold the backup. */
 function versionOf({ logs, missing }: Backup): number {
   if (missing !== undefined) return VERSION_INCOMPLETE;
   return logs === undefined ? FIRST_VERSION : VERSION_WITH_LOGS;
@@ -229,7 +244,7 @@ function shaOf(body: unknown): string {
   return createHash("sha256").update(JSON.stringify(body)).digest("hex");
 }
 
-/** A backup, or what is wrong with its file. */
+/** Returns the backup, or a text that says what is wrong with its file. */
 function decodeBackup(bytes: Uint8Array): Backup | string {
   let content: unknown;
   try {
@@ -298,7 +313,7 @@ const IS_NAME_OF: Readonly<Record<string, (name: string) => boolean>> = {
   compacted: isCompactedName,
 };
 
-/** The names become names of files, so only those that a log has are accepted. */
+/** Accepts only names that a log's files can have, because the names are used in paths. */
 function isBackupFile(value: unknown): value is BackupFile {
   if (!isPlainObject(value)) return false;
   const { kind, name, bytes, sha256 }: JsonFields = value;
@@ -307,8 +322,8 @@ function isBackupFile(value: unknown): value is BackupFile {
 }
 
 /**
- * Whether a backup gave a file in `files/` its name. The folder may be a mistyped one that has such
- * a directory, too: all other files belong to somebody else.
+ * Returns whether a name in `files/` is one that a backup would give. The user may have mistyped
+ * the folder and named one with an unrelated `files/`, whose files must not be deleted.
  */
 function isStoredName(stored: string): boolean {
   const [, name] = /^(.+)\.[0-9a-f]{16}(?:\.part)?$/.exec(stored) ?? [];
@@ -323,16 +338,16 @@ interface Pruned {
 }
 
 /**
- * Deletes all backups but those that `keptOf` chooses, then the files that none of these has. If a
- * chosen backup lacks a log, the last one before it that has the log stays, too.
- * @throws FatalError("corruption") when a `.backup` file cannot be read: it may need any file
+ * Deletes all backups except those that `keptOf` chooses, and then the files that no remaining
+ * backup needs. If a chosen backup lacks a log, the last earlier backup with that log is also kept.
+ * @throws FatalError("corruption") if a `.backup` file cannot be read, because it may need any file
  */
 export async function pruneBackups(
   fileSystem: FileSystem,
   folder: string,
   keptOf: (backups: readonly Backup[]) => readonly Backup[],
 ): Promise<Pruned> {
-  // A backup that is being made relies on files of older ones.
+  // The lock excludes a backup in progress, which relies on the files of older backups.
   const lock = await fileSystem.lock(folder);
   try {
     const { paths, ...pruned } = await planPruning(fileSystem, folder, keptOf);
@@ -345,7 +360,7 @@ export async function pruneBackups(
   }
 }
 
-/** What {@link pruneBackups} would delete; `paths` are the files. */
+/** Returns what {@link pruneBackups} would delete, with the paths of the files. */
 export async function planPruning(
   fileSystem: FileSystem,
   folder: string,

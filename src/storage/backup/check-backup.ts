@@ -13,7 +13,7 @@ import { type BackupFile, type BackupLog, type FileFault, storedPath } from "./b
 
 const ABSENT = "the file is absent";
 
-/** Reads the whole `file`; absent: every byte is as `expected`. */
+/** Reads the whole file and returns how it differs from `expected`, or undefined if it matches. */
 export async function faultInFile(
   file: File,
   expected: BackupFile,
@@ -48,7 +48,7 @@ async function faultInSegment(file: File, expected: BackupFile): Promise<FileFau
   return { byte: block * BLOCK_BYTES, what: "the frames do not match the footer's checksums" };
 }
 
-/** Whether a footer was found, and is that of the segment that `expected` names. */
+/** Returns whether a valid footer was found and belongs to the segment with this SHA-256. */
 export function isFooterOf(
   footer: Awaited<ReturnType<typeof readFooter>>,
   { sha256 }: Pick<BackupFile, "sha256">,
@@ -62,15 +62,15 @@ export interface StoredSegment {
   readonly footer: Footer;
 }
 
-/** The log in a backup: the checkpoint that it begins with, if any, and its segments. */
+/** The checkpoint with which a backed-up log begins, if any, and the log's segments. */
 export interface StoredLog {
   readonly checkpoint: Checkpoint | undefined;
   readonly segments: readonly StoredSegment[];
 }
 
 /**
- * Reads checkpoint and footers. Each segment must continue the one before it, the first one the
- * checkpoint.
+ * Reads the checkpoint and the segment footers. The first segment must continue the checkpoint, and
+ * each other segment must continue the one before it.
  * @throws FatalError("corruption") naming the file
  */
 export async function readStoredLog(
@@ -105,8 +105,8 @@ export async function readStoredLog(
 
 /**
  * Checks every byte of `files`.
- * @param known faults that were found before, by path: backups share files
- * @throws FatalError("corruption") naming the first that is absent or corrupt
+ * @param known The results of earlier checks, by path. They are reused because backups share files.
+ * @throws FatalError("corruption") naming the first file that is absent or corrupt
  */
 export async function verifyFiles(
   fileSystem: FileSystem,
@@ -133,7 +133,7 @@ async function whyUnusable(
   return `byte ${fault.byte}: ${fault.what}`;
 }
 
-/** For `catch`: returns the error about a corrupt file, and throws any other. */
+/** Returns a caught error if it reports a corrupt file, and rethrows any other error. */
 export function corruptionOf(thrown: unknown): FatalError {
   if (thrown instanceof FatalError && thrown.kind === "corruption") return thrown;
   throw thrown;

@@ -24,7 +24,10 @@ import {
 } from "./backup-folder.ts";
 import { faultInFile, isFooterOf } from "./check-backup.ts";
 
-/** A file of a node: a segment by its first entry, a checkpoint by the last one that it covers. */
+/**
+ * Identifies a file of a node. `index` is the first entry of a segment, or the last entry that a
+ * checkpoint covers.
+ */
 export type SourceFile =
   | { readonly kind: "segment" | "checkpoint"; readonly index: LogIndex }
   | { readonly kind: "manifest" }
@@ -33,35 +36,35 @@ export type SourceFile =
 /** A running node, as a backup reads it. */
 export interface BackupSource {
   readonly nodeId: string;
-  /** The segments of its log, oldest first, those in the remote store included. */
+  /** Lists the segments of the node's log, oldest first, including those in remote storage. */
   segments(): Promise<readonly Pick<SegmentStatus, "state" | "firstIndex" | "bytes">[]>;
-  /** Bytes of a file from `position` on; absent: the node has no such file that is intact. */
+  /** Reads a piece of a file from `position`. Returns undefined if the node has no intact copy. */
   read(
     file: SourceFile,
     position: number,
   ): Promise<{ readonly totalBytes: number; readonly bytes: Uint8Array } | undefined>;
 }
 
-/** The node that is copied, then those that are asked where its copy of a file is corrupt. */
+/** The node that is copied, followed by the nodes to ask if its copy of a file is corrupt. */
 export type BackupSources = readonly [BackupSource, ...BackupSource[]];
 
 interface CopyOptions {
   readonly fileSystem: FileSystem;
   readonly folder: string;
   readonly sources: BackupSources;
-  /** Absent: the default log. */
+  /** The name of the log. Omitted for the default log. */
   readonly name?: string;
   /** Receives one sentence for each corrupt file of a node. */
   readonly notes: string[];
 }
 
-/** How often the copy begins again because the node has deleted a file meanwhile. */
+/** The most attempts at a copy. A copy starts again if the node deletes a file meanwhile. */
 const MAX_PLANS = 10;
 
 /**
- * Copies the sealed part of a log into `folder`, except for files that are there already.
- * @returns absent: the log has no sealed segment and no snapshot yet
- * @throws FatalError("corruption") when no node has an intact copy of a file
+ * Copies the sealed part of a log into `folder`, except for files that are already there.
+ * @returns Undefined if the log has no sealed segment and no snapshot yet.
+ * @throws FatalError("corruption") if no node has an intact copy of a file
  */
 export async function copyLog(options: CopyOptions): Promise<BackupLog | undefined> {
   for (let plans = 1; ; plans++)
@@ -73,7 +76,7 @@ export async function copyLog(options: CopyOptions): Promise<BackupLog | undefin
     }
 }
 
-/** The node has deleted the file since it was listed: retention or compaction went on. */
+/** Retention or compaction has deleted the file since the node listed it. */
 class FileGone extends LogError {
   readonly file: SourceFile;
 
@@ -83,7 +86,7 @@ class FileGone extends LogError {
   }
 }
 
-/** The error for a file that no node gave in any attempt. */
+/** Returns the error for a file that no node delivered in any attempt. */
 async function missing({ sources }: CopyOptions, file: SourceFile): Promise<LogError> {
   if (file.kind !== "segment")
     return new LogError("UNAVAILABLE", `no node gives a ${file.kind} file that it needs`);
@@ -95,7 +98,7 @@ async function missing({ sources }: CopyOptions, file: SourceFile): Promise<LogE
   });
 }
 
-/** What the segments continue. */
+/** The end of the snapshot, at which the first copied segment must begin. */
 interface Base {
   readonly start: SegmentStart;
   readonly position: BackupPosition;
@@ -135,8 +138,8 @@ class Copy {
   }
 
   /**
-   * Copies what stands for the entries before the log: the compacted log if it reaches as far as
-   * the log's start, and a checkpoint. This is what InstallSnapshot sends
+   * Copies the snapshot that replaces the entries before the log start. It consists of a checkpoint
+   * and, if it reaches the log start, the compacted log. InstallSnapshot sends the same files
    * (docs/internals/log-maintenance.md).
    */
   async #copySnapshot(logStart: LogIndex): Promise<Base | undefined> {
@@ -158,7 +161,10 @@ class Copy {
     return { start: startBehind(start), position: { index, offset, timestamp } };
   }
 
-  /** All nodes have the same checkpoints, unless one is corrupt or deleted. */
+  /**
+   * Copies the checkpoint from the first node that has it intact. All nodes write the same
+   * checkpoints.
+   */
   async #copyCheckpoint(index: LogIndex): Promise<LogStart> {
     const wanted = { kind: "checkpoint", index } as const;
     for (const source of this.#options.sources) {
@@ -171,7 +177,7 @@ class Copy {
     throw new FileGone(this.#options.sources[0].nodeId, wanted);
   }
 
-  /** Takes the footer first: it says whether the folder has the segment already. */
+  /** Reads the footer first, because its hash tells whether the folder already has the segment. */
   async #copySegment(
     { firstIndex, bytes }: Pick<SegmentStatus, "firstIndex" | "bytes">,
     expected: SegmentStart | undefined,
@@ -240,7 +246,7 @@ class Copy {
   }
 }
 
-/** Reads a small file; absent: the node does not have it. */
+/** Reads a small file. Returns undefined if the node does not have it. */
 async function readWhole(
   source: BackupSource,
   wanted: SourceFile,
@@ -255,7 +261,10 @@ async function readWhole(
   }
 }
 
-/** Files get their name when they are complete; of a segment the footer is compared as well. */
+/**
+ * Returns whether the folder has the file. A file gets its name only when it is complete, so this
+ * checks only the size and, for a segment, the footer.
+ */
 async function isStored(
   fileSystem: FileSystem,
   folder: string,
@@ -272,7 +281,7 @@ async function isStored(
   }
 }
 
-/** Pieces that are requested at the same time, because the node may be far away. */
+/** The number of pieces that are requested at the same time, because the node may be far away. */
 const PIECES_AT_ONCE = 8;
 
 /** Copies a whole file. All pieces but the last have the length of the first. @throws FileGone */
@@ -292,7 +301,7 @@ async function copyFrom(
   for (let at = 0; at < totalBytes; at += pieceBytes) {
     for (; next < totalBytes && requested.length < PIECES_AT_ONCE; next += pieceBytes) {
       const piece = source.read(wanted, next);
-      // It is awaited later, or not at all after an error.
+      // The piece is awaited later, or not at all after an error.
       piece.catch(() => undefined);
       requested.push(piece);
     }
@@ -320,7 +329,7 @@ function remoteFile(source: BackupSource, wanted: SourceFile): Pick<File, "read"
   };
 }
 
-/** Another node may have the file. Errors of this machine's disk are thrown. */
+/** Ignores a node's error, because another node may have the file. Rethrows local disk errors. */
 function unlessUnavailable(thrown: unknown): undefined {
   if (!(thrown instanceof LogError)) throw thrown;
   return undefined;

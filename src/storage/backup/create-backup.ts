@@ -14,13 +14,14 @@ import {
 import { type BackupSources, copyLog } from "./copy-log.ts";
 
 export interface LogToCopy {
-  /** Absent: the default log. */
+  /** Undefined for the default log. */
   readonly named?: NamedLog | undefined;
-  /** The logs that its groups read: their ids, and "" for the default log. */
+  /** The ids of the logs that this log's consumer groups read. The id of the default log is "". */
   readonly reads?: readonly string[];
   /**
-   * Ends the active segment, and finds the nodes that have sealed it. Called when it is this log's
-   * turn. @throws LogError LOG_NOT_FOUND when the log is deleted
+   * Rolls the active segment and finds the nodes that have sealed it. The backup calls this just
+   * before it copies the log.
+   * @throws LogError LOG_NOT_FOUND if the log has been deleted
    */
   sources(): Promise<BackupSources>;
 }
@@ -30,7 +31,7 @@ interface CreateOptions {
   readonly folder: string;
   readonly clusterId: string;
   readonly clusterVersion: number;
-  /** All that the cluster has, the default log among them. */
+  /** All logs of the cluster, including the default log. */
   readonly logs: readonly LogToCopy[];
   readonly wallMs: number;
   /** Receives one sentence for each corrupt file of a node, and each log that is left out. */
@@ -39,10 +40,10 @@ interface CreateOptions {
 
 /**
  * Copies the logs into `folder`, one after the other. The backup exists once its list is written,
- * after all its files are synced. A log that cannot be copied is named in `missing`.
- * @returns absent: the default log has no sealed segment and no snapshot yet
- * @throws FatalError("config") when the folder belongs to another cluster; the error of the first
- *   log when none can be copied
+ * which happens after all its files are synced. A log that cannot be copied is named in `missing`.
+ * @returns Undefined if the default log has no sealed segment and no snapshot yet.
+ * @throws FatalError("config") if the folder belongs to another cluster
+ * @throws the error of the first log if no log can be copied
  */
 export async function createBackup(options: CreateOptions): Promise<Backup | undefined> {
   const { fileSystem, folder, clusterId, clusterVersion, wallMs } = options;
@@ -111,19 +112,19 @@ const FAULTS_OF_LOG: readonly ErrorCode[] = [
   "UNAVAILABLE",
 ];
 
-/** Whether the error may concern one log only, so that the others can still be copied. */
+/** Returns whether the error may concern only one log, so that the others can still be copied. */
 export function isFaultOfLog(thrown: unknown): thrown is FatalError | LogError {
   if (thrown instanceof FatalError) return thrown.kind === "corruption";
   return thrown instanceof LogError && FAULTS_OF_LOG.includes(thrown.code);
 }
 
-/** What a backup says of a default log that it lacks. */
+/** Returns the placeholder for the default log in a backup that lacks it. */
 function withoutFiles(previous: Backup | undefined): BackupLog {
   const end = { ...LOG_BEGIN, index: (previous?.end ?? LOG_BEGIN).index };
   return { nodeId: "-", start: end, end, newBytes: 0, files: [] };
 }
 
-/** @returns nothing if the log is deleted meanwhile */
+/** @returns An empty list if the log has been deleted meanwhile. */
 async function copyNamed(
   options: CreateOptions,
   log: LogToCopy,
@@ -143,8 +144,9 @@ async function copyNamed(
 }
 
 /**
- * A log comes before those that its groups read. A source that is copied later has every record
- * that such a group has passed. Logs that read each other have no such order.
+ * Orders the logs so that each comes before the logs that its consumer groups read. Because the
+ * source is copied later, its copy has every record that those groups have passed. No such order
+ * exists for logs that read each other.
  */
 function outputsFirst(logs: readonly LogToCopy[]): readonly LogToCopy[] {
   const ordered: LogToCopy[] = [];

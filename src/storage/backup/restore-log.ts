@@ -29,20 +29,23 @@ import { readStoredLog, type StoredSegment, verifyFiles } from "./check-backup.t
 /** Where a restored log ends: before this offset, or after the last entry of this time. */
 export type RestorePoint = { readonly offset: Offset } | { readonly timestamp: number };
 
-/** Where the files of backups are. */
+/** The location of a backup folder. */
 export interface BackupPlace {
   readonly fileSystem: FileSystem;
   readonly folder: string;
-  /** The faults of the files that were read, by path: backups share files. */
+  /**
+   * The results for the files already verified, by path. They are reused because backups share
+   * files.
+   */
   readonly verified?: Map<string, string | undefined>;
 }
 
-/** What is restored of one log. */
+/** The part of one log that is restored. */
 export interface LogContents extends Pick<Cut, "activeBytes" | "segments"> {
-  /** The files that stand for the entries before the segments. */
+  /** The files of the snapshot that replaces the entries before the segments. */
   readonly snapshot: readonly BackupFile[];
   readonly checkpoint: Checkpoint | undefined;
-  /** The place before the first segment. */
+  /** The position before the first segment. */
   readonly start: BackupPosition;
   readonly end: BackupPosition;
   /** The chain value before entry 1, if the backup has that entry. */
@@ -61,8 +64,8 @@ export const NO_CONTENTS: LogContents = {
 };
 
 /**
- * Verifies every file that will be needed, and finds the place where the log will end. A log that
- * begins after `to` ends where it begins.
+ * Verifies every file that the restore needs, and finds the position at which the log will end. If
+ * the log begins after `to`, it ends where it begins.
  * @throws FatalError("corruption") naming a corrupt file
  */
 export async function readContents(
@@ -82,7 +85,7 @@ export async function readContents(
 }
 
 /**
- * The list of the compacted files; absent: the log is not compacted.
+ * Reads the list of the compacted files. Returns undefined if the log is not compacted.
  * @throws FatalError("corruption") naming a corrupt file
  */
 export async function readManifest(
@@ -96,7 +99,7 @@ export async function readManifest(
   return typeof manifest === "object" ? manifest : undefined;
 }
 
-/** The restored entries that change the state of the log, in order. */
+/** Yields the restored entries that change the state of the log, in order. */
 export async function* changesIn(
   { fileSystem, folder }: BackupPlace,
   { segments, end }: LogContents,
@@ -118,15 +121,18 @@ export async function* changesIn(
 
 /** The part of the backup that is restored. */
 interface Cut {
-  /** The last one becomes the active segment. */
+  /** The restored segments. The last one becomes the active segment. */
   readonly segments: readonly StoredSegment[];
-  /** Bytes of the frames that stay in the last one. */
+  /** The number of frame bytes that are kept of the last segment. */
   readonly activeBytes: number;
-  /** Absent where no segment is left. */
+  /** The end of the restored log. Undefined if no segment is left. */
   readonly end: LogContents["end"] | undefined;
 }
 
-/** Ends with the last frame before `to`, which lies in the last segment if there is one. */
+/**
+ * Cuts the log after the last frame before `to`. If the last segment has no such frame, that
+ * segment is dropped.
+ */
 async function cutAt(
   place: BackupPlace,
   segments: readonly StoredSegment[],
@@ -147,7 +153,7 @@ function countBegunBefore(segments: readonly StoredSegment[], to: RestorePoint):
   return segments.findLastIndex(isBegun) + 1;
 }
 
-/** Absent: no frame of the segment lies before `to`. */
+/** Returns undefined if no frame of the segment lies before `to`. */
 async function lastFrameBefore(
   fileSystem: FileSystem,
   path: string,
@@ -170,22 +176,27 @@ async function lastFrameBefore(
   });
 }
 
-/** A batch is restored whole or not at all. What follows the last record is left out, too. */
+/**
+ * A batch is restored completely or not at all. Entries after the last record are also left out.
+ */
 function isBefore(header: FrameHeader, to: RestorePoint): boolean {
   if ("timestamp" in to) return header.timestamp <= to.timestamp;
   return header.baseOffset < to.offset && header.baseOffset + header.recordCount <= to.offset;
 }
 
-/** One directory that gets a restored log. */
+/** A directory into which a log is restored. */
 export interface RestoredPlace {
   readonly path: string;
   readonly cluster: ClusterIdentity;
   readonly clusterVersion: number;
-  /** Entries that follow those of the backup, such as other settings. */
+  /** The entries to append after those of the backup, such as a change of settings. */
   readonly entries: readonly StampInput[];
 }
 
-/** Writes all but the identity, and lets the ordinary recovery complete and check the log. */
+/**
+ * Writes everything except the node's identity, and then lets the ordinary recovery complete and
+ * check the log.
+ */
 export async function restoreLog(
   { fileSystem, folder }: BackupPlace,
   contents: LogContents,
@@ -224,7 +235,7 @@ export async function restoreLog(
   // A default log that no backup has gets the catalogue as its first entries.
   const term = Term(Math.max(1, last.term));
   const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
-  // The time of the last entry: all nodes must write the same bytes.
+  // Time 0 gives the new entries the time of the last entry, so all nodes write the same bytes.
   if (entries.length > 0) restored.append(stampBlock(restored.tail, rolling, term, 0, entries));
   await restored.close();
   if (failure !== undefined) throw failure;
@@ -276,7 +287,7 @@ async function writeHardState(
   return HardStateStore.open(fileSystem, pair, false, []);
 }
 
-/** There is no node yet that acts on these events. */
+/** This listener ignores all events, because no node is running yet. */
 const SILENT: Omit<LogListener, "failed"> = {
   persisted: () => undefined,
   corruptionFound: () => undefined,

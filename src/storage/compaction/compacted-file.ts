@@ -34,13 +34,13 @@ export interface CompactedFooter {
   readonly lastTimestamp: number;
   readonly records: number;
   readonly frameBytes: number;
-  /** Number of index entries; the manifest has this name for it. */
+  /** The number of index entries. The field has this name in the manifest. */
   readonly rows: number;
   readonly lastChain: number;
   readonly sha256: Uint8Array;
 }
 
-/** The numbers of a footer, which the manifest repeats for every file. */
+/** The numeric fields of a footer, which the manifest repeats for every file. */
 export const FOOTER_COUNTS = [
   "baseOffset",
   "nextOffset",
@@ -80,7 +80,10 @@ export function encodeCompactedFooter(footer: CompactedFooter): Uint8Array {
   return bytes;
 }
 
-/** Decodes the footer of a file of `fileBytes`; `version`: another program wrote it. */
+/**
+ * Decodes the footer of a file that is `fileBytes` long. Returns "version" if the file has a format
+ * that this program does not know.
+ */
 export function decodeCompactedFooter(
   bytes: Uint8Array,
   fileBytes: number,
@@ -110,7 +113,7 @@ export function decodeCompactedFooter(
   return whole ? footer : "corrupt";
 }
 
-/** Reads the footer of a file of `fileBytes`. */
+/** Reads the footer of a file that is `fileBytes` long. */
 export async function readCompactedFooter(
   file: File,
   fileBytes: number,
@@ -120,7 +123,8 @@ export async function readCompactedFooter(
 }
 
 /**
- * An index entry: the place of a frame. There is one for every {@link INDEX_ENTRY_INTERVAL_BYTES}.
+ * The size of an index entry, which gives the position of a frame. A file has one for every
+ * {@link INDEX_ENTRY_INTERVAL_BYTES}.
  *
  * ```
  *  0 offset u64 (the frame's first) |  8 timestamp u64
@@ -129,7 +133,7 @@ export async function readCompactedFooter(
  * ```
  */
 export const COMPACTED_INDEX_ENTRY_BYTES = 32;
-/** A lookup reads at most so many bytes before the frame that it looks for. */
+/** A lookup reads at most this many bytes before the frame that it looks for. */
 export const INDEX_ENTRY_INTERVAL_BYTES = 16 << 10;
 
 const INDEX_ENTRY_CRC_AT = 28;
@@ -138,7 +142,7 @@ export interface CompactedIndexEntry {
   readonly offset: Offset;
   readonly timestamp: number;
   readonly position: number;
-  /** Chain of the frame before. */
+  /** The chain of the previous frame. */
   readonly prevChain: number;
 }
 
@@ -156,7 +160,7 @@ export function writeCompactedIndexEntry(
   view.setUint32(at + INDEX_ENTRY_CRC_AT, crc32Short(view, at, INDEX_ENTRY_CRC_AT, 0), true);
 }
 
-/** Decodes index entry `number`; absent: the bytes are not that index entry. */
+/** Decodes index entry `number`. Returns undefined if the bytes are not that index entry. */
 export function readCompactedIndexEntry(
   view: DataView,
   at: number,

@@ -19,14 +19,14 @@ import {
 import { checkFile } from "./open-compacted-log.ts";
 import { type CompactedExport, type ExportedFile, fileInMemory, type StagedFile } from "./types.ts";
 
-/** The compacted files of a node: a file that is removed stays until its last reader is done. */
+/** The compacted files of a node. A removed file stays on disk until its last reader is done. */
 export class CompactedFiles {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
   readonly #pool: FilePool;
-  /** How many read each file. */
+  /** The number of readers of each file. */
   readonly #readers = new Map<string, number>();
-  /** Files to delete when their last reader is done. */
+  /** The files to delete when their last reader is done. */
   readonly #leaving = new Set<string>();
 
   constructor(fileSystem: FileSystem, directory: string, pool: FilePool) {
@@ -64,7 +64,7 @@ export class CompactedFiles {
     await this.#unlink(names.filter((name) => !this.#readers.has(name)));
   }
 
-  /** Readers that come from now on open `name` again: another file has its name. */
+  /** Makes later readers open `name` again, because another file has taken that name. */
   reopen(name: string): Promise<void> {
     return this.#pool.forget(join(this.#directory, name));
   }
@@ -73,7 +73,7 @@ export class CompactedFiles {
     return this.#pool.close(this.#directory);
   }
 
-  /** Exports the manifest and these of its files, and pins them. */
+  /** Exports the manifest and the given files, and pins the files so that they are not deleted. */
   export(manifest: Manifest, files: readonly CompactedFile[]): CompactedExport {
     const names = files.map(({ name }) => name);
     let pinned = true;
@@ -99,9 +99,9 @@ export class CompactedFiles {
   }
 
   /**
-   * Gives received files free names, then writes their manifest.
-   * @param used the files of the current manifest, whose names stay theirs
-   * @throws LogError CORRUPT when the set is incomplete
+   * Gives received files unused names, then writes their manifest.
+   * @param used The files of the current manifest, whose names must not be reused.
+   * @throws LogError CORRUPT if the set is incomplete
    */
   async placeStaged(
     staged: readonly StagedFile[],
@@ -120,11 +120,11 @@ export class CompactedFiles {
   }
 
   /**
-   * Gives fetched files free names, then writes `manifest` with the names that its files have here.
-   * @param held names of files that stay as they are, by SHA-256
-   * @param fetched paths of the others, by SHA-256
-   * @param used the files of the current manifest, whose names stay theirs
-   * @throws LogError CORRUPT when a file is missing
+   * Gives fetched files unused names, then writes `manifest` with the local names of its files.
+   * @param held The names of the files that stay as they are, by SHA-256.
+   * @param fetched The paths of the other files, by SHA-256.
+   * @param used The files of the current manifest, whose names must not be reused.
+   * @throws LogError CORRUPT if a file is missing
    */
   async place(
     manifest: Manifest,
@@ -166,7 +166,7 @@ export class CompactedFiles {
       try {
         await this.#fileSystem.unlink(path);
       } catch (thrown) {
-        // Its last reader may have deleted it since its name was listed.
+        // The file's last reader may have deleted it since its name was listed.
         if (!isAbsent(thrown)) throw thrown;
       }
     }
@@ -185,17 +185,16 @@ function incomplete(what: string): LogError {
   return new LogError("CORRUPT", `the snapshot received cannot be installed: ${what}`);
 }
 
-/** Reads the next bytes of a file from `position` on; absent: the peer does not have them. */
+/** Reads a piece of a file from `position`. Returns undefined if the peer does not have it. */
 type ReadPiece = (position: number) => Promise<Uint8Array | undefined>;
 
 /**
- * Files fetched from other nodes to replace corrupt ones: `mending.<n>`, complete, verified and
- * synced. A start removes those of an earlier process.
+ * The files fetched from other nodes to replace corrupt ones. Each is named `mending.<n>` and is
+ * complete, verified and synced. At startup, the node removes those of an earlier process.
  */
 export class FetchedFiles {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
-  /** SHA-256 in hex > path. */
   readonly #paths = new Map<string, string>();
   #made = 0;
 
@@ -204,13 +203,14 @@ export class FetchedFiles {
     this.#directory = directory;
   }
 
-  /** Paths of the fetched files, by SHA-256. */
+  /** The paths of the fetched files, by SHA-256 in hex. */
   get paths(): ReadonlyMap<string, string> {
     return this.#paths;
   }
 
   /**
-   * Fetches `file`, piece by piece. @returns false when the bytes are not those of that file
+   * Fetches `file` piece by piece.
+   * @returns False if the received bytes are not those of that file.
    * @throws LogError STORAGE_FULL | FatalError("io")
    */
   async fetch({ bytes, sha256 }: CompactedFile, read: ReadPiece): Promise<boolean> {

@@ -46,58 +46,64 @@ import {
 
 export interface CompactedLogOptions {
   readonly fileSystem: FileSystem;
-  /** `<data>/snapshots`. */
+  /** The directory of the compacted files, `<data>/snapshots`. */
   readonly directory: string;
-  /** `<data>/log`, with the sealed segments. */
+  /** The directory of the sealed segments, `<data>/log`. */
   readonly logDirectory: string;
   readonly hardState: CompactedRecord;
   readonly workers: CompactionWorkers;
-  /** Absent: it shares nothing with other logs. */
+  /** If omitted, this log shares no caches or open files with other logs. */
   readonly budgets?: StorageBudgets | undefined;
-  /** The most memory for a run's key table. */
+  /** The most memory that the key table of a compaction run may use. */
   readonly keyTableBytes?: number;
-  /** How much a run reads and writes in a second; 0: no limit. */
+  /** The number of bytes that a run may read and write per second. 0 means no limit. */
   readonly bytesPerSecond?: number;
-  /** Receives one sentence for each thing that the start found. */
+  /** Receives one sentence for each finding at startup. */
   readonly notes: string[];
-  /** Absent: other nodes cannot repair corruption, so it ends the start. */
+  /** If omitted, other nodes cannot repair corruption, so corruption makes the start fail. */
   readonly peerRepair?: PeerRepair | undefined;
-  /** Called when corruption is found after the start, from within other calls. */
+  /** Reports corruption that is found after the start. It is called from within other methods. */
   readonly corruptionFound?: (() => void) | undefined;
 }
 
 interface PeerRepair {
-  /** Offset after the records of an entry, from the log. */
+  /** Looks up in the log the offset that follows the records of an entry. */
   readonly offsetAfter: (index: LogIndex) => Offset | Promise<Offset>;
 }
 
 const DEFAULT_KEY_TABLE_BYTES = 64 << 20;
 
-/** The compacted log: the newest record of each key, of all entries up to `upTo.index`. */
+/**
+ * The compacted log, which holds the newest record of each key among all entries up to
+ * `upTo.index`.
+ */
 export class CompactedLog {
   readonly #options: CompactedLogOptions;
   #manifest: Manifest;
   readonly #files: CompactedFiles;
   readonly #reader: CompactedLogReader;
   readonly #scrubber: CompactedLogScrubber;
-  /** Everything that replaces the manifest, one at a time. */
+  /** Runs the operations that replace the manifest one at a time. */
   readonly #changes = new Sequencer();
-  /** An install before `adopt`: its files are no leftovers, and nothing else may change. */
+  /**
+   * The manifest of an install that awaits `adopt`. While it is set, its files must not be deleted
+   * as leftovers, and nothing else may change the log.
+   */
   #prepared: Manifest | undefined;
-  /** The run under way and the ones that wait for it. An install aborts them. */
+  /** The active compaction run and the runs that wait for it. An install aborts them. */
   readonly #runs = new Set<AbortController>();
-  /** Corruption that is not repaired yet, by file and position. */
+  /** The corruption that is not repaired yet, by file and position. */
   readonly #corruption = new Map<string, CompactedCorruption>();
   /**
-   * Files that were absent or unreadable at start, by name. A file stays here after its repair,
-   * because readers of the manifest before may still ask for it.
+   * The files that were absent or unreadable at startup, by name. A file stays here after its
+   * repair, because readers of the previous manifest may still ask for it.
    */
   readonly #unusable: ReadonlyMap<string, CompactedCorruption>;
-  /** Set while the manifest itself is absent or corrupt, so that the files are unknown. */
+  /** This is set while the manifest itself is absent or corrupt, so that the files are unknown. */
   #lostManifest: CompactedCorruption | undefined;
-  /** What compressed files take on the disk, by name. */
+  /** The size on disk of each compressed file, by name. */
   readonly #storedBytes: Map<string, number>;
-  /** Cached: metrics and status ask often. */
+  /** The result of `segments()` is cached, because metrics and status ask for it often. */
   #segments: readonly SegmentStatus[] | undefined;
   #counters = NO_RUNS;
 
@@ -137,7 +143,7 @@ export class CompactedLog {
     return opened;
   }
 
-  /** Index 0 and offset 0 before the first compaction. */
+  /** The end of the compacted log. Both numbers are 0 before the first compaction. */
   get upTo(): { readonly index: LogIndex; readonly nextOffset: Offset } {
     const { index, nextOffset } = this.#manifest;
     return { index, nextOffset };
@@ -157,12 +163,12 @@ export class CompactedLog {
     return [...this.#corruption.values()];
   }
 
-  /** Absent when it is lost. */
+  /** The current manifest, or undefined if it is absent or corrupt on disk. */
   get manifest(): Manifest | undefined {
     return this.#lostManifest === undefined ? this.#manifest : undefined;
   }
 
-  /** Records held, and frame bytes that were not yet compared with everything older. */
+  /** The number of records, and the frame bytes not yet compared with all older records. */
   get fragmentation(): { readonly records: number; readonly dirtyBytes: number } {
     return fragmentationOf(this.#manifest);
   }
@@ -190,7 +196,10 @@ export class CompactedLog {
     return { run: frames.run, nextOffset: next, ...dropped };
   }
 
-  /** Finds the frame with the first record from `offset` on; absent: there is none here. */
+  /**
+   * Finds the frame with the first record at or after `offset`. Returns undefined if the compacted
+   * log has no such record.
+   */
   async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation | undefined> {
     const { files } = this.#manifest;
     const found = await this.#firstFrames(files, offset, 1, trail);
@@ -199,7 +208,7 @@ export class CompactedLog {
 
   /**
    * Finds the first record stamped at or after `timestamp`, beginning with the file for offset
-   * `from`; absent: there is none here.
+   * `from`. Returns undefined if the compacted log has no such record.
    */
   async locateTime(
     timestamp: number,
@@ -216,9 +225,9 @@ export class CompactedLog {
   }
 
   /**
-   * Carries out `order`. `segments` are all sealed segments from `upTo.index` to `order.index`.
-   * When it resolves with `done`, the hard state says `compactedTo`. A run that fails or is aborted
-   * has changed nothing.
+   * Runs the compaction that `order` describes. `segments` must be all sealed segments from
+   * `upTo.index` to `order.index`. If the result is `done`, the hard state has the new
+   * `compactedTo`. A run that fails or is aborted changes nothing.
    * @throws LogError CORRUPT (with the place) | ABORTED | STORAGE_FULL; FatalError("io")
    */
   compact(
@@ -265,8 +274,8 @@ export class CompactedLog {
   }
 
   /**
-   * Replaces `file` by its compressed copy beside it (`compressFile`), durably. If `file` is no
-   * longer in use, the copy is deleted and the result is false.
+   * Durably replaces `file` with the compressed copy that `compressFile` wrote beside it. If `file`
+   * is no longer in use, this deletes the copy and returns false.
    */
   takeDeflated({ name, sha256 }: CompactedFile, storedBytes: number): Promise<boolean> {
     return this.#changes.run(async () => {
@@ -285,7 +294,9 @@ export class CompactedLog {
     });
   }
 
-  /** Verifies about the next `maxBytes`; new corruption is in `corruption` afterwards. */
+  /**
+   * Verifies roughly the next `maxBytes`, and adds any corruption that it finds to `corruption`.
+   */
   async scrub(maxBytes: number): Promise<{ readonly bytes: number; readonly roundEnded: boolean }> {
     const file = this.#scrubber.next(this.#manifest.files);
     try {
@@ -308,8 +319,9 @@ export class CompactedLog {
 
   /**
    * Exports the files for another node.
-   * @param only `intact`: leaves out the files that are known to be corrupt
-   * @throws LogError (rejects) CORRUPT when the files must be whole and are not
+   * @param only With `intact`, files that are known to be corrupt are left out.
+   * @throws LogError (rejects) CORRUPT if the manifest is lost, or `only` is `whole` and a file is
+   *   corrupt
    */
   async exportFiles(only: "whole" | "intact" = "whole"): Promise<CompactedExport> {
     const [first] = this.corruption;
@@ -319,17 +331,17 @@ export class CompactedLog {
     return this.#files.export(this.#manifest, intact);
   }
 
-  /** The files of `manifest` that this node lacks, or has with corruption. */
+  /** Returns the files of `manifest` of which this node has no intact copy. */
   lacking(manifest: Manifest): readonly CompactedFile[] {
     const intact = this.#intact();
     return manifest.files.filter(({ sha256 }) => !intact.has(sha256));
   }
 
   /**
-   * Repairs the log: it becomes the one of `manifest`, its own or another node's, which is made of
-   * committed entries and reaches at least as far. `fetched` has the paths of the files that were
-   * lacking, by SHA-256; they are complete and synced.
-   * @throws LogError ABORTED when the log has changed too much | CORRUPT when a file is missing
+   * Repairs the log by switching to `manifest`, which is this node's or another node's. That
+   * manifest must cover only committed entries and reach at least as far as the current one.
+   * `fetched` holds the paths of the lacking files by SHA-256. They must be complete and synced.
+   * @throws LogError ABORTED if the log has changed too much | CORRUPT if a file is missing
    */
   repair(manifest: Manifest, fetched: ReadonlyMap<string, string>): Promise<void> {
     return this.#changes.run(async () => {
@@ -347,13 +359,14 @@ export class CompactedLog {
   }
 
   /**
-   * Puts a received set of files (manifest included) beside the current ones. Until the caller has
-   * recorded `compactedTo` and called `adopt`, nothing is deleted, no run or trim changes anything,
-   * and a run under way is aborted. No files: the log is not compacted from then on.
-   * @throws LogError CORRUPT when the set is incomplete
+   * Puts a received set of files, including their manifest, beside the current ones, and aborts any
+   * active run. Until the caller has recorded `compactedTo` and called `adopt`, nothing is deleted
+   * and no run or trim changes anything. An empty set means that the log is no longer compacted.
+   * @throws LogError CORRUPT if the set is incomplete
    */
   install(files: readonly StagedFile[]): Promise<PreparedInstall> {
-    // Their inputs are about to be deleted, and their manifest must not replace the received one.
+    // The inputs of these runs are about to be deleted, and a run's manifest must not replace the
+    // received one.
     for (const run of this.#runs) run.abort();
     return this.#changes.run(async () => {
       const manifest =
@@ -376,7 +389,7 @@ export class CompactedLog {
     await this.#changes.run(() => this.#files.close());
   }
 
-  /** The first frames from `from` on, and which file has them. */
+  /** Returns the first frames at or after `from`, and the position of their file in `files`. */
   async #firstFrames(
     files: readonly CompactedFile[],
     from: Offset,
@@ -395,7 +408,7 @@ export class CompactedLog {
     return undefined;
   }
 
-  /** Reads `file` for a caller outside; corruption is noted. */
+  /** Reads `file` for an outside caller, and records any corruption that the read finds. */
   async #using<T>(file: CompactedFile, read: (opened: File) => Promise<T>): Promise<T> {
     try {
       return await this.#opened(file, read);
@@ -419,7 +432,7 @@ export class CompactedLog {
     if (this.#lostManifest !== undefined) throw corruptionError(this.#lostManifest);
   }
 
-  /** @throws FileCorruption where the manifest on the disk is corrupt or absent */
+  /** @throws FileCorruption if the manifest on disk is corrupt or absent */
   async #checkManifest(): Promise<void> {
     const { fileSystem, directory } = this.#options;
     const manifest = this.#manifest;
@@ -429,7 +442,7 @@ export class CompactedLog {
     } catch (thrown) {
       const wasReplaced = this.#manifest !== manifest;
       if (wasReplaced) return;
-      // A disk that fails ends the process: what could not be read is not corrupt (seed 71763).
+      // An I/O error halts the process. It does not mean that the file is corrupt (seed 71763).
       if (!(thrown instanceof FatalError)) throw thrown;
       if (thrown.kind === "io" && !isAbsent(thrown)) throw thrown;
       const path = join(directory, manifestName(manifest.index));
@@ -437,7 +450,7 @@ export class CompactedLog {
     }
   }
 
-  /** Notes corruption, unless the file is no longer in use. */
+  /** Records corruption, unless the file is no longer in use, and returns the error for it. */
   #reportCorrupt({ corruption }: FileCorruption): LogError {
     const { files, index } = this.#manifest;
     if (
@@ -458,13 +471,13 @@ export class CompactedLog {
     return this.corruption.some(({ file }) => file === name);
   }
 
-  /** Names of the files without known corruption, by SHA-256. */
+  /** Returns the names of the files without known corruption, by SHA-256. */
   #intact(): ReadonlyMap<string, string> {
     const intact = this.#manifest.files.filter((file) => !this.#isCorrupt(file));
     return new Map(intact.map(({ sha256, name }) => [sha256, name]));
   }
 
-  /** A repair must not take records from readers, nor change the offsets at the same index. */
+  /** A repair must not take records from readers, or change the offsets at the same index. */
   #mayBecome({ index, nextOffset }: Manifest): boolean {
     const { upTo } = this;
     const same = nextOffset === upTo.nextOffset || this.#lostManifest !== undefined;
@@ -503,20 +516,20 @@ export class CompactedLog {
     };
   }
 
-  /** Shows `manifest` to readers, and deletes what only older manifests need. */
+  /** Switches readers to `manifest`, and deletes the files that only older manifests need. */
   async #adopt(manifest: Manifest): Promise<void> {
-    this.#show(manifest);
+    this.#useManifest(manifest);
     await this.#removeLeftovers();
   }
 
-  /** Shows a `manifest` whose files were all verified: no corruption is left. */
+  /** Switches readers to a `manifest` whose files were all verified, so no corruption remains. */
   #become(manifest: Manifest): void {
-    this.#show(manifest);
+    this.#useManifest(manifest);
     this.#corruption.clear();
     this.#lostManifest = undefined;
   }
 
-  #show(manifest: Manifest): void {
+  #useManifest(manifest: Manifest): void {
     const before = this.#manifest;
     this.#manifest = manifest;
     this.#segments = undefined;
@@ -531,7 +544,7 @@ export class CompactedLog {
   async #removeLeftovers(): Promise<void> {
     const { fileSystem, directory } = this.#options;
     const all = (await fileSystem.list(directory)) ?? [];
-    // A compression may be writing its file just now; only a start knows that none is.
+    // A compression may be writing its file right now. Only at startup is it safe to delete one.
     const names = all.filter((name) => deflatedFrom(name) === undefined);
     const unneeded = leftoversOf(names, this.#manifest);
     await this.#files.remove(leftoversOf(unneeded, this.#prepared));
@@ -542,7 +555,7 @@ function replaced(): LogError {
   return new LogError("ABORTED", "a snapshot takes the place of what was to be compacted");
 }
 
-/** No frames, at the place of entry `index`. */
+/** Returns a run without frames, positioned at entry `index`. */
 function emptyRun(index: LogIndex): FrameRun {
   const last = { index: Math.max(0, index - 1), term: 0 } as FrameRun["last"];
   return { first: index, last, prevChain: 0, chunks: [], byteLength: 0 };
@@ -557,7 +570,7 @@ const NO_RUNS: CompactionCounters = {
   recordsDropped: 0,
 };
 
-/** `sum` and one run more. */
+/** Returns `sum` with the counters of one more run added. */
 function withRun(
   sum: CompactionCounters,
   run: Omit<CompactionCounters, "runs" | "skipped">,

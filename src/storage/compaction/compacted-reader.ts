@@ -36,16 +36,19 @@ import { FileCorruption } from "./types.ts";
 /** Smaller reads are not faster. */
 const MIN_READ_BYTES = 4 << 10;
 const MAX_FRAME_BYTES = FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES;
-/** A read that continues where another one ended needs no lookup. */
+/**
+ * The reader remembers where this many reads ended, so that a read that continues there needs no
+ * lookup.
+ */
 const MAX_CURSORS = 64;
 
-/** A place between two frames. */
+/** A position between two frames. */
 interface Place {
   readonly position: number;
   readonly prevChain: number;
 }
 
-/** The place where a read ended, and the index of the entry before it. */
+/** The position at which a read ended, and the index of the last entry that it read. */
 interface Cursor extends Place {
   readonly after: LogIndex;
 }
@@ -53,42 +56,46 @@ interface Cursor extends Place {
 export interface CompactedFrames {
   readonly run: FrameRun;
   readonly nextOffset: Offset;
-  /** The place after the last of them. */
+  /** The position after the last frame that was read. */
   readonly end: Place;
 }
 
-/** Whether the frame at `at` is the one to find. */
+/** Returns whether the frame at `at` is the one that the caller looks for. */
 type Wanted = (view: DataView, at: number) => boolean;
 
-/** What can be read at any place: an open file, or an object of the remote store. */
+/**
+ * A source that can be read at any position, such as an open file or an object in remote storage.
+ */
 export type ReadableFile = Pick<File, "path" | "read">;
 
-/** A file of frames and index entries, as far as a reader has to know it. */
+/** What a reader needs to know about a file of frames and index entries. */
 export interface IndexedFile {
   readonly name: string;
   readonly frameBytes: number;
-  /** Number of index entries. */
+  /** The number of index entries. */
   readonly rows: number;
-  /** Where they begin. Absent: after the frames. */
+  /** The position of the index entries. If omitted, they follow the frames. */
   readonly rowsAt?: number | undefined;
-  /** Chain before the first frame. Absent: 0. */
+  /** The chain before the first frame. If omitted, it is 0. */
   readonly prevChain?: number | undefined;
 }
 
-/** Finds and reads frames of files with index entries, and verifies them. */
+/** Finds, reads and verifies frames in files that have index entries. */
 export class CompactedLogReader {
   readonly indexEntries: IndexEntryLookup;
   readonly #cursors = new Map<string, Cursor>();
 
-  /** `budget` is for the index entries that it keeps in memory. */
+  /** `budget` limits the memory for cached index entries. */
   constructor(budget?: Budget) {
     this.indexEntries = new IndexEntryLookup(budget);
   }
 
   /**
-   * Reads frames of `file` from offset `from` on; absent: it has none there.
-   * @param next the first entry to read, which may have no records. Absent: the one with `from`
-   * @throws FileCorruption when the first frame is corrupt; later ones end the read before them
+   * Reads frames of `file`, starting at offset `from`. Returns undefined if the file has none
+   * there.
+   * @param next The first entry to read, which may have no records. If omitted, the read starts at
+   *   the entry that holds `from`.
+   * @throws FileCorruption if the first frame is corrupt. A later corrupt frame only ends the read.
    */
   async read(
     opened: ReadableFile,
@@ -108,7 +115,7 @@ export class CompactedLogReader {
     return found;
   }
 
-  /** Finds the first record stamped at or after `timestamp`; absent: there is none. */
+  /** Finds the first record stamped at or after `timestamp`. Returns undefined if there is none. */
   async locateTime(
     opened: ReadableFile,
     file: IndexedFile,
@@ -135,7 +142,10 @@ export class CompactedLogReader {
       if (key.startsWith(`${name} `)) this.#cursors.delete(key);
   }
 
-  /** Entries without records share an offset, so a place at `from` may lie after entry `next`. */
+  /**
+   * Returns a position from which to walk to the wanted frame. Entries without records share an
+   * offset, so a position with offset `from` may already lie after entry `next`.
+   */
   async #placeBefore(
     opened: ReadableFile,
     file: IndexedFile,
@@ -165,7 +175,7 @@ function firstIn({ prevChain = 0 }: IndexedFile): Place {
   return { position: 0, prevChain };
 }
 
-/** Walks from `start` to the first wanted frame, and returns it with those after it that fit. */
+/** Walks from `start` to the first wanted frame. Returns it and the following frames that fit. */
 async function readFrames(
   opened: ReadableFile,
   file: IndexedFile,
@@ -200,11 +210,11 @@ class Walk {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #position: number;
-  /** The piece reaches to the last frame: a frame that it cuts is corrupt. */
+  /** True if the piece reaches the end of the frames, so that an incomplete frame is corrupt. */
   readonly #whole: boolean;
   #at = 0;
   #chain: number;
-  /** Of the verified frame at `#at`; 0: there is none. */
+  /** The length of the verified frame at `#at`, or 0 if there is none. */
   #length = 0;
 
   constructor(path: string, bytes: Uint8Array, { position, prevChain }: Place, whole: boolean) {
@@ -228,7 +238,7 @@ class Walk {
     while (this.#verify(true) && !wanted(this.#view, this.#at)) this.#step();
   }
 
-  /** Takes the frames from here on that fit, and at least one. */
+  /** Takes as many frames from the current position as fit into `maxBytes`, and at least one. */
   take(maxBytes: number): CompactedFrames {
     const from = this.#at;
     const prevChain = this.#chain;
@@ -248,7 +258,9 @@ class Walk {
     return { run, nextOffset, end: this.place };
   }
 
-  /** How much to read for the whole frame here, by its header. */
+  /**
+   * Returns the length of the current frame according to its header, or 0 if that is incomplete.
+   */
   wantedBytes(): number {
     if (this.#bytes.length - this.#at < FRAME_HEADER_BYTES) return 0;
     return Math.min(frameLengthAt(this.#view, this.#at), MAX_FRAME_BYTES);
@@ -261,8 +273,8 @@ class Walk {
   }
 
   /**
-   * Verifies the frame here; false: the piece ends before the frame does.
-   * @param strict throws FileCorruption where the frame is corrupt; else the result is false
+   * Verifies the current frame. Returns false if the piece ends before the frame does.
+   * @param strict If true, a corrupt frame throws FileCorruption. Otherwise the result is false.
    */
   #verify(strict: boolean): boolean {
     this.#length = 0;
@@ -275,7 +287,7 @@ class Walk {
   }
 }
 
-/** The location of the first of the frames. */
+/** Returns the location of the first frame that was read. */
 export function locationOf(
   { name }: Pick<IndexedFile, "name">,
   { run, end }: CompactedFrames,
@@ -289,26 +301,34 @@ export function locationOf(
   return { index, baseOffset, recordCount, term, timestamp, file: name, position, length };
 }
 
-/** Verifies all compacted files in rounds, piece by piece: frames, index entries, footer. */
+/**
+ * Verifies the frames, index entries and footers of all compacted files, piece by piece, in
+ * repeated rounds.
+ */
 export class CompactedLogScrubber {
   readonly #indexEntries: IndexEntryLookup;
   /** This round has verified the files that end at or below this offset. */
   #doneTo = 0 as Offset;
-  /** The place in the next file. */
+  /** The position reached in the file that is being verified. */
   #within: { readonly name: string; position: number; chain: number } | undefined;
 
   constructor(indexEntries: IndexEntryLookup) {
     this.#indexEntries = indexEntries;
   }
 
-  /** The next file; absent: the round ends, and another one begins. */
+  /**
+   * Returns the next file to verify. Returns undefined at the end of a round, and starts a new one.
+   */
   next(files: readonly CompactedFile[]): CompactedFile | undefined {
     const file = files.find(({ nextOffset }) => nextOffset > this.#doneTo);
     if (file === undefined) this.#doneTo = 0 as Offset;
     return file;
   }
 
-  /** Verifies the next part of `file`, and returns its size. @throws FileCorruption */
+  /**
+   * Verifies the next part of `file`, and returns the size of that part.
+   * @throws FileCorruption
+   */
   async check(opened: File, file: CompactedFile, maxBytes: number): Promise<number> {
     if (this.#within?.name !== file.name) this.#within = { name: file.name, position: 0, chain: 0 };
     const place = this.#within;
@@ -346,14 +366,14 @@ async function checkFooter(opened: File, file: CompactedFile): Promise<void> {
     throw new FileCorruption(opened.path, at, "the footer is corrupt");
 }
 
-/** Index entries read at once: 4 KiB. */
+/** The number of index entries that are read at once (4 KiB). */
 const PAGE_INDEX_ENTRIES = 128;
-/** Pages in the cache: 512 KiB, however large the log is. */
+/** The cache holds at most this many pages (512 KiB), however large the log is. */
 const MAX_PAGES = 128;
 
 interface Page {
   readonly bytes: Uint8Array;
-  /** In the file. */
+  /** The position of the page in the file. */
   readonly position: number;
 }
 
@@ -370,7 +390,9 @@ class IndexEntryLookup implements Holder {
     this.#pages.clear();
   }
 
-  /** The last index entry whose `key` is at most `target`; absent: there is none. */
+  /**
+   * Returns the last index entry whose `key` is at most `target`, or undefined if there is none.
+   */
   async floor(
     opened: ReadableFile,
     file: IndexedFile,
@@ -404,7 +426,7 @@ class IndexEntryLookup implements Holder {
     }
   }
 
-  /** To be called when a file is deleted: another one may get its name. */
+  /** Drops the cached pages of a deleted file, because another file may get its name. */
   forget(name: string): void {
     for (const key of [...this.#pages.keys()])
       if (key.startsWith(`${name} `)) this.#pages.delete(key);
@@ -422,7 +444,7 @@ class IndexEntryLookup implements Holder {
   async #page(opened: ReadableFile, file: IndexedFile, number: number): Promise<Page> {
     const key = `${file.name} ${number}`;
     const page = this.#pages.get(key) ?? (await readPage(opened, file, number));
-    // Re-inserted: the map's order is the order of last use.
+    // Inserting the page again keeps the map in the order of last use.
     this.#pages.delete(key);
     this.#pages.set(key, page);
     const oldest = this.#pages.keys().next();

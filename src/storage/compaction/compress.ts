@@ -20,33 +20,35 @@ import { COMPACTED_FOOTER_BYTES, readCompactedFooter } from "./compacted-file.ts
 import { isCompactedName } from "./manifest.ts";
 import type { RunPorts } from "./types.ts";
 
-/** A file to compress, as plain data, which can be sent to a worker thread. */
+/** Describes a file to compress. The task is plain data, so it can be sent to a worker thread. */
 export interface CompressionTask {
-  /** The `.log` file of a sealed segment, or a compacted file. */
+  /** The path of a sealed segment's `.log` file, or of a compacted file. */
   readonly path: string;
-  /** Plain bytes in each block: {@link DEFAULT_BLOCK_BYTES}, except in tests. */
+  /** The uncompressed size of each block. It is {@link DEFAULT_BLOCK_BYTES}, except in tests. */
   readonly blockBytes: number;
-  /** What must stay free on the disk. */
+  /** The number of bytes that must stay free on the disk. */
   readonly keepFreeBytes: number;
-  /** Read and written together; 0: no limit. */
+  /** The limit on reads and writes together. 0 means no limit. */
   readonly bytesPerSecond: number;
 }
 
 /**
- * - `done`: the compressed file is beside the plain one, verified and synced, as
- *   `deflateName(path)`. The owner of the plain file then replaces it (`takeDeflated`).
- * - `larger`: it would save less than an eighth. Nothing is left.
- * - `corrupt`: the plain file differs from what its footer says. Nothing is left.
- * - `noRoom`: there may not be room for both files. Nothing was written.
+ * The result of a compression.
+ *
+ * - `done`: The compressed file is verified and synced under `deflateName(path)`. The owner of the
+ *   plain file then replaces it (`takeDeflated`).
+ * - `larger`: Compression would save less than an eighth. No new file is left.
+ * - `corrupt`: The plain file does not match its footer. No new file is left.
+ * - `noRoom`: The disk may not have room for both files. Nothing was written.
  */
 export type CompressionResult =
   | { readonly kind: "done"; readonly logicalBytes: number; readonly storedBytes: number }
   | { readonly kind: "larger" | "corrupt" | "noRoom" };
 
-/** Read and compared at once. */
+/** The number of bytes that are read or compared at once. */
 const PIECE_BYTES = 1 << 20;
 
-/** Compresses a file, also one that is compressed already: this repairs a corrupt head. */
+/** Compresses a file. Compressing an already compressed file again repairs a corrupt head. */
 export async function compressFile(
   task: CompressionTask,
   ports: Pick<RunPorts, "fileSystem" | "pause">,
@@ -74,7 +76,7 @@ export async function compressFile(
   }
 }
 
-/** The file to compress, and the SHA-256 of its first `coveredBytes`, which is in its footer. */
+/** The file to compress, with the SHA-256 that its footer gives for its first `coveredBytes`. */
 interface PlainFile {
   readonly file: File;
   readonly coveredBytes: number;
@@ -102,7 +104,7 @@ async function write(
     await file.write([bytes], 0);
     await file.sync();
     const { isEqual, plainCrc } = await compare(plain.file, logicalBytes, file, limiter);
-    // The plain file has rotted between its two reads.
+    // The plain file became corrupt between the two reads.
     if (plainCrc !== written.plainCrc) return { kind: "corrupt" };
     assert(isEqual, `${file.path} holds what the plain file does`);
     return { kind: "done", logicalBytes, storedBytes };
@@ -111,7 +113,9 @@ async function write(
   }
 }
 
-/** Writes the blocks; absent: the plain file does not have the SHA-256 of its footer. */
+/**
+ * Writes the blocks. Returns undefined if the plain file does not match the SHA-256 in its footer.
+ */
 async function writeBlocks(
   plain: PlainFile,
   bytes: number,
@@ -144,7 +148,7 @@ async function writeBlocks(
   return hash.digest().equals(plain.sha256) ? { blocks, plainCrc } : undefined;
 }
 
-/** Finds out whether a reader of the new file gets the bytes of the plain one. */
+/** Checks whether a reader of the new file gets the same bytes as a reader of the plain file. */
 async function compare(
   plain: File,
   bytes: number,
@@ -173,7 +177,7 @@ async function readPiece(file: File, position: number, length: number): Promise<
   return bytes.subarray(0, filled);
 }
 
-/** Reads the footer of a sealed segment or a compacted file; absent: it is corrupt. */
+/** Reads the footer of a sealed segment or a compacted file. Returns undefined if it is corrupt. */
 async function readFooterOf(file: File): Promise<PlainFile | undefined> {
   const bytes = await file.size();
   if (!isCompactedName(nameOf(file.path))) {

@@ -13,30 +13,32 @@ import { readFooter } from "../log/sealed-segment.ts";
 import type { CompactedFile, Cover } from "./manifest.ts";
 import { type CompactionOrder, FileCorruption } from "./types.ts";
 
-/** A compaction as plain data, which can be sent to a worker thread. */
+/** Describes a compaction. The task is plain data, so it can be sent to a worker thread. */
 export interface CompactionTask {
-  /** Where compacted files and manifests are. */
+  /** The directory of the compacted files and manifests. */
   readonly directory: string;
   readonly order: CompactionOrder;
-  /** Compacted files, then sealed segments, in the order of their offsets. */
+  /** The compacted files followed by the sealed segments, in the order of their offsets. */
   readonly inputs: readonly MergeInput[];
-  /** Offset after the records of entry `order.index`. */
+  /** The offset after the records of entry `order.index`. */
   readonly nextOffset: Offset;
   /** No record below this offset is superseded by another one below it. */
   readonly cleanTo: Offset;
   readonly covers: readonly Cover[];
   readonly deletionsDroppedTo: Offset;
-  /** The most memory for the key table: more keys take more passes. */
+  /**
+   * The most memory that the key table may use. If the keys need more, the merge takes more passes.
+   */
   readonly keyTableBytes: number;
-  /** Read and written together; 0: no limit. */
+  /** The limit on reads and writes together. 0 means no limit. */
   readonly bytesPerSecond: number;
-  /** Of all new files together; absent: no limit. */
+  /** The limit on the total size of the new files. If omitted, there is no limit. */
   readonly maxBytes?: number | undefined;
 }
 
 interface InputBounds {
   readonly path: string;
-  /** Size of the file. */
+  /** The size of the file. */
   readonly bytes: number;
   readonly baseOffset: Offset;
   readonly nextOffset: Offset;
@@ -49,7 +51,7 @@ interface SealedInput extends InputBounds {
   readonly kind: "sealed";
 }
 
-/** A compacted file: of the manifest, or made by an earlier pass of the same run. */
+/** A compacted file that is in the manifest, or that an earlier pass of the same run wrote. */
 export interface CompactedInput extends InputBounds {
   readonly kind: "compacted";
   readonly file: CompactedFile;
@@ -63,12 +65,14 @@ export function compactedInput(path: string, file: CompactedFile): CompactedInpu
   return { kind: "compacted", path, bytes, baseOffset, nextOffset, lastIndex, lastTimestamp, file };
 }
 
-/** Whether the run would encrypt the records of `input` with another key, or for the first time. */
+/**
+ * Returns whether the run would change the encryption key of `input`, or add or remove encryption.
+ */
 export function hasOldKey(input: MergeInput, { keyId }: CompactionOrder): boolean {
   return input.kind === "compacted" && input.file.keyId !== keyId;
 }
 
-/** Opens the file of `input`, and runs `read` with the place of its frames. */
+/** Opens the file of `input`, and calls `read` with the extent of its frames. */
 export function withFrames<T>(
   fileSystem: FileSystem,
   input: MergeInput,
@@ -94,17 +98,17 @@ async function extentOf(file: File, input: MergeInput): Promise<FrameExtent> {
   return { position: 0, end: frameBytes, prevChain, lastChain };
 }
 
-/** Bytes read at once. */
+/** The number of bytes that are read at once. */
 const READ_BYTES = 1 << 20;
 const MAX_FRAME_BYTES = FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES;
 
-/** Frames of a file that are read one after the other. */
+/** A range of consecutive frames in a file. */
 interface FrameExtent {
   readonly position: number;
   readonly end: number;
-  /** Chain before the first frame. */
+  /** The chain before the first frame. */
   readonly prevChain: number;
-  /** Chain of the last frame. */
+  /** The chain of the last frame. */
   readonly lastChain: number;
 }
 
@@ -112,9 +116,9 @@ interface FrameExtent {
 export interface FrameChunk {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Where the piece begins in the file. */
+  /** The position of the piece in the file. */
   readonly position: number;
-  /** Where each frame begins in the piece. */
+  /** The position of each frame in the piece. */
   readonly frames: readonly number[];
 }
 
@@ -158,7 +162,7 @@ export async function* streamFrames(
   }
 }
 
-/** How much to read where the first frame does not fit: its header has its length. */
+/** Returns how many bytes to read when the first frame did not fit. Its header gives its length. */
 function largerThan(
   file: Pick<File, "path">,
   view: DataView,

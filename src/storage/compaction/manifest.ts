@@ -12,7 +12,7 @@ import type { SegmentStatus } from "../types.ts";
 import { type CompactedFooter, FOOTER_COUNTS } from "./compacted-file.ts";
 
 /**
- * `<S>.manifest`: which files make up the compacted log at S.
+ * The file `<S>.manifest` lists the files that make up the log compacted up to entry S.
  *
  * ```
  *  0 magic "BALSAMFT" | 8 version u32 | 12 bodyLength u32
@@ -24,44 +24,48 @@ const MAGIC = Buffer.from("BALSAMFT");
 const BODY_AT = 16;
 const SHA_BYTES = 32;
 
-/** One compacted file: what its footer says, and the SHA-256 of the whole file. */
+/** One compacted file, with the fields of its footer and the SHA-256 of the whole file. */
 export interface CompactedFile extends Omit<CompactedFooter, "sha256"> {
   readonly name: string;
   readonly bytes: number;
-  /** Of the whole file, in hex. */
+  /** The SHA-256 of the whole file, in hex. */
   readonly sha256: string;
-  /** The strategy `time-window` has merged its complete window, and does not merge it again. */
+  /**
+   * True if the `time-window` strategy has merged the file's window and will not merge it again.
+   */
   readonly settled: boolean;
-  /** Id of the key that encrypts all its records; absent: they are plain. */
+  /**
+   * The id of the key that encrypts all records of the file. Undefined if they are not encrypted.
+   */
   readonly keyId?: string | undefined;
 }
 
-/** A snapshot that the log was compacted up to. */
+/** A snapshot up to which the log was compacted. It "covers" the records below `nextOffset`. */
 export interface Cover {
   readonly nextOffset: Offset;
-  /** Of its `control: snapshot` entry. */
+  /** The timestamp of the `control: snapshot` entry. */
   readonly timestamp: number;
-  /** First entry of the time period of that entry; absent: the first period. */
+  /** The first entry of the time period that holds that entry. Undefined for the first period. */
   readonly period?: LogIndex | undefined;
 }
 
 export interface Manifest {
-  /** S: the log is compacted up to this entry. */
+  /** The last entry that the compacted log covers (S in the file name). */
   readonly index: LogIndex;
-  /** Offset after the records of entry S. */
+  /** The offset after the records of entry `index`. */
   readonly nextOffset: Offset;
   /** No record below this offset is superseded by another one below it. */
   readonly cleanTo: Offset;
   /**
-   * The log start offset when this was written, at most `nextOffset`: older records are deleted.
-   * The body has it only where it is not 0.
+   * The log start offset when the manifest was written, but at most `nextOffset`. Older records are
+   * deleted. The file omits this field if it is 0.
    */
   readonly logStartOffset: Offset;
-  /** Ascending. A tombstone ages from the first cover above it. */
+  /** The covers in ascending order. A tombstone's age counts from the first cover above it. */
   readonly covers: readonly Cover[];
-  /** Absent in manifests of older programs: read it by {@link deletionsDroppedTo}. */
+  /** Manifests of older versions lack this field, so read it with {@link deletionsDroppedTo}. */
   readonly deletionsDroppedTo?: Offset;
-  /** Ascending, disjoint. */
+  /** The files in ascending order. Their offset ranges do not overlap. */
   readonly files: readonly CompactedFile[];
 }
 
@@ -88,7 +92,7 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
   return bytes;
 }
 
-/** Decodes a whole manifest file; `version`: another program's. */
+/** Decodes a whole manifest file. Returns "version" if this program does not know its format. */
 export function decodeManifest(bytes: Uint8Array): Manifest | "corrupt" | "version" {
   if (bytes.length < BODY_AT + SHA_BYTES || MAGIC.compare(bytes, 0, 8) !== 0) return "corrupt";
   if (!shaOf(bytes).equals(bytes.subarray(bytes.length - SHA_BYTES))) return "corrupt";
@@ -137,20 +141,22 @@ function hasCounts(fields: JsonFields, names: readonly string[]): boolean {
 }
 
 /**
- * Offset after the last tombstone that compaction has dropped for its age: a reader that continues
- * below it may miss a deletion. Older programs did not note it, but they dropped none after the
- * first cover that they kept.
+ * Returns the offset after the last tombstone that compaction has dropped because of its age. A
+ * reader that continues below this offset may miss a deletion. Older versions did not record it,
+ * but they dropped no tombstone after the first cover that they kept.
  */
 export function deletionsDroppedTo(manifest: Manifest): Offset {
   return manifest.deletionsDroppedTo ?? manifest.covers[0]?.nextOffset ?? (0 as Offset);
 }
 
-/** Position of the first file that covers offsets after `from`; `files.length`: there is none. */
+/**
+ * Returns the position of the first file that ends after `from`, or `files.length` if none does.
+ */
 export function firstEndingAfter(files: readonly CompactedFile[], from: Offset): number {
   return countHolding(files.length, (at) => (files[at] as CompactedFile).nextOffset <= from);
 }
 
-/** Records held, and frame bytes that were not yet compared with everything older. */
+/** Counts the records, and the frame bytes not yet compared with all older records. */
 export function fragmentationOf({ files, cleanTo }: Pick<Manifest, "files" | "cleanTo">): {
   readonly records: number;
   readonly dirtyBytes: number;
@@ -164,7 +170,10 @@ export function fragmentationOf({ files, cleanTo }: Pick<Manifest, "files" | "cl
   return { records, dirtyBytes };
 }
 
-/** The file as a segment, for status. `storedBytes`: its size on this disk, if it is compressed. */
+/**
+ * Describes the file as a segment for the status.
+ * @param storedBytes The file's size on this disk, if it is compressed.
+ */
 export function segmentOf(file: CompactedFile, storedBytes?: number): SegmentStatus {
   const { name, baseOffset, nextOffset, firstIndex, lastIndex, bytes } = file;
   const { firstTimestamp, keyId, lastTimestamp } = file;
@@ -196,7 +205,7 @@ export async function writeManifest(
 
 /**
  * Reads the manifest at `index`, which must be in `directory`.
- * @throws FatalError("corruption"), or "config" when another version wrote it
+ * @throws FatalError("corruption"), or "config" if another version wrote it
  */
 export async function readManifest(
   fileSystem: FileSystem,
@@ -216,7 +225,7 @@ export async function readManifest(
   return manifest;
 }
 
-/** The next step when the compacted log cannot be opened. */
+/** The advice that errors give when the compacted log cannot be opened. */
 export const NEXT =
   "next: keep this data directory, start the node with an empty one, " +
   "and the others bring it up to date";
@@ -231,7 +240,7 @@ function digits(value: number): string {
 
 /**
  * Names a compacted file by the first offset that it covers and the snapshot that it was made for.
- * `copy`: 1, 2 … where the name of a received file is taken.
+ * @param copy A suffix (1, 2 …) for a received file whose name is already taken.
  */
 export function compactedName(baseOffset: Offset, index: LogIndex, copy = 0): string {
   return `${digits(baseOffset)}-${index}${copy === 0 ? "" : `-${copy}`}.compacted`;
@@ -250,18 +259,18 @@ export function isCompactedName(name: string): boolean {
   return COMPACTED.test(name);
 }
 
-/** The index in a manifest's name; absent: it is the name of something else. */
+/** Returns the index in a manifest's name, or undefined if the name is not that of a manifest. */
 export function manifestIndex(name: string): LogIndex | undefined {
   const index = Number(MANIFEST.exec(name)?.[1]);
   return Number.isSafeInteger(index) && index > 0 ? (index as LogIndex) : undefined;
 }
 
-/** The index of the newest manifest among `names`, which are sorted; absent: there is none. */
+/** Returns the index of the newest manifest among the sorted `names`, or undefined if none is. */
 export function newestManifest(names: readonly string[]): LogIndex | undefined {
   return names.flatMap((name) => manifestIndex(name) ?? []).at(-1);
 }
 
-/** Whether compaction made the file, so that it may be deleted if no manifest needs it. */
+/** Returns whether compaction made the file, so that it may be deleted if no manifest needs it. */
 export function isCompactionName(name: string): boolean {
   if (COMPACTED.test(name) || MANIFEST.test(name) || UNFINISHED.test(name)) return true;
   return COMPACTED.test(deflatedFrom(name) ?? "");
@@ -274,7 +283,7 @@ export function fetchedName(number: number): string {
   return `${FETCHED}${number}`;
 }
 
-/** Whether a repair fetched the file and has not used it yet. */
+/** Returns whether the name is that of a file that a repair has fetched but not used yet. */
 export function isFetchedName(name: string): boolean {
   return name.startsWith(FETCHED);
 }

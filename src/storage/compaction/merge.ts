@@ -27,15 +27,18 @@ export interface MergeStep {
   readonly inputs: readonly MergeInput[];
   /** A compacted file of at least this size is not written again unless it loses a record. */
   readonly smallBelow: number;
-  /** Later plans do not merge its files again. */
+  /** If true, later plans do not merge the resulting files again. */
   readonly settles: boolean;
 }
 
 interface MergeResult {
-  /** In the order of their offsets. */
+  /** The resulting files, in the order of their offsets. */
   readonly outputs: readonly CompactedInput[];
   readonly recordsDropped: number;
-  /** First record that stays although a newer one has its key; infinite: there is none. */
+  /**
+   * The offset of the first record that is kept although a newer record has its key. Infinity if
+   * there is none.
+   */
   readonly firstSuperseded: number;
 }
 
@@ -44,12 +47,12 @@ interface Outputs {
   readonly dropped: number;
 }
 
-/** Neighbours that are written again together, or one file that stays as it is. */
+/** Either adjacent files that are rewritten together, or one file that stays as it is. */
 type MergeGroup = { readonly rewritten: MergeInput[] } | { readonly kept: CompactedInput };
 
 interface DataFrame {
   readonly header: FrameHeader;
-  /** Decrypted. */
+  /** The decrypted payload. */
   readonly payload: Uint8Array;
   readonly records: readonly KeyedRecord[];
 }
@@ -70,15 +73,15 @@ export class Merger {
     this.#deletionsDroppedTo = task.deletionsDroppedTo;
   }
 
-  /** As in the manifest, with the merges so far. */
+  /** The value of `deletionsDroppedTo` for the manifest, including the merges so far. */
   get deletionsDroppedTo(): Offset {
     return this.#deletionsDroppedTo;
   }
 
   /**
-   * Merges in one pass, or in several if the key table cannot hold all keys. Each pass knows the
-   * keys of a range of offsets and reads everything older; its output replaces what it read.
-   * @param oldest no older file exists that this merge does not read
+   * Merges in one pass, or in several if the key table cannot hold all keys. Each pass loads the
+   * keys of a range of offsets and reads everything older. Its output replaces what it read.
+   * @param oldest True if no file is older than the inputs of this merge.
    */
   async run(step: MergeStep, oldest: boolean): Promise<MergeResult> {
     const { order, covers, cleanTo } = this.#task;
@@ -108,8 +111,8 @@ export class Merger {
   }
 
   /**
-   * Notes the newest offset of every key from `from` on. When the table is full, `knownTo` is the
-   * first offset that it does not cover.
+   * Records the newest offset of every key, starting at `from`. If the table fills up, `knownTo` is
+   * the first offset that it does not cover.
    */
   async #fillTable(
     inputs: readonly MergeInput[],
@@ -153,7 +156,10 @@ export class Merger {
     return { outputs, dropped };
   }
 
-  /** Keeps large files that do not change, and small ones without a neighbour to join. */
+  /**
+   * Groups the files to rewrite. An unchanged file is kept if it is large, or if it has no
+   * neighbour to be joined with.
+   */
   async #groupsOf(
     inputs: readonly MergeInput[],
     smallBelow: number,
@@ -201,8 +207,8 @@ export class Merger {
   }
 
   /**
-   * Whether the filter drops a record of `input`, or its records get another key; reads no further
-   * than to the first one.
+   * Returns whether the filter drops a record of `input`, or the file needs another encryption key.
+   * Reading stops at the first dropped record.
    */
   async #changes(input: CompactedInput, filter: RetentionFilter): Promise<boolean> {
     if (hasOldKey(input, this.#task.order)) return true;
@@ -215,7 +221,7 @@ export class Merger {
     return !stays;
   }
 
-  /** Copies the records that stay; returns how many do not. */
+  /** Copies the records that the filter keeps, and returns the number of dropped records. */
   async #copyRecords(
     input: MergeInput,
     filter: RetentionFilter,
@@ -273,7 +279,7 @@ export class Merger {
       const payload = plainPayload(frame, encryption?.cipher);
       return { payload, records: codec.split(payload) };
     } catch (thrown) {
-      // What only lacks a key is not corrupt.
+      // A frame whose encryption key is missing is not corrupt.
       if (!(thrown instanceof LogError) || thrown.code !== "CORRUPT") throw thrown;
       throw new FileCorruption(path, position, thrown.message);
     }

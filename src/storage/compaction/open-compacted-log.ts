@@ -19,25 +19,25 @@ import type { CompactedCorruption } from "./types.ts";
 /** The part of the hard state that names the compacted log. */
 export interface CompactedRecord {
   readonly current: { readonly compactedTo?: LogIndex | undefined };
-  /** False: the hard state was lost, so it names none. */
+  /** False if the hard state was lost, so that it names no compacted log. */
   readonly trusted: boolean;
   update(patch: { readonly compactedTo: LogIndex }): Promise<void>;
 }
 
-/** What a start finds of the compacted log. */
+/** The state of the compacted log as found at startup. */
 interface FoundCompactedLog {
-  /** Absent before the first compaction, and when the named one is corrupt or absent. */
+  /** Undefined before the first compaction, and if the current manifest is corrupt or absent. */
   readonly manifest: Manifest | undefined;
   readonly corruption: readonly CompactedCorruption[];
-  /** What compressed files take on the disk, by name. */
+  /** The size on disk of each compressed file, by name. */
   readonly storedBytes: Map<string, number>;
 }
 
 /**
- * Reads the manifest in force, checks its files (sizes and footers, not their frames), and removes
- * what unfinished runs left.
- * @param repairable corruption is reported, because other nodes can repair it
- * @throws FatalError("corruption") naming the corrupt or absent file, if it is not `repairable`
+ * Reads the current manifest, checks the sizes and footers of its files (but not their frames), and
+ * removes what unfinished runs left behind.
+ * @param repairable If true, corruption is returned, because other nodes can repair it.
+ * @throws FatalError("corruption") naming the corrupt or absent file, unless `repairable` is true
  */
 export async function findCompactedLog(
   fileSystem: FileSystem,
@@ -63,7 +63,7 @@ export async function findCompactedLog(
   return found;
 }
 
-/** Reads the manifest at `index`, and looks at its files. */
+/** Reads the manifest at `index`, and checks its files. */
 async function readAt(
   fileSystem: FileSystem,
   directory: string,
@@ -97,8 +97,9 @@ async function readAt(
 }
 
 /**
- * Reads the newest manifest whose files are whole, because the hard state is lost. Any manifest is
- * made of committed entries, and older files are deleted only after a newer manifest is complete.
+ * Reads the newest manifest whose files are intact, for use when the hard state is lost. This is
+ * safe because every manifest covers only committed entries, and older files are deleted only after
+ * a newer manifest is complete.
  */
 async function readNewest(
   fileSystem: FileSystem,
@@ -130,7 +131,7 @@ async function remove(
   if (names.length > 0) await fileSystem.syncDirectory(directory);
 }
 
-/** Files made by compaction that `manifest` does not need. */
+/** Returns the files that compaction made and that `manifest` does not need. */
 export function leftoversOf(
   names: readonly string[],
   manifest: Manifest | undefined,
@@ -151,9 +152,9 @@ export async function checkFile(
 }
 
 interface FoundFile {
-  /** Where size or footer differ from the manifest; absent: they do not. */
+  /** Describes how the size or the footer differs from the manifest. Undefined if both match. */
   readonly corruption?: CompactedCorruption | undefined;
-  /** Its size on the disk; absent where it is not compressed. */
+  /** The file's size on disk. Undefined if the file is not compressed. */
   readonly storedBytes?: number | undefined;
 }
 

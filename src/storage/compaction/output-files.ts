@@ -21,7 +21,7 @@ import { type CompactedInput, compactedInput } from "./inputs.ts";
 import { type CompactedFile, unfinishedName } from "./manifest.ts";
 import { type CompactionOrder, noRoomToCompact } from "./types.ts";
 
-/** Frames that wait in memory before they are written. */
+/** Frames are written once this many bytes of them wait in memory. */
 const FLUSH_BYTES = 1 << 20;
 
 /** The new files of one run, under temporary names until all of them are complete. */
@@ -29,14 +29,16 @@ export class UnfinishedFiles {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
   readonly #index: LogIndex;
-  /** Their sizes, by path. */
+  /** The size of each file, by path. */
   readonly #paths = new Map<string, number>();
   readonly #maxBytes: number;
   #bytes = 0;
   readonly #newSealer: () => PayloadSealer | undefined;
   #made = 0;
 
-  /** @param newSealer makes what encrypts the records of one file; absent: they stay plain */
+  /**
+   * @param newSealer Creates the encryptor for one file, or returns undefined for no encryption.
+   */
   constructor(
     fileSystem: FileSystem,
     directory: string,
@@ -62,7 +64,7 @@ export class UnfinishedFiles {
     return this.#paths.has(path);
   }
 
-  /** @throws LogError STORAGE_FULL when all files together get too large */
+  /** @throws LogError STORAGE_FULL if the total size of the files exceeds the limit */
   grow(path: string, bytes: number): void {
     this.#paths.set(path, (this.#paths.get(path) ?? 0) + bytes);
     this.#bytes += bytes;
@@ -90,8 +92,8 @@ export class UnfinishedFiles {
 }
 
 /**
- * Writes the records that stay of consecutive inputs. A file ends near `segmentBytes`, and where a
- * time period ends, because files are searched by timestamps.
+ * Writes the records that are kept from consecutive inputs. A file ends near `segmentBytes`. It
+ * also ends with a time period, because files are searched by timestamp.
  */
 export class OutputFiles {
   readonly #files: UnfinishedFiles;
@@ -99,7 +101,7 @@ export class OutputFiles {
   readonly #order: CompactionOrder;
   readonly #made: CompactedInput[] = [];
   #current: CompactedWriter | undefined;
-  /** Where the next file's offsets begin. */
+  /** The first offset that the next file covers. */
   #base: Offset;
   #lastIndex: LogIndex = 0 as LogIndex;
   #lastTimestamp = 0;
@@ -130,7 +132,7 @@ export class OutputFiles {
     if (this.#current.pendingBytes >= FLUSH_BYTES) await this.#flush(this.#current);
   }
 
-  /** The starts of very old periods are not known: there a smaller timestamp shows a new one. */
+  /** The starts of very old periods are unknown, so a smaller timestamp also marks a new period. */
   #isOtherPeriod({ index, timestamp }: FrameHeader): boolean {
     if (timestamp < this.#lastTimestamp) return true;
     const { periodStarts = [] } = this.#order;
@@ -169,7 +171,7 @@ export class OutputFiles {
 const SLAB_BYTES = 256 << 10;
 const FIRST_INDEX_ENTRIES = 64;
 
-/** Writes one compacted file: frames, index entries, footer. */
+/** Writes one compacted file, which consists of frames, index entries and a footer. */
 class CompactedWriter {
   readonly #file: File;
   readonly #baseOffset: Offset;
@@ -182,7 +184,7 @@ class CompactedWriter {
   #indexEntries = new Uint8Array(FIRST_INDEX_ENTRIES * COMPACTED_INDEX_ENTRY_BYTES);
   #indexEntryCount = 0;
   #nextIndexEntryAt = 0;
-  /** Bytes handed to the file. */
+  /** The number of bytes written to the file. */
   #written = 0;
   #frameBytes = 0;
   #chain = 0;
@@ -204,12 +206,12 @@ class CompactedWriter {
     return this.#frameBytes;
   }
 
-  /** Bytes that wait for {@link flush}. */
+  /** The number of bytes that wait for {@link flush}. */
   get pendingBytes(): number {
     return this.#frameBytes - this.#written;
   }
 
-  /** As `OutputFiles.add`. */
+  /** Adds `recordCount` records of the frame `source`, starting with record number `skip`. */
   add(source: FrameHeader, skip: number, recordCount: number, payload: Uint8Array): void {
     const length = encodedLength(payload, this.#sealer);
     if (this.#used + length > this.#slab.length) this.#newSlab(length);

@@ -5,21 +5,21 @@ import { writtenMs } from "../../common/time-period.ts";
 import type { Cover } from "./manifest.ts";
 import type { CompactionOrder, KeyedRecord } from "./types.ts";
 
-/** Decides which records stay. Records must come in the order of their offsets. */
+/** Decides which records compaction keeps. The caller must pass the records in offset order. */
 export class RetentionFilter {
   readonly #order: CompactionOrder;
   readonly #table: KeyTable;
   readonly #knownTo: Offset;
   readonly #youngFrom: number;
   readonly #expiredBelow: number;
-  /** Offset of the first record that stays although a newer one has its key. */
+  /** The offset of the first record that is kept although a newer record has its key. */
   #firstSuperseded = Number.POSITIVE_INFINITY;
   #deletionsDroppedTo = 0;
 
   /**
-   * @param covers ascending; the last one is that of `order`
-   * @param table the newest offset of every key, from the first input to `knownTo`
-   * @param oldest no older file exists that the merge does not read: tombstones may be dropped
+   * @param covers The covers in ascending order. The last one belongs to `order`.
+   * @param table The newest offset of every key, from the first input to `knownTo`.
+   * @param oldest True if no file is older than the merge's inputs, so tombstones may be dropped.
    */
   constructor(
     order: CompactionOrder,
@@ -39,17 +39,17 @@ export class RetentionFilter {
     return this.#firstSuperseded;
   }
 
-  /** Offset after the last tombstone that was dropped for its age; 0: none was. */
+  /** The offset after the last tombstone that was dropped because of its age, or 0 if none was. */
   get deletionsDroppedTo(): number {
     return this.#deletionsDroppedTo;
   }
 
-  /** The time at which the records of an entry count as written. */
+  /** Returns the time at which the records of an entry count as written. */
   writtenMs({ index, timestamp }: Pick<FrameHeader, "index" | "timestamp">): number {
     return writtenMs(this.#order.period, index, timestamp);
   }
 
-  /** Whether `record` stays. `timestamp`: see {@link writtenMs}. */
+  /** Returns whether `record` is kept. `timestamp` must come from {@link writtenMs}. */
   keeps(record: KeyedRecord, offset: number, timestamp: number): boolean {
     const table = this.#table;
     if (offset < this.#order.logStartOffset) return false;
@@ -70,23 +70,25 @@ export class RetentionFilter {
   }
 }
 
-/** The offset below which tombstones are old enough to be dropped. */
+/** Returns the offset below which tombstones are old enough to be dropped. */
 function expiredBelow(order: CompactionOrder, covers: readonly Cover[], oldest: boolean): number {
   if (!oldest) return 0;
   return covers.findLast((cover) => isExpired(cover, order))?.nextOffset ?? 0;
 }
 
-/** Whether the tombstones whose first cover is `cover` may be dropped. */
+/** Returns whether the tombstones that were first compacted at `cover` may be dropped. */
 export function isExpired({ timestamp, period }: Cover, order: CompactionOrder): boolean {
   const coveredMs = writtenMs(order.period, period ?? (0 as LogIndex), timestamp);
   return coveredMs + order.rules.deleteRetentionMs <= order.snapshotTimestamp;
 }
 
-/** Size of an entry without its key: two slots, hash, key position and length, offset, pin. */
+/** An entry's size without its key (two slots, hash, key position and length, offset and pin). */
 const ENTRY_BYTES = 29;
 const FIRST_ENTRIES = 256;
 const FIRST_KEY_BYTES = 4 << 10;
-/** Keys up to this length are hashed here, because a call into native code takes longer. */
+/**
+ * Keys up to this length are hashed in JavaScript, because a call into native code takes longer.
+ */
 const SHORT_KEY_BYTES = 32;
 
 /** The newest offset of each key, in bounded memory. Keys are compared byte by byte. */
@@ -94,7 +96,10 @@ export class KeyTable {
   readonly #maxBytes: number;
   #count = 0;
   #keyBytes = 0;
-  /** Number of the entry plus one; 0: free. A power of two, at least twice as many as entries. */
+  /**
+   * Each slot holds an entry's number plus one, or 0 if it is free. The number of slots is a power
+   * of two, and at least twice the number of entries.
+   */
   #slots = new Int32Array(2 * FIRST_ENTRIES);
   #hashes = new Uint32Array(FIRST_ENTRIES);
   #keyAt = new Uint32Array(FIRST_ENTRIES);
@@ -103,7 +108,10 @@ export class KeyTable {
   #pinned = new Uint8Array(FIRST_ENTRIES);
   #keys = new Uint8Array(FIRST_KEY_BYTES);
 
-  /** `maxBytes`: size of the entries; one key always fits. Growing takes up to twice as much. */
+  /**
+   * @param maxBytes The limit on the size of the entries. One key always fits, and growing the
+   *   table takes up to twice as much memory.
+   */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
@@ -112,7 +120,10 @@ export class KeyTable {
     return this.#count;
   }
 
-  /** Notes `key` at `offset`, which is greater than all before; false: the table is full. */
+  /**
+   * Records that `key` occurs at `offset`, which must be greater than all earlier offsets. Returns
+   * false if the table is full.
+   */
   add(key: Uint8Array, offset: number): boolean {
     const hash = hashOf(key);
     const slot = this.#slotOf(key, hash);
@@ -127,17 +138,17 @@ export class KeyTable {
     return true;
   }
 
-  /** The entry of `key`; -1: there is none. */
+  /** Returns the number of the entry for `key`, or -1 if there is none. */
   find(key: Uint8Array): number {
     return (this.#slots[this.#slotOf(key, hashOf(key))] as number) - 1;
   }
 
-  /** Newest offset of an entry. */
+  /** Returns the newest offset of the entry's key. */
   offset(entry: number): number {
     return this.#offsets[entry] as number;
   }
 
-  /** Notes that an older record of the key stays, so its tombstone must stay as well. */
+  /** Records that an older record of the key is kept, so its tombstone must be kept as well. */
   pin(entry: number): void {
     this.#pinned[entry] = 1;
   }
@@ -146,7 +157,7 @@ export class KeyTable {
     return this.#pinned[entry] === 1;
   }
 
-  /** The slot of `key`, or the free slot for it. */
+  /** Returns the slot that holds `key`, or the free slot in which it belongs. */
   #slotOf(key: Uint8Array, hash: number): number {
     const mask = this.#slots.length - 1;
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {

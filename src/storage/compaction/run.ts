@@ -26,7 +26,9 @@ import {
   type RunPorts,
 } from "./types.ts";
 
-/** `done`: files and manifest are durable; the caller records them in the hard state. */
+/**
+ * After `done`, the files and the manifest are durable. The caller records them in the hard state.
+ */
 export type CompactionResult =
   | {
       readonly kind: "done";
@@ -42,12 +44,15 @@ export type CompactionResult =
       readonly what: string;
     };
 
-/** Covers in a manifest; of more the oldest are dropped, and the next one stands for them. */
+/**
+ * The most covers in a manifest. Beyond that, the oldest are dropped, and their tombstones age from
+ * the next cover.
+ */
 const MAX_COVERS = 1024;
 
 /**
- * Carries out `task`. A failed run deletes its unfinished files; the next start deletes those that
- * it could not.
+ * Runs the compaction. A failed run deletes its unfinished files, and the next start deletes any
+ * that remain.
  * @throws LogError ABORTED, FatalError("io")
  */
 export async function runCompaction(
@@ -124,7 +129,7 @@ async function runSteps(merger: Merger, task: CompactionTask): Promise<Merged> {
           merge.settles ? { ...output, file: { ...output.file, settled: true } } : output,
         );
       recordsDropped += result.recordsDropped;
-      // The oldest merge has compared everything below its end with each other.
+      // The oldest merge has compared all records below its end with each other.
       const end = Math.max(cleanTo, merge.inputs.at(-1)?.nextOffset ?? 0);
       if (oldest) cleanTo = Math.min(end, result.firstSuperseded) as Offset;
     }
@@ -133,7 +138,7 @@ async function runSteps(merger: Merger, task: CompactionTask): Promise<Merged> {
   return { outputs, recordsDropped, cleanTo };
 }
 
-/** Gives the new files their names, durably; files that were kept have theirs. */
+/** Durably gives the new files their final names. Files that were kept already have theirs. */
 async function nameFiles(
   files: UnfinishedFiles,
   outputs: readonly CompactedInput[],
@@ -159,7 +164,7 @@ function coverOf({ order, nextOffset }: CompactionTask): Cover {
   return { nextOffset, timestamp, ...(period === undefined ? {} : { period: period.index }) };
 }
 
-/** Of the covers whose tombstones may be dropped, only the newest is needed. */
+/** Drops unneeded covers. Among the expired covers, only the newest is needed. */
 function pruned(covers: readonly Cover[], order: CompactionOrder): readonly Cover[] {
   const expired = covers.findLastIndex((cover) => isExpired(cover, order));
   return covers.slice(Math.max(0, expired, covers.length - MAX_COVERS));
@@ -183,7 +188,7 @@ const PLANNERS: Readonly<Record<CompactionStrategy, Planner>> = {
 function planCompaction(task: CompactionTask): readonly Step[] {
   if (task.inputs.length === 0) return [];
   const steps = PLANNERS[task.order.rules.strategy](task);
-  // An old key can be removed once no file needs it.
+  // Files with an old encryption key are rewritten, so that the key can be removed.
   return steps.map((step) =>
     step.kind === "keep" && hasOldKey(step.input, task.order)
       ? mergeOf([step.input], 0, step.input.file.settled)
@@ -191,7 +196,7 @@ function planCompaction(task: CompactionTask): readonly Step[] {
   );
 }
 
-/** The share of the bytes that were not yet compared with everything older. */
+/** Returns the share of the bytes that have not yet been compared with all older records. */
 function dirtyRatio(inputs: readonly MergeInput[], cleanTo: Offset): number {
   let all = 0;
   let dirty = 0;
@@ -210,12 +215,12 @@ function mergeOf(inputs: readonly MergeInput[], smallBelow: number, settles = fa
   return { kind: "merge", merge: { inputs, smallBelow, settles } };
 }
 
-/** Whether to merge everything: it pays once more than half was not compared with older files. */
+/** Merging everything pays once more than half of the bytes were not compared with older files. */
 function isMajorDue({ inputs, cleanTo }: CompactionTask): boolean {
   return dirtyRatio(inputs, cleanTo) > 0.5;
 }
 
-/** Merges sealed segments and small files that are neighbours; large files stay. */
+/** Merges adjacent sealed segments and small files. Large files stay as they are. */
 function planMerge(task: CompactionTask): readonly Step[] {
   const { inputs, order } = task;
   const { rules } = order;
@@ -228,7 +233,7 @@ function planMerge(task: CompactionTask): readonly Step[] {
   });
 }
 
-/** Merges each complete window of time by itself; newer segments are compacted one by one. */
+/** Merges each complete time window separately. Newer segments are compacted one by one. */
 function planWindows({ inputs, order }: CompactionTask): readonly Step[] {
   const { rules, snapshotTimestamp, period } = order;
   const windowOf = (timestamp: number): number => Math.floor(timestamp / rules.windowMs);
@@ -240,7 +245,7 @@ function planWindows({ inputs, order }: CompactionTask): readonly Step[] {
   });
 }
 
-/** Merges what is new in a complete window; files that are settled stay. */
+/** Merges the inputs of a complete window, except for files that are already settled. */
 function closeWindow(members: readonly MergeInput[]): readonly Step[] {
   const isSettled = (input: MergeInput) => input.kind === "compacted" && input.file.settled;
   return runsOf(members, isSettled).flatMap(({ members: run, label }) =>
@@ -252,7 +257,7 @@ function closeWindow(members: readonly MergeInput[]): readonly Step[] {
 const TIER_FACTOR = 4;
 const TIERS = 4;
 
-/** Merges four neighbours of one tier into a file of the next tier. */
+/** Merges four or more adjacent files of one tier into a larger file. */
 function planTiers(task: CompactionTask): readonly Step[] {
   const { inputs, order } = task;
   const { rules } = order;
@@ -265,7 +270,7 @@ function planTiers(task: CompactionTask): readonly Step[] {
   });
 }
 
-/** 0 to TIERS; the last tier has the files of `segmentBytes` and more. */
+/** Returns a tier from 0 to TIERS. The last tier holds the files of `segmentBytes` or more. */
 function tierOf(bytes: number, segmentBytes: number): number {
   let tier = TIERS;
   for (let atLeast = segmentBytes; tier > 0 && bytes < atLeast; atLeast /= TIER_FACTOR) tier--;
@@ -296,13 +301,16 @@ function runsOf<L>(inputs: readonly MergeInput[], labelOf: (input: MergeInput) =
 
 /** Compacts and compresses files: on this thread, or on others. */
 export interface CompactionWorkers {
-  /** Several tasks may run at once. @throws LogError ABORTED by `signal`; FatalError("io") */
+  /**
+   * Runs a compaction. Several tasks may run at once.
+   * @throws LogError ABORTED if `signal` is aborted; FatalError("io")
+   */
   run(task: CompactionTask, signal?: AbortSignal): Promise<CompactionResult>;
   compress(task: CompressionTask, signal?: AbortSignal): Promise<CompressionResult>;
   close(): Promise<void>;
 }
 
-/** Workers on the thread of the caller, for the simulator and tests. */
+/** Returns workers that run on the caller's thread, for the simulator and tests. */
 export function inlineWorkers(ports: RunPorts): CompactionWorkers {
   return {
     run: (task, signal) => runCompaction(task, ports, signal),

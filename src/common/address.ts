@@ -12,7 +12,9 @@ export function isLoopback(address: string): boolean {
   return isThisMachine(hostOf(address));
 }
 
-/** The same for a host alone. A socket may show an IPv4 address as an IPv6 one. */
+/**
+ * Whether `host` is a loopback name or address. A socket may show an IPv4 address as an IPv6 one.
+ */
 export function isThisMachine(host: string): boolean {
   return host === "localhost" || host === "::1" || /^(::ffff:)?127(\.\d{1,3}){3}$/.test(host);
 }
@@ -22,7 +24,7 @@ export const ADVERTISE_HINT =
   "a client must reach each node at the address that it advertises: forward one port for each " +
   'node, and set its advertise.client (docs/guide/deploy.md, "Forwarded ports")';
 
-/** The words for a node that cannot be reached at the address that the cluster names. */
+/** Builds the message and the hint for a node that cannot be reached at its advertised address. */
 export function notReachable(
   node: string,
   address: string,
@@ -38,16 +40,17 @@ export function isRefused(reason: string): boolean {
   return /ECONNREFUSED|connection refused/.test(reason);
 }
 
-/** What a browser says of a request. */
+/** The headers by which a browser shows where a request comes from and goes to. */
 interface SiteHeaders {
   readonly host?: string | undefined;
   readonly origin?: string | undefined;
 }
 
 /**
- * Why a request may serve another site, with its HTTP status; undefined: it does not. Every site
- * can make a browser send requests here, which `Origin` shows. And it can give its own name the
- * address of this machine (DNS rebinding): then `Host` has that name.
+ * Returns the reason and the HTTP status for refusing a request that another web site may have
+ * caused, or undefined if the request is safe. Any site can make a browser send requests here, and
+ * `Origin` then names that site. A site can also point its own name at this machine (DNS
+ * rebinding), and `Host` then has that name.
  */
 export function foreignSite(
   { host = "", origin }: SiteHeaders,

@@ -1,9 +1,11 @@
-/** A broken invariant: a mistake in this program. The node stops with exit code 10. */
+/**
+ * The error for a broken invariant, which is a bug in this program. The node exits with code 10.
+ */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
 
-/** Throws {@link AssertionError} when `condition` is false. On in production. */
+/** Throws {@link AssertionError} when `condition` is false. Assertions run in production, too. */
 export function assert(condition: boolean, sentence: string): asserts condition {
   if (!condition) throw new AssertionError(sentence);
 }

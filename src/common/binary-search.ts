@@ -1,6 +1,6 @@
 /**
- * How many positions `holds` is true for. It must be true for the first ones of the `length`
- * positions, and false for all others.
+ * Counts, by binary search, the positions below `length` for which `holds` is true. `holds` must be
+ * true up to some position, and false from there on.
  */
 export function countHolding(length: number, holds: (position: number) => boolean): number {
   let low = 0;

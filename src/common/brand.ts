@@ -9,7 +9,7 @@ type Brand<T, Name extends string> = T & { readonly [brand]: Name };
 export type Term = Brand<number, "Term">;
 /** Position of an entry in the Raft log: 1, 2, 3 …; 0 means "before the first entry". */
 export type LogIndex = Brand<number, "LogIndex">;
-/** Position of a record for users: 0, 1, 2 …, without gaps. Never an index. */
+/** The position of a record, as users see it: 0, 1, 2 …, without gaps. It is not an index. */
 export type Offset = Brand<number, "Offset">;
 /** Name of a node as in the configuration: `n1`. */
 export type NodeId = string;

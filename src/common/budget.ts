@@ -1,12 +1,12 @@
-/** Has something that it can do without, such as a cache. */
+/** An object that holds a resource which it can give up at any time, such as a cache. */
 export interface Holder {
-  /** Gives up all that it has taken from the budget. */
+  /** Releases everything that the holder has taken from the budget. */
   release(): void;
 }
 
-/** What each of several parties has of one thing. Those that have nothing are not listed. */
+/** Tracks how much of one resource each party has. Parties that have nothing are not listed. */
 class Amounts<Party> {
-  /** The order is that of the last change. */
+  /** The party whose amount changed longest ago comes first. */
   readonly byParty = new Map<Party, number>();
   total = 0;
 
@@ -21,14 +21,17 @@ class Amounts<Party> {
   }
 }
 
-/** A limit for several holders together. Beyond it, one after the other must release its part. */
+/** A limit that several holders share. When it is exceeded, holders must release all they have. */
 export class Budget {
   readonly limit: number;
   readonly #loser: "idlest" | "largest";
   readonly #amounts = new Amounts<Holder>();
   #departures = 0;
 
-  /** The `idlest` loser is never the holder that has just reported: it keeps its own limit. */
+  /**
+   * @param loser which holder must release first. `idlest` never chooses the holder that has just
+   *   reported, because that holder enforces a limit of its own.
+   */
   constructor(limit: number, loser: "idlest" | "largest" = "idlest") {
     this.limit = limit;
     this.#loser = loser;
@@ -38,12 +41,14 @@ export class Budget {
     return this.#amounts.total;
   }
 
-  /** Grows whenever a holder has left of its own accord: a loser may try again then. */
+  /**
+   * Counts the holders that left by themselves. A holder that had to release may then try again.
+   */
   get departures(): number {
     return this.#departures;
   }
 
-  /** The holder was used, and has so much now. */
+  /** Records that the holder was used and has `amount`. Other holders may have to release. */
   report(holder: Holder, amount: number): void {
     const amounts = this.#amounts;
     amounts.set(holder, amount);
@@ -55,7 +60,7 @@ export class Budget {
     }
   }
 
-  /** The holder has nothing any more, and is not asked to release anything. */
+  /** Records that the holder has nothing, so it will not be asked to release. */
   leave(holder: Holder): void {
     if (this.#amounts.of(holder) > 0) this.#departures++;
     this.#amounts.set(holder, 0);
@@ -72,8 +77,9 @@ export class Budget {
 }
 
 /**
- * A limit for what several parties use together and cannot give back on demand. A party that is
- * alone is not limited here: it has a limit of its own. None is starved: each may have `floor`.
+ * A limit for a resource that several parties share and cannot give back on demand. A party that is
+ * alone is not limited here, because it has a limit of its own. Each party may always have `floor`,
+ * so none starves.
  */
 export class Allowance<Party> {
   readonly #limit: number;
@@ -85,12 +91,12 @@ export class Allowance<Party> {
     this.#floor = floor;
   }
 
-  /** Those that have something. */
+  /** Returns the parties that use some of the resource. */
   parties(): readonly Party[] {
     return [...this.#amounts.byParty.keys()];
   }
 
-  /** How much more the party may take. */
+  /** Returns how much more the party may take. */
   room(party: Party): number {
     const { total } = this.#amounts;
     const own = this.#amounts.of(party);

@@ -1,12 +1,12 @@
 import { crc32 } from "node:zlib";
 
-/** With more bytes the native function is faster (measured: from 200 to 300). */
+/** Above this length the native function is faster. The measured break-even is 200 to 300 bytes. */
 const SHORT_BYTES = 256;
 
 /** CRC-32 of `length` bytes at `at`, as `zlib.crc32` computes it. */
 export function crc32At(view: DataView, at: number, length: number): number {
   if (length <= SHORT_BYTES) return crc32Short(view, at, length, 0);
-  // Faster than `subarray`.
+  // A new view is faster than `subarray`.
   return crc32(new Uint8Array(view.buffer, view.byteOffset + at, length));
 }
 

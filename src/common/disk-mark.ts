@@ -1,17 +1,17 @@
 import type { Term } from "./brand.ts";
 
-/** State of a disk that only grows. A disk with a smaller number than before has lost state. */
+/** Two numbers on a disk that only grow. If one is smaller than before, the disk has lost state. */
 export interface DiskProgress {
-  /** currentTerm of its hard state. */
+  /** The currentTerm in the disk's hard state. */
   readonly term: Term;
-  /** How often a node has started on it. */
+  /** How many times a node has started on the disk. */
   readonly incarnation: number;
 }
 
 /** What a voter stores about another voter's disk before it counts that voter's messages. */
 export interface DiskMark extends DiskProgress {
   readonly diskId: string;
-  /** Why the disk is known to have lost state; absent: it is not. */
+  /** The evidence that the disk has lost state, or undefined if there is none. */
   readonly forgot?: string | undefined;
 }
 

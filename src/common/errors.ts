@@ -40,8 +40,8 @@ const RETRYABLE: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * How long a node that refuses for lack of room wants to be left alone. For other errors a client
- * can try at once, at another node if need be.
+ * How long a client should wait after a node has refused a call for lack of room. After other
+ * errors a client can retry at once, at another node if necessary.
  */
 const RETRY_AFTER_MS: Partial<Record<ErrorCode, number>> = {
   BACKPRESSURE: 100,
@@ -55,16 +55,16 @@ export interface LogErrorDetails {
   readonly leader?: string | undefined;
   readonly term?: number | undefined;
   readonly logStartOffset?: number | undefined;
-  /** With `EXPECTATION_FAILED`: the offset that the log has; `null`: none. */
+  /** With `EXPECTATION_FAILED`, the offset that the log really has, or `null` if it has none. */
   readonly actualOffset?: number | null | undefined;
-  /** Default: by the code, if the call can be made again. */
+  /** If omitted, a retryable error gets the usual delay for its code. */
   readonly retryAfterMs?: number | undefined;
-  /** What to do, in one line. */
+  /** The next step for the user, in one line. */
   readonly hint?: string | undefined;
   readonly cause?: unknown;
 }
 
-/** The error of all calls. `retryable`: the same call can be made again safely. */
+/** The error that all calls throw. If `retryable` is true, the same call can safely be repeated. */
 export class LogError extends Error {
   override readonly name = "LogError";
   readonly code: ErrorCode;
@@ -74,7 +74,7 @@ export class LogError extends Error {
   readonly term: number | undefined;
   readonly logStartOffset: number | undefined;
   readonly actualOffset: number | null | undefined;
-  /** Do not make the call again sooner. */
+  /** The caller should wait at least this long before it repeats the call. */
   readonly retryAfterMs: number | undefined;
   readonly hint: string | undefined;
 
@@ -92,7 +92,7 @@ export class LogError extends Error {
     this.hint = details.hint;
   }
 
-  /** Makes a LogError of anything that was thrown; a LogError stays the same. */
+  /** Converts anything that was thrown to a LogError. A LogError is returned unchanged. */
   static from(thrown: unknown): LogError {
     if (thrown instanceof LogError) return thrown;
     if (thrown instanceof Error && thrown.name === "TimeoutError")
@@ -107,9 +107,12 @@ export class LogError extends Error {
 /** In the message of every connection that failed because of TLS, and was not just closed. */
 export const NO_TLS = "no TLS connection";
 
-/** Why a node stops, with the exit code of its process. */
+/** The reasons why a node stops, each with the exit code of its process. */
 const FATAL_EXIT_CODES = {
-  /** The node was removed from its cluster. Service managers do not start it again after a 0. */
+  /**
+   * The node was removed from its cluster. Service managers do not restart a process that exits
+   * with 0.
+   */
   removed: 0,
   /** An invalid value or configuration. */
   config: 3,

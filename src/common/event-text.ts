@@ -1,25 +1,25 @@
-/** `512 B`, `98.0 kB`, `1.2 MB`. */
+/** Formats a size, such as `512 B`, `98.0 kB` or `1.2 MB`. */
 export function megabytes(bytes: number): string {
   if (bytes < 1000) return `${bytes} B`;
   return bytes < 1e6 ? `${(bytes / 1e3).toFixed(1)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
 }
 
-/** `n1`, `n1 and n2`, `n1, n2 and n3`. */
+/** Joins names for a sentence: `n1`, `n1 and n2`, or `n1, n2 and n3`. */
 export function listed(names: readonly string[]): string {
   return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
-/** `2026-01-31T12:00:00.000Z` */
+/** Formats a time, such as `2026-01-31T12:00:00.000Z`. */
 export function timeText(wallMs: number): string {
   return new Date(wallMs).toISOString();
 }
 
-/** Printed below the steps of a lookup. */
+/** The explanation that is printed below the steps of a lookup. */
 export const WHY_ONE_INDEX_ENTRY =
   "One index entry for each batch is enough: a batch is written, checked and read as\n" +
   "a whole, and its offsets have no gaps, so counting finds the record within it.";
 
-/** What a lookup cost: `with 2 reads of 5440 bytes in all`. */
+/** Describes what a lookup cost, such as `with 2 reads of 5440 bytes in all`. */
 export function readsText(steps: readonly { readonly readBytes: number }[]): string {
   const reads = steps.filter(({ readBytes }) => readBytes > 0);
   const bytes = reads.reduce((sum, { readBytes }) => sum + readBytes, 0);
@@ -32,8 +32,8 @@ export function readsText(steps: readonly { readonly readBytes: number }[]): str
 type EventFacts = Readonly<Record<string, unknown>>;
 
 /**
- * What a node did, in words that follow its name: in the terminal, and in the story of the page. An
- * empty text is not printed.
+ * The text for each trace event. It follows the name of the node in the terminal and in the story
+ * of the page. An empty text is not printed.
  */
 export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>> = {
   "node.started": ({ incarnation }) => `started, incarnation ${text(incarnation)}`,
@@ -46,7 +46,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     (repair === undefined ? "" : `; if it has moved, run \`${text(repair)}\``),
   "node.stopped": () => "stopped gracefully",
   "node.halted": ({ reason }) => `halted: ${text(reason)}`,
-  // Usually takes only a moment; `status` shows it when it does not.
+  // Recovery usually takes only a moment, and `status` shows it when it takes longer.
   "cluster.waiting": ({ reason }) => (reason === "recovering the log" ? "" : text(reason)),
   "cluster.formed": ({ clusterId }) => `formed cluster ${text(clusterId).slice(0, 8)}`,
   "members.changed": ({ voters, outgoing, learners }) =>
@@ -140,7 +140,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "peer.refused": ({ peer, reason }) => `refused ${text(peer)}: ${text(reason)}`,
 };
 
-/** The files of all logs have the same names, so those of a named log come with its folder. */
+/** The files of all logs have the same names, so a file of a named log is shown with its folder. */
 function fileText({ file, logId }: EventFacts): string {
   return logId === undefined ? text(file) : `${text(file)} in logs/${text(logId)}`;
 }

@@ -40,8 +40,8 @@ export interface ProducerStamp {
 }
 
 /**
- * Ids from here on belong to named producers and groups, which the log knows. All lower ones are
- * chosen by clients.
+ * The log assigns the producer ids from here on to named producers and groups. Clients choose the
+ * lower ids at random.
  */
 export const FIRST_NAMED_ID = 0x1f_ffff * TWO_32;
 
@@ -51,13 +51,13 @@ export interface FrameHeader {
   readonly payloadLength: number;
   readonly index: LogIndex;
   readonly term: Term;
-  /** Offset of the first record; without records, of the next one. */
+  /** The offset of the entry's first record. An entry without records has the next free offset. */
   readonly baseOffset: Offset;
-  /** First index of the entry's segment, as its leader decided. */
+  /** The first index of the entry's segment, as the leader decided it. */
   readonly segmentFirstIndex: LogIndex;
   readonly timestamp: number;
   readonly recordCount: number;
-  /** Absent on entries that no client produced (id 0 in the bytes). */
+  /** Undefined if no client produced the entry. The bytes then hold the id 0. */
   readonly producer: ProducerStamp | undefined;
   readonly chain: number;
   readonly payloadCrc: number;
@@ -70,8 +70,9 @@ export interface Frame {
 }
 
 /**
- * Flag of a frame that compaction wrote with the remaining records of an entry. It has the entry's
- * index and its own offset and count; its chain begins in its file, not at the start of the log.
+ * The flag of a frame that compaction wrote with the remaining records of an entry. Such a frame
+ * has the entry's index, but its own offset and count. Its chain begins in its file, not at the
+ * start of the log.
  */
 export const COMPACTED_FLAG = 1;
 /** Flag of a frame whose payload is encrypted (src/storage/encryption/payload-cipher.ts). */
@@ -86,7 +87,7 @@ export interface PayloadSealer {
   seal(frame: Uint8Array, payload: Uint8Array): void;
 }
 
-/** The bytes of a header that say what the entry is: all but chain and checksums. */
+/** Returns the bytes of a header that identify the entry: all but the chain and the checksums. */
 export function headerIdentity(frame: Uint8Array): Uint8Array {
   return frame.subarray(0, CHAIN_AT);
 }
@@ -104,12 +105,12 @@ export function payloadOf(frame: Frame): Uint8Array {
   return frame.bytes.subarray(FRAME_HEADER_BYTES);
 }
 
-/** Ids are made from keys (src/storage/encryption/payload-cipher.ts). */
+/** Whether `value` has the form of a key id (src/storage/encryption/payload-cipher.ts). */
 export function isKeyId(value: unknown): value is string {
   return typeof value === "string" && /^[0-9a-f]{16}$/.test(value);
 }
 
-/** The id of the key that encrypts a frame; absent: its payload is plain. */
+/** Returns the id of the key that encrypts a frame, or undefined if the payload is plain. */
 export function keyIdIn({ header, bytes }: Frame): string | undefined {
   if ((header.flags & ENCRYPTED_FLAG) === 0) return undefined;
   const id = bytes.subarray(FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + KEY_ID_BYTES);
@@ -128,7 +129,7 @@ export function readU64(view: DataView, at: number): number {
   return view.getUint32(at, true) + view.getUint32(at + 4, true) * TWO_32;
 }
 
-/** A view of `bytes` for the functions below; one is enough for many frames. */
+/** Returns the DataView that the functions below need. One view can serve many frames. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
@@ -138,7 +139,7 @@ function chainOf(view: DataView, at: number, previousChain: number): number {
   return crc32Short(view, at + PAYLOAD_CRC_AT, HEADER_CRC_AT - PAYLOAD_CRC_AT, head);
 }
 
-/** The size of a frame with this payload; `sealer` will encrypt it. */
+/** Returns the size of a frame with this payload, which is larger if `sealer` encrypts it. */
 export function encodedLength(payload: Uint8Array, sealer: PayloadSealer | undefined): number {
   return FRAME_HEADER_BYTES + payload.length + (sealer === undefined ? 0 : ENCRYPTION_BYTES);
 }
@@ -197,9 +198,9 @@ export function encodeFrame(
 }
 
 /**
- * Writes the entry of `frame` with its decrypted `payload` at `at` of `into`, for readers. It keeps
- * its chain, which is the same on all nodes; the other checksums are new.
- * @returns its length
+ * Writes a copy of `frame` with its decrypted `payload` at `at` of `into`, for readers. The copy
+ * keeps the chain, which is the same on all nodes, and gets new checksums.
+ * @returns the length of the copy
  */
 export function writeDecrypted(
   into: Uint8Array,
@@ -377,16 +378,17 @@ export function decodeFrame(
 }
 
 /**
- * Whether the state of the log depends on this entry: on all without records, and on those of named
- * producers and groups.
+ * Whether the state of the log depends on this entry. That is true of all entries without records,
+ * and of the entries of named producers and groups.
  */
 export function changesState({ producer, type }: FrameHeader): boolean {
   return type !== "data" || (producer !== undefined && producer.id >= FIRST_NAMED_ID);
 }
 
 /**
- * Consecutive frames in one piece of memory, verified or encoded here, on their way to the disk.
- * Besides its bytes an entry costs one number; a {@link Frame} is made only when it is needed.
+ * Consecutive frames in one buffer, on their way to the disk. They were verified, or encoded by
+ * this node. Besides its bytes, each entry costs only one number, because a {@link Frame} is made
+ * only when it is needed.
  */
 export class FrameBlock {
   readonly bytes: Uint8Array;
@@ -400,7 +402,7 @@ export class FrameBlock {
     this.starts = starts;
   }
 
-  /** The same frames, copied together. */
+  /** Copies the frames into one block. */
   static of(frames: readonly Frame[]): FrameBlock {
     let end = 0;
     const starts = frames.map(({ bytes }) => (end += bytes.length) - bytes.length);
@@ -415,7 +417,7 @@ export class FrameBlock {
     return this.starts[at] ?? this.bytes.length;
   }
 
-  /** Header and payload. */
+  /** Returns the length of a frame, including its header. */
   length(at: number): number {
     return this.start(at + 1) - this.start(at);
   }
@@ -460,7 +462,7 @@ export class FrameBlock {
     return isDataAt(this.view, this.start(at));
   }
 
-  /** As {@link changesState}. */
+  /** Applies the rule of {@link changesState} without decoding the header. */
   changesState(at: number): boolean {
     const start = this.start(at);
     return !isDataAt(this.view, start) || readU64(this.view, start + 56) >= FIRST_NAMED_ID;
@@ -474,7 +476,7 @@ export class FrameBlock {
     return this.starts.map((start) => frameAt(this.bytes, this.view, start));
   }
 
-  /** Without the first `count` frames. */
+  /** Returns the block without its first `count` frames. */
   after(count: number): FrameBlock {
     if (count === 0) return this;
     const from = this.start(count);

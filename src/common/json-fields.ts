@@ -7,7 +7,7 @@ export function isPlainObject(value: unknown): value is JsonFields {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** Whether it is an integer from 0 on that can still grow. */
+/** Whether `value` is a non-negative integer that is small enough to be counted up safely. */
 export function isCount(value: unknown): value is number {
   return (
     typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= MAX_STORED_NUMBER

@@ -1,48 +1,52 @@
-/** Every bound of the system, each with its reason. Bytes unless the name says otherwise. */
+/** This file has every limit of the system with its reason. Sizes are in bytes. */
 
-/** One record: key + value + headers. Above it, store the blob elsewhere and append its name. */
+/**
+ * The size of one record: key, value and headers. Store larger data elsewhere and append its name.
+ */
 export const MAX_RECORD_BYTES = 1 << 20;
-/** One batch. A frame, and so the largest allocation that a header may ask for, is little more. */
+/** The size of one batch. It also bounds the allocation that a frame header can ask for. */
 export const MAX_BATCH_BYTES = 4 << 20;
 /**
- * What an encrypted batch has more than a plain one: the key's id, a random value, and the tag that
- * proves it unchanged.
+ * The bytes that encryption adds to a batch: the key's id, a random value, and the authentication
+ * tag.
  */
 export const ENCRYPTION_BYTES = 40;
-/** The id, with which an encrypted payload begins. */
+/** The size of the key id, with which an encrypted payload begins. */
 export const KEY_ID_BYTES = 8;
-/** The payload of one frame. */
 export const MAX_PAYLOAD_BYTES = MAX_BATCH_BYTES + ENCRYPTION_BYTES;
-/** Records in one batch: bounds the work of one atomic append. */
+/** The number of records in one batch. It bounds the work of one atomic append. */
 export const MAX_BATCH_RECORDS = 1 << 16;
-/** Frame bytes in one AppendEntries message; one frame may pass it alone. */
+/** The frame bytes in one AppendEntries message. A single larger frame is sent alone. */
 export const MAX_APPEND_ENTRIES_BYTES = 1 << 20;
-/** Largest gRPC message, both ways: one batch of the largest size, its frame and envelope. */
+/** The largest gRPC message in either direction. It holds the largest batch with its envelope. */
 export const MAX_MESSAGE_BYTES = MAX_BATCH_BYTES + (1 << 20);
 /**
- * Frame bytes in one group commit; also how far recovery looks for valid frames after corrupt ones.
+ * The frame bytes in one group commit. Recovery also looks this far for valid frames after corrupt
+ * ones.
  */
 export const MAX_GROUP_BYTES = 8 << 20;
-/** Bytes that are not committed yet; above it the leader answers appends with BACKPRESSURE. */
+/** The limit for uncommitted bytes. Above it, the leader answers appends with BACKPRESSURE. */
 export const MAX_UNCOMMITTED_BYTES = 64 << 20;
-/** AppendEntries messages on their way to one follower. */
+/** The number of unacknowledged AppendEntries messages to one follower. */
 export const MAX_INFLIGHT_MESSAGES = 64;
-/** AppendEntries bytes on their way to one follower. */
+/** The unacknowledged AppendEntries bytes to one follower. */
 export const MAX_INFLIGHT_BYTES = 16 << 20;
 /**
- * Newest frames that are kept in memory, so that replication and tails do not read them from the
- * disk: two messages. More would help little: the others are in the page cache.
+ * The newest frames stay in memory, so that replication and tails need not read them from the disk.
+ * More than two messages would help little, because older frames are in the page cache.
  */
 export const MAX_TAIL_CACHE_BYTES = 2 * MAX_APPEND_ENTRIES_BYTES;
 /**
- * Smallest `segment.bytes`: little more than a frame header, so that exercises see new segments.
+ * The smallest `segment.bytes`. It is tiny, so that students see new segments after few records.
  */
 export const MIN_SEGMENT_BYTES = 256;
-/** Largest `segment.bytes`: positions in index entries are u32. */
+/** The largest `segment.bytes`. Index entries store positions as u32. */
 export const MAX_SEGMENT_BYTES = 1 << 30;
-/** Size of the file `RESERVE`: votes, footers and new segment files still fit on a full disk. */
+/**
+ * The size of the file `RESERVE`, which keeps room for votes, footers and new files on a full disk.
+ */
 export const RESERVE_BYTES = 8 << 20;
-/** One chunk of a snapshot on its way: small enough that heartbeats do not wait behind it. */
+/** The size of one chunk of a snapshot. It is small, so that heartbeats do not wait behind it. */
 export const SNAPSHOT_CHUNK_BYTES = 256 << 10;
 /** Snapshot bytes sent and not yet acknowledged, which a receiver may have to keep in memory. */
 export const SNAPSHOT_WINDOW_BYTES = 4 << 20;
@@ -50,43 +54,50 @@ export const SNAPSHOT_WINDOW_BYTES = 4 << 20;
 export const MAX_SNAPSHOT_BYTES = 2 ** 42;
 
 /**
- * File descriptors that connections never get. A node at rest has 35 open; its log reads up to 32
- * segment files and 32 compacted ones; rolls, snapshots, compaction and connections to the other
- * nodes take a few each.
+ * The file descriptors that connections never get. An idle node has 35 open, and its log reads up
+ * to 32 segment files and 32 compacted files. Rolls, snapshots, compaction and the connections to
+ * other nodes take a few each.
  */
 export const RESERVED_FILES = 128;
-/** Of these, the named logs together may keep so many open to write. */
+/** The part of the reserved descriptors that the named logs together may keep open for writing. */
 export const MIN_NAMED_LOG_FILES = 16;
-/** They keep up to so many, where the connections leave more: three for each busy log. */
+/**
+ * Named logs keep up to this many files open if the connections leave room. A busy log needs three.
+ */
 export const MAX_NAMED_LOG_FILES = 192;
-/** Fewest open files that a node needs: its own, and some for connections. */
+/**
+ * The smallest limit of open files with which a node starts: its own files and some connections.
+ */
 export const MIN_OPEN_FILES = 192;
-/** Connections of the client port. So many idle ones take 40 MB. */
+/** The connections of the client port. This many idle connections take 40 MB. */
 export const MAX_CLIENT_CONNECTIONS = 4096;
-/** Connections of the peer port: each other node needs one or two. */
+/** The connections of the peer port. Each other node needs one or two. */
 export const MAX_PEER_CONNECTIONS = 64;
-/** Connections of the HTTP port. Appends, reads and event streams get a fifth each. */
+/** The connections of the HTTP port. Appends, reads and event streams get a fifth each. */
 export const MAX_HTTP_CONNECTIONS = 160;
 /**
- * Voters and learners: more than a cluster should have. A node's record of their disks has room for
- * them, for founders that were removed, and for the longest names.
+ * The limit for voters and learners together, which is more than a cluster should have. A node's
+ * record of known disks has room for this many members and the removed founders, with the longest
+ * names.
  */
 export const MAX_MEMBERS = 16;
-/** Logs of a cluster, the default log included. Each has its own elections, syncs and files. */
+/**
+ * The logs of a cluster, including the default log. Each has its own elections, syncs and files.
+ */
 export const MAX_LOGS = 100;
 export const MAX_LOG_NAME_LENGTH = 64;
-/** Connections of one member that strangers cannot replace. */
+/** The connections of one member that are never closed to make room for unknown callers. */
 export const MAX_CONNECTIONS_PER_MEMBER = 4;
 /**
- * TLS handshakes that a port begins within a tenth of a second. Each takes a millisecond or more of
- * the node's time, whoever asks for it.
+ * The TLS handshakes that a port begins within a tenth of a second. Anybody can request one, and
+ * each costs the node a millisecond or more.
  */
 export const MAX_HANDSHAKES = 32;
 /** How long a new connection may take until its first call, in milliseconds. */
 export const FIRST_CALL_TIMEOUT_MS = 10_000;
-/** Open calls of one port: an idle stream takes about 20 KB. */
+/** The open calls of one port. An idle stream takes about 20 KB. */
 export const MAX_PORT_CALLS = 4096;
-/** Headers of one call: twice the usual limit of gRPC servers. */
+/** The size of the headers of one call. It is twice the usual limit of gRPC servers. */
 export const MAX_HEADER_BYTES = 16 << 10;
 /**
  * Request bytes of one port that no handler has taken yet: unfinished messages, and those that wait
@@ -100,7 +111,10 @@ export const MAX_PORT_REQUEST_BYTES = 64 << 20;
  * so no cluster exists long enough to count from here to that limit.
  */
 export const MAX_RECEIVED_NUMBER = 2 ** 52;
-/** The same for numbers in this node's own files, which may have been counted up. */
+/**
+ * The largest number that is accepted from this node's own files, where numbers have been counted
+ * up.
+ */
 export const MAX_STORED_NUMBER = MAX_RECEIVED_NUMBER + 2 ** 51;
 /**
  * How far a message alone may raise the term above the one that this node found on its disk. A
@@ -112,9 +126,11 @@ export const MAX_UNCONFIRMED_TERMS = 1_000_000;
 export const COMPACTION_STRATEGIES = ["key", "merge", "time-window", "tiered"] as const;
 export type CompactionStrategy = (typeof COMPACTION_STRATEGIES)[number];
 
-/** Compressions for a node's cold files. */
+/** The ways in which a node can compress its old files. */
 export const COMPRESSION_TYPES = ["none", "deflate"] as const;
 export type CompressionType = (typeof COMPRESSION_TYPES)[number];
 
-/** How long the active member of a group may be silent: longer than a pause of two seconds. */
+/**
+ * How long the active member of a group may be silent. A member survives a pause of two seconds.
+ */
 export const DEFAULT_LEASE_MS = 3000;

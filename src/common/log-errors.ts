@@ -1,7 +1,7 @@
 import { withReason } from "./error-reasons.ts";
 import { LogError } from "./errors.ts";
 
-/** For a caller that has the id of the log. */
+/** Returns the error for a caller that knew the log by its id before the log was deleted. */
 export function deletedLog(name?: string): LogError {
   const hint = "a new log of the same name is another log: ask for it by its name again";
   if (name !== undefined)
@@ -12,7 +12,9 @@ export function deletedLog(name?: string): LogError {
 /** A node's answer to the id of a deleted log. Clients of all releases recognize this text. */
 export const DELETED_LOG_ID = "the log was deleted";
 
-/** The position of the group means nothing in a later log of the same name. */
+/**
+ * Returns the error for a group whose source was deleted. Its position is void in any later log.
+ */
 export function deletedSource(group: string): LogError {
   return new LogError("LOG_NOT_FOUND", `the source of the group ${group} was deleted`, {
     hint:
@@ -21,7 +23,10 @@ export function deletedSource(group: string): LogError {
   });
 }
 
-/** The logs are listed in the default log, so its leader means nothing to this caller. */
+/**
+ * Returns the error for a lookup that no majority has answered. It leaves out the leader of the
+ * default log, which is of no use to a caller of another log.
+ */
 export function unconfirmedLog(name: string, cause: LogError): LogError {
   const code = cause.code === "NOT_LEADER" ? "NO_QUORUM" : cause.code;
   const why = cause.code === "NOT_LEADER" ? "no majority has answered" : cause.message;

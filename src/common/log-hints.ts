@@ -24,7 +24,7 @@ export const COMMANDS_OF_A_LOG: readonly string[] = [
 
 const COMMAND = new RegExp(`\`(balsa (?:${COMMANDS_OF_A_LOG.join("|")})(?: [^\`]*)?)\``, "g");
 
-/** Adds `--log` to the commands that a text names: as they stand, they would hit another log. */
+/** Adds `--log` to the commands that a text advises, which would otherwise act on another log. */
 export function namingLog(text: string, log: string | undefined): string {
   if (log === undefined) return text;
   return text.replaceAll(COMMAND, (whole, command: string) =>
@@ -33,8 +33,8 @@ export function namingLog(text: string, log: string | undefined): string {
 }
 
 /**
- * A message about a named log: it names the log once, however many layers pass it on, and so do
- * the commands in it.
+ * Makes a message, and the commands in it, name the log. The name is added only once, however many
+ * layers pass the message on.
  */
 export function messageAbout(log: string | undefined, message: string): string {
   if (log === undefined || log === DEFAULT_LOG_NAME) return message;
@@ -42,11 +42,11 @@ export function messageAbout(log: string | undefined, message: string): string {
   return namingLog(isNamed ? message : `log ${log}: ${message}`, log);
 }
 
-/** The same error, with the name of its log in the message and in every command that it advises. */
+/** Returns a copy of the error that names its log in the message and in every advised command. */
 export function errorAbout(log: string | undefined, error: LogError): LogError {
   if (log === undefined || log === DEFAULT_LOG_NAME) return error;
   const { actualOffset, cause, code, leader, logStartOffset, outcome, retryAfterMs, term } = error;
-  // This message says itself which log is missing, and that may be the source of a group.
+  // This message already names the missing log, which may be the source of a group.
   const message = code === "LOG_NOT_FOUND" ? error.message : messageAbout(log, error.message);
   const hint = error.hint && namingLog(error.hint, log);
   if (message === error.message && hint === error.hint) return error;

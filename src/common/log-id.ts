@@ -3,8 +3,8 @@ import { MAX_LOG_NAME_LENGTH } from "./limits.ts";
 import { type Random, randomHex } from "./ports.ts";
 
 /**
- * Tells a named log from every other one, also from an earlier one of its name: the number of its
- * creation in the cluster, and a random part. `3-9f2c4be01a7d3355`. The default log has none.
+ * The id of a named log, such as `3-9f2c4be01a7d3355`: the number of its creation in the cluster,
+ * and a random part. It distinguishes the log from earlier logs with the same name.
  */
 export type LogId = string;
 
@@ -30,7 +30,7 @@ export function isLogId(value: unknown): value is LogId {
   return typeof value === "string" && LOG_ID.test(value);
 }
 
-/** 1 for the first log that was created in the cluster, 2 for the second … */
+/** Returns 1 for the first log that was created in the cluster, 2 for the second, and so on. */
 export function sequenceOf(id: LogId): number {
   return Number.parseInt(id, 10);
 }
@@ -54,7 +54,7 @@ export function checkLogName(name: unknown): string {
   });
 }
 
-/** As much of a catalogue as tells which logs were deleted. */
+/** The part of a catalogue that shows which logs were deleted. */
 export interface CatalogueIds {
   /** The highest sequence that a log has had. */
   readonly created: number;

@@ -1,17 +1,19 @@
 import type { NodeId } from "./brand.ts";
 
-/** Who takes part in the cluster. */
+/** The members of the cluster and their roles. */
 export interface Membership {
   readonly voters: readonly NodeId[];
-  /** While the voters change: those before the change. A majority of them is needed as well. */
+  /** During a change of the voters, the voters before it. A majority of them is needed as well. */
   readonly outgoing?: readonly NodeId[] | undefined;
-  /** They get all entries, and never count. */
+  /** The members that receive all entries, but do not count for any majority. */
   readonly learners?: readonly NodeId[] | undefined;
-  /** What the runner knows of the members. The core passes this and the rest on. */
+  /**
+   * The disks and addresses of the members. The core only passes on this and the following fields.
+   */
   readonly nodes?: readonly Member[] | undefined;
   /** Learners that the leader makes voters as soon as they have nearly all of its log. */
   readonly promotions?: readonly Promotion[] | undefined;
-  /** Who should lead: the first of them that can. */
+  /** The preferred leaders in order. The first one that is able to lead should lead. */
   readonly preferred?: readonly NodeId[] | undefined;
   /** Learners that were removed, and stay until they have left the named logs. */
   readonly leaving?: readonly NodeId[] | undefined;
@@ -19,27 +21,29 @@ export interface Membership {
 
 export interface Promotion {
   readonly nodeId: NodeId;
-  /** The voter whose place it takes; absent: it is one more. */
+  /** The voter that the learner replaces. If undefined, the learner becomes an additional voter. */
   readonly replaces?: NodeId | undefined;
 }
 
 /** A voter is a node together with its disk: a new disk under an old name is another voter. */
 export interface Member {
   readonly nodeId: NodeId;
-  /** Absent until it has answered at its peer address. */
+  /** Undefined until the member has answered at its peer address. */
   readonly diskId?: string | undefined;
-  /** Where the other members reach it: changed by commands only. */
+  /**
+   * The address at which the other members reach this one. Only an operator's command changes it.
+   */
   readonly peerAddress: string;
-  /** Where clients reach it, as it says itself. Absent until it has answered. */
+  /** The address that the member advertises to clients. Undefined until the member has answered. */
   readonly clientAddress?: string | undefined;
 }
 
-/** How many of `voters` are a majority. */
+/** Returns the smallest number of `voters` that is a majority. */
 export function majorityOf(voters: readonly NodeId[]): number {
   return Math.floor(voters.length / 2) + 1;
 }
 
-/** All members in a fixed order, each once. */
+/** Returns all members in a fixed order, each once. */
 export function membersOf({ voters, outgoing = [], learners = [] }: Membership): Set<NodeId> {
   return new Set([...voters, ...outgoing, ...learners]);
 }
@@ -56,14 +60,16 @@ export function hasMajority(
   return agree(voters) && (outgoing === undefined || agree(outgoing));
 }
 
-/** Whether somebody votes, nobody twice, and no voter is a learner as well. */
+/**
+ * Whether the membership is valid: it has a voter, no duplicates, and no voter that is a learner.
+ */
 export function isMembership({ voters, outgoing, learners = [] }: Membership): boolean {
   const isSet = (nodes: readonly NodeId[]) => new Set(nodes).size === nodes.length;
   if (voters.length === 0 || outgoing?.length === 0) return false;
   return isSet([...voters, ...learners]) && isSet(outgoing ?? []);
 }
 
-/** The members without one of them. */
+/** Returns the membership without one node. */
 export function withoutMember(membership: Membership, nodeId: NodeId): Membership {
   const { learners = [], nodes = [], preferred = [], promotions = [], voters } = membership;
   const isOther = (one: NodeId): boolean => one !== nodeId;
@@ -72,7 +78,7 @@ export function withoutMember(membership: Membership, nodeId: NodeId): Membershi
     learners: learners.filter(isOther),
     nodes: nodes.filter((node) => isOther(node.nodeId)),
     preferred: preferred.filter(isOther),
-    // A learner that was to take its place now becomes one more voter.
+    // A learner that was to replace the removed node becomes an additional voter.
     promotions: promotions
       .filter((promotion) => isOther(promotion.nodeId))
       .map((one) => (one.replaces === nodeId ? { nodeId: one.nodeId } : one)),
@@ -80,8 +86,8 @@ export function withoutMember(membership: Membership, nodeId: NodeId): Membershi
 }
 
 /**
- * `wanted`, with those that it removes kept as learners that are leaving. One that is leaving stays
- * so, unless it is to become a voter again.
+ * Returns `wanted`, but keeps the nodes that it removes as learners that are leaving. A node that
+ * is leaving already stays so, unless it is to become a voter again.
  */
 export function withLeaving(present: Membership, wanted: Membership): Membership {
   const { learners = [], nodes = [], promotions = [], voters } = wanted;
@@ -97,7 +103,7 @@ export function withLeaving(present: Membership, wanted: Membership): Membership
   };
 }
 
-/** The members once a learner has become a voter as it should. */
+/** Returns the membership after a learner's promotion to voter. */
 export function promoted(membership: Membership, { nodeId, replaces }: Promotion): Membership {
   const rest = replaces === undefined ? membership : withoutMember(membership, replaces);
   const { learners = [], promotions = [], voters } = rest;
@@ -109,7 +115,7 @@ export function promoted(membership: Membership, { nodeId, replaces }: Promotion
   };
 }
 
-/** What a change does, such as `n4 becomes a voter, n2 is removed`. */
+/** Describes a change, such as `n4 becomes a voter, n2 is removed`. */
 export function changeText(before: Membership, after: Membership): string {
   const done = [...membersOf({ ...after, outgoing: [...membersOf(before)] })].flatMap((nodeId) => {
     const role = roleOf(after, nodeId);

@@ -8,11 +8,14 @@ export function nearest(word: string, known: readonly string[]): string | undefi
     const distance = editDistance(word.toLowerCase(), candidate.toLowerCase());
     if (distance < bestDistance) [best, bestDistance] = [candidate, distance];
   }
-  // `--form` differs from `--format` in many letters, but is its beginning.
+  // `--form` differs from `--format` in too many letters, but is a prefix of it.
   return best ?? known.find((candidate) => word.length >= 3 && candidate.startsWith(word));
 }
 
-/** Insertions, deletions, replacements and swaps of neighbours, one each (optimal alignment). */
+/**
+ * Counts the insertions, deletions, replacements and swaps of neighbours that turn `a` into `b`
+ * (the optimal string alignment distance).
+ */
 export function editDistance(a: string, b: string): number {
   let beforePrevious: number[] = [];
   let previous = Array.from({ length: b.length + 1 }, (_, column) => column);

@@ -6,18 +6,21 @@ export interface Clock {
   wallMs(): number;
 }
 
-/** Stops what was scheduled; calling it twice, or too late, does nothing. */
+/** Cancels a timer. Calling it twice, or after the timer has fired, does nothing. */
 export type Cancel = () => void;
 
-/** Timers, injected. The scheduler of a node that the simulator has crashed never calls back. */
+/** The timers, which are injected. After a simulated crash, a node's scheduler never calls back. */
 export interface Scheduler {
   /** Calls `run` once, `delayMs` from now at the earliest. */
   after(delayMs: number, run: () => void): Cancel;
-  /** Calls `run` once, after all events that have already arrived: later ones gather meanwhile. */
+  /**
+   * Calls `run` once, after the events that have already arrived, so that their work can be
+   * batched.
+   */
   defer(run: () => void): void;
 }
 
-/** Milliseconds since a slow link last made calls wait behind moving data; infinite: never. */
+/** Returns the milliseconds since a slow link last delayed calls, or Infinity if it never did. */
 export type SinceCongested = () => number;
 
 /** Calls `run` after `delayMs`, but not before the link has been free of congestion for as long. */
@@ -47,7 +50,7 @@ export function randomInteger(random: Random, min: number, max: number): number 
   return min + Math.floor(random.next() * (max - min + 1));
 }
 
-/** `bytes` random bytes as lower-case hex: disk ids and cluster ids. */
+/** Returns `bytes` random bytes in lower-case hex, for ids such as those of disks and clusters. */
 export function randomHex(random: Random, bytes: number): string {
   let hex = "";
   for (let i = 0; i < bytes; i++)
@@ -55,9 +58,9 @@ export function randomHex(random: Random, bytes: number): string {
   return hex;
 }
 
-/** mulberry32: one 32-bit word of state, good enough to draw faults and timeouts from a seed. */
+/** Returns a mulberry32 generator. Its 32 bits of state are enough to draw faults and timeouts. */
 export function seededRandom(seed: number): Random {
-  // Signed, so that it stays a small integer to the engine; the bits are the same.
+  // The state is signed, so that the engine keeps it as a small integer. The bits are the same.
   let state = seed | 0;
   return {
     next() {

@@ -1,22 +1,22 @@
 import { isUtf8 } from "node:buffer";
 
 /**
- * Characters that act instead of showing: controls, line separators, and those that reverse the
- * direction of the text after them.
+ * The characters that a terminal acts on instead of showing them: control characters, line
+ * separators, and those that reverse the direction of the following text.
  */
 const ACTIVE = /[\p{Cc}\u2028-\u202E\u2066-\u2069]/gu;
 
 const SHORT_ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
 /**
- * A name, a key or a value for one cell or line. Active characters are written as in JSON, so
- * that they cannot steer the terminal or fake a row, and JSON stays valid.
+ * Makes a name, a key or a value safe for one cell or line. Active characters are escaped as in
+ * JSON, so they cannot control the terminal or fake a row, and JSON stays valid.
  */
 export function printable(data: string | Uint8Array): string {
   return textOf(data).replace(ACTIVE, escaped);
 }
 
-/** The same for a whole message or page, which keeps its newlines and tabs. */
+/** Like {@link printable}, but for a whole message or page, which keeps its newlines and tabs. */
 export function printableLines(data: string | Uint8Array): string {
   return textOf(data).replace(ACTIVE, (one) => (one === "\n" || one === "\t" ? one : escaped(one)));
 }

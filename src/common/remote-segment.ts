@@ -3,8 +3,8 @@ import { MAX_STORED_NUMBER } from "./limits.ts";
 import { isLogId, type LogId } from "./log-id.ts";
 
 /**
- * A sealed segment that the remote store holds: the object was read back and compared with it. The
- * log has one entry for each, and all nodes know the same ones.
+ * A sealed segment in the remote store, whose object was read back and compared with the file. The
+ * log has one entry for each such segment, so all nodes know the same ones.
  */
 export interface RemoteSegment {
   /** Name of the object: `<folder of the log>/<first index>-<random>`. */
@@ -17,7 +17,7 @@ export interface RemoteSegment {
   readonly lastTimestamp: number;
   /** Size of the sealed file. The object is longer: index entries follow. */
   readonly bytes: number;
-  /** Of the sealed file, in hex. */
+  /** The SHA-256 of the sealed file, in hex. */
   readonly sha256: string;
 }
 
@@ -33,7 +33,10 @@ const COUNTS = [
   "nextOffset",
 ] as const satisfies readonly (keyof RemoteSegment)[];
 
-/** Where a log has its objects: `<cluster id>`, and for a named log `<cluster id>/<log id>`. */
+/**
+ * Returns the folder of a log's objects: `<cluster id>`, or `<cluster id>/<log id>` for a named
+ * log.
+ */
 export function objectFolder(clusterId: string, logId: LogId | undefined): string {
   return logId === undefined ? clusterId : `${clusterId}/${logId}`;
 }
@@ -48,7 +51,9 @@ export function isObjectOf(folder: string, object: string): boolean {
   return isObjectName(object) && object.slice(0, object.lastIndexOf("/")) === folder;
 }
 
-/** A name that no store can take for a path out of its place. */
+/**
+ * Whether `value` is a valid name for an object. Such a name cannot lead out of the store's folder.
+ */
 export function isObjectName(value: unknown): value is string {
   const found = typeof value === "string" ? OBJECT_NAME.exec(value) : null;
   return found !== null && (found[1] === undefined || isLogId(found[1]));
@@ -61,7 +66,7 @@ export function remoteSegmentFields(segment: RemoteSegment): Readonly<Record<str
   return fields;
 }
 
-/** Absent: these are not the fields of a remote segment. */
+/** Parses a remote segment. Returns undefined if the fields are not valid. */
 export function remoteSegmentOf(value: unknown): RemoteSegment | undefined {
   if (typeof value !== "object" || value === null) return undefined;
   const fields = value as Readonly<Record<string, unknown>>;

@@ -1,24 +1,24 @@
 import type { NodePicture, NodeRecord, SceneRecord, SegmentPicture } from "./scene.ts";
 
-/** Values of a picture; `undefined`: the value is gone. */
+/** New values for the picture of a node. `undefined` removes a value. */
 export type PictureChanges = {
   readonly [Key in keyof NodePicture]?: NodePicture[Key] | undefined;
 };
 
-/** A segment of a node's status, as it is shown. */
+/** Converts a segment of a node's status to the form that the page shows. */
 export function segmentPictureOf(
   segment: Omit<SegmentPicture, "state"> & { readonly state: string },
   reason: string | undefined,
 ): SegmentPicture {
   const { file, firstIndex, lastIndex, baseOffset, nextOffset, bytes, storedBytes } = segment;
-  // In a status, a compacted segment is a sealed one.
+  // A node's status reports a compacted segment as sealed.
   const state = (
     file.endsWith(".compacted") ? "compacted" : segment.state
   ) as SegmentPicture["state"];
   return { file, state, firstIndex, lastIndex, baseOffset, nextOffset, bytes, storedBytes, reason };
 }
 
-/** The latest pictures of all nodes. A new picture becomes a record of its changes. */
+/** Keeps the latest picture of each node, and emits a record with what changed in a new picture. */
 export class NodePictures {
   readonly #emit: (record: SceneRecord) => void;
   readonly #pictures = new Map<string, Partial<NodePicture>>();
@@ -46,7 +46,7 @@ export class NodePictures {
   }
 }
 
-/** A log may have a thousand segments, of which only the last one changes. */
+/** Counts the unchanged segments. A log may have a thousand, of which only the last one changes. */
 function countSame(before: Segments = [], now: Segments = []): number {
   const first = now.findIndex((segment, at) => differ(before[at], segment));
   return first === -1 ? now.length : first;
@@ -54,7 +54,7 @@ function countSame(before: Segments = [], now: Segments = []): number {
 
 type Segments = NodePicture["segments"] | undefined;
 
-/** The changes of a record after those of earlier ones. A value of `null` is gone. */
+/** Merges the changes of a record into the earlier changes. `null` marks a removed value. */
 export function changedBy(
   before: NodeRecord["change"],
   { change, segmentsKept = 0 }: NodeRecord,

@@ -18,19 +18,24 @@ export type SceneRecord =
  */
 export interface SceneHead {
   readonly balsaScene: 1;
-  /** Time zero of the scene, in milliseconds since 1970; absent: simulated time. */
+  /** The time zero of the scene, in milliseconds since 1970. Undefined if the time is simulated. */
   readonly originMs?: number | undefined;
-  /** What the user may do to the nodes: `kill`, `pause` …; empty: only look. */
+  /**
+   * The actions that the user may take, such as `kill` or `pause`. If empty, the user can only
+   * watch.
+   */
   readonly verbs: readonly string[];
   /** Whether the nodes still run: records keep coming. */
   readonly isLive: boolean;
-  /** One line that says what it is: `cluster on this machine`, `chaos run, seed 5`. */
+  /**
+   * One line that describes the scene, such as `cluster on this machine` or `chaos run, seed 5`.
+   */
   readonly title: string;
-  /** Where the page begins to play; absent: at the beginning, or now. */
+  /** Where the page begins to play. If omitted, it plays from the beginning, or live. */
   readonly startMs?: number | undefined;
 }
 
-/** One log of running nodes. Each has a scene of its own. */
+/** One log of a running cluster. Each log has a scene of its own. */
 export interface LogSummary {
   readonly name: string;
   readonly leader?: string | undefined;
@@ -39,31 +44,31 @@ export interface LogSummary {
 /** Milliseconds since the beginning of the scene. */
 type TimeMs = number;
 
-/** What changed on a node since its last record. `null`: the value is gone. */
+/** The changes of a node since its last record. `null` removes a value. */
 export interface NodeRecord {
   readonly kind: "node";
   readonly timeMs: TimeMs;
   readonly node: string;
   readonly change: { readonly [Key in keyof NodePicture]?: NodePicture[Key] | null };
-  /** So many of the segments before are the same: `change.segments` has those that follow. */
+  /** The number of leading segments that did not change. `change.segments` has the rest. */
   readonly segmentsKept?: number | undefined;
 }
 
-/** A trace event of a node, or something that was done to it: then its name begins with `world.` */
+/** A trace event of a node, or an action on the node. The name of an action begins with `world.` */
 export interface EventRecord {
   readonly kind: "event";
   readonly timeMs: TimeMs;
-  /** Absent: it concerns the whole cluster. */
+  /** Undefined if the event concerns the whole cluster. */
   readonly node?: string | undefined;
   readonly term?: number | undefined;
   readonly event: string;
   readonly facts: TraceFacts;
 }
 
-/** A message between two nodes, told when it has arrived or was lost. */
+/** A message between two nodes. It is recorded when it has arrived or was lost. */
 export interface MessageRecord {
   readonly kind: "message";
-  /** When it arrived; of a lost message, when it would have. */
+  /** When the message arrived, or would have arrived if it was lost. */
   readonly timeMs: TimeMs;
   readonly sentMs: TimeMs;
   readonly from: string;
@@ -71,28 +76,28 @@ export interface MessageRecord {
   /** Name of the RPC or of its result, as in the paper: `AppendEntries`, `RequestVoteResult` … */
   readonly type: string;
   readonly term: number;
-  /** Why it never arrived; absent: it did. */
+  /** Why the message was lost. Undefined if it arrived. */
   readonly lost?: string | undefined;
   /** The other fields of the message, by their names in `src/raft/messages.ts`. */
   readonly fields: TraceFacts;
-  /** Of AppendEntries with entries: the first and the last of them. */
+  /** The indexes of the first and the last entry, if this is an AppendEntries with entries. */
   readonly entries?: readonly [first: number, last: number] | undefined;
-  /** The message is not recorded, but follows from what both nodes tell. */
+  /** True if the message was not observed, but inferred from the status of both nodes. */
   readonly implied?: true;
 }
 
-/** What became of the append of a client. */
+/** The outcome of a client's append. */
 export interface AppendRecord {
   readonly kind: "append";
   readonly timeMs: TimeMs;
   readonly sentMs: TimeMs;
-  /** Counts the appends of the scene from 1. */
+  /** The number of this append in the scene, counted from 1. */
   readonly number: number;
   readonly to: string;
   readonly outcome: "acknowledged" | "failed" | "unknown";
   readonly index?: number | undefined;
   readonly offset?: number | undefined;
-  /** Error code, when it was not acknowledged. */
+  /** The error code, if the append was not acknowledged. */
   readonly code?: string | undefined;
   /**
    * What a producer did about an unknown outcome: it found the append in the log, or did not find
@@ -109,12 +114,12 @@ export interface LookupRecord {
   /** An offset, or `@` and milliseconds since 1970. */
   readonly target: string;
   readonly steps: readonly LookupStep[];
-  /** Absent: `error` says why. */
+  /** Undefined if the lookup failed. `error` then says why. */
   readonly found?: { readonly offset: number; readonly index: number; readonly timestamp: number };
   readonly error?: string;
 }
 
-/** All links that carry nothing now, as `from>to`. */
+/** The links that are cut at this time, each written as `from>to`. */
 export interface LinksRecord {
   readonly kind: "links";
   readonly timeMs: TimeMs;
@@ -127,15 +132,19 @@ export interface TimeRecord {
   readonly timeMs: TimeMs;
 }
 
-/** `halted`: the process ended itself. `unreachable`: it does not answer, for whatever reason. */
+/**
+ * A process is `halted` if it ended itself, and `unreachable` if it does not answer for any reason.
+ */
 export type ProcessState = "starting" | "up" | "paused" | "down" | "halted" | "unreachable";
 
 /** A node as it is shown. Every value is absent until it is known. */
 export interface NodePicture {
   readonly process: ProcessState;
-  /** Its process was started elsewhere: the page cannot kill, pause or start it. */
+  /** True if the process was started elsewhere, so that the page cannot kill, pause or start it. */
   readonly isElsewhere: boolean;
-  /** `waiting`: the node has not met the others yet. `nonVoter`: its disk counts for nobody. */
+  /**
+   * A `waiting` node has not met the others yet. The disk of a `nonVoter` counts for no majority.
+   */
   readonly role:
     | "waiting"
     | "nonVoter"
@@ -144,22 +153,22 @@ export interface NodePicture {
     | "preCandidate"
     | "candidate"
     | "leader";
-  /** Why it waits, or why it halted: one line. */
+  /** One line that says why the node waits or has halted. */
   readonly reason: string;
   readonly term: number;
   readonly votedFor: string;
   readonly leaderId: string;
   readonly members: MembersPicture;
-  /** A leader that accepts appends. */
+  /** True if the node is a leader that accepts appends. */
   readonly ready: boolean;
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly durableIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  /** What needs a person, with the next step. */
+  /** The problems that need an operator, each with the next step. */
   readonly problems: string;
-  /** Lowest corrupt entry. */
+  /** The index of the first corrupt entry. */
   readonly firstFaulty: number;
   /** First index and term of each run of entries with one term. */
   readonly terms: readonly (readonly [firstIndex: number, term: number])[];
@@ -170,20 +179,20 @@ export interface NodePicture {
   readonly snapshotIndex: number;
   readonly logStartOffset: number;
   readonly highWatermark: number;
-  /** When the node campaigns unless it hears from a leader, and since when it waits. */
+  /** When the node's election timer was set, and when the node campaigns if it hears no leader. */
   readonly electionDeadline: readonly [setMs: TimeMs, dueMs: TimeMs];
-  /** Of a leader: its followers. */
+  /** The followers, if the node is a leader. */
   readonly peers: readonly PeerPicture[];
   /** Clients that tail the log through this node, and the offset that each reads next. */
   readonly readers: readonly ReaderPicture[];
 }
 
-/** The members by the newest configuration in a node's log. */
+/** The members according to the newest configuration in a node's log. */
 export interface MembersPicture {
-  /** The entry that names them; 0: they founded the cluster. */
+  /** The index of the entry that names these members, or 0 if they founded the cluster. */
   readonly index: number;
   readonly voters: readonly string[];
-  /** While the voters change: those before. A majority of them is needed as well. */
+  /** During a change of the voters, the voters before it. A majority of them is needed as well. */
   readonly outgoing?: readonly string[] | undefined;
   readonly learners?: readonly string[] | undefined;
 }
@@ -196,9 +205,9 @@ export interface SegmentPicture {
   readonly baseOffset: number;
   readonly nextOffset: number;
   readonly bytes: number;
-  /** Size of its file if it is compressed. */
+  /** The size of the segment's file, if it is compressed. */
   readonly storedBytes?: number | undefined;
-  /** Why it still exists: one of `SEGMENT_REASONS`. */
+  /** Why the segment has not been deleted. It is one of `SEGMENT_REASONS`. */
   readonly reason?: string | undefined;
 }
 
@@ -208,7 +217,7 @@ export interface PeerPicture {
   readonly matchIndex: number;
   readonly nextIndex: number;
   readonly inflightMessages: number;
-  /** When the leader last heard from it. */
+  /** When the leader last heard from this follower. */
   readonly lastContactMs?: TimeMs | undefined;
 }
 
@@ -217,7 +226,7 @@ export interface ReaderPicture {
   readonly nextOffset: number;
 }
 
-/** What a page may ask for beside the scene: the bytes of one entry, or of one segment's ends. */
+/** What a page asks for to show bytes: one entry, or the beginning and the end of one segment. */
 export type Subject =
   | { readonly node: string; readonly file: string; readonly index: number }
   | { readonly node: string; readonly file: string };
@@ -227,14 +236,14 @@ export interface StructurePicture {
   readonly kind: string;
   readonly file: string;
   readonly position: number;
-  /** The entry that it belongs to, if it belongs to one. */
+  /** The index of the entry that this part belongs to, if any. */
   readonly index: number | undefined;
-  /** Why it is corrupt; absent when it is not. */
+  /** Why this part is corrupt. Undefined if it is intact. */
   readonly fault: string | undefined;
   readonly fields: readonly FieldPicture[];
-  /** What follows the fields, in hexadecimal: `0a 05 68`. Of a long one only the first 16 KiB. */
+  /** The bytes after the fields in hex, such as `0a 05 68`. At most the first 16 KiB are given. */
   readonly payload: string | undefined;
-  /** The length of all of it. */
+  /** The length of the whole payload. */
   readonly payloadBytes: number;
 }
 
@@ -245,12 +254,12 @@ export interface FieldPicture {
   readonly value: string;
 }
 
-/** One thing that a node did to find a record. */
+/** One step that a node took to find a record. */
 export interface LookupStep {
-  /** What it looks for: `segment`, `index` (the index entry), `frame` or `record`. */
+  /** What the step looks for: `segment`, `index` (the index entry), `frame` or `record`. */
   readonly stage: string;
   readonly text: string;
-  /** Bytes that it read from a file; 0: it worked in memory. */
+  /** The bytes that the step read from a file, or 0 if it worked in memory. */
   readonly readBytes: number;
 }
 
@@ -260,7 +269,7 @@ export const TABLES = ["records", "segments", "groups", "settings"] as const;
 export interface Query {
   readonly table: (typeof TABLES)[number];
   readonly node: string;
-  /** Of records: the first offset. */
+  /** The first offset, if the table is `records`. */
   readonly from?: number | undefined;
 }
 
@@ -285,9 +294,9 @@ export interface RecordPicture {
   readonly index: number;
   readonly timestamp: number;
   readonly key: string | undefined;
-  /** Absent: a tombstone. */
+  /** Undefined if the record is a tombstone. */
   readonly value: string | undefined;
-  /** The newest record of its key among those that are shown, if that is another one. */
+  /** The offset of a newer record with the same key, if one is among the records shown. */
   readonly supersededBy: number | undefined;
 }
 
@@ -295,9 +304,14 @@ export interface GroupPosition {
   readonly nextOffset: number;
   /** Committed records that the group has not finished, and can still read. */
   readonly lag: number;
-  /** Records that retention or a trim deleted before the group finished them; absent: none. */
+  /**
+   * The records that retention or a trim deleted before the group finished them, if there are any.
+   */
   readonly lost?: number;
-  /** The log that it reads, if that is another one. `null`: deleted. `""`: hidden. */
+  /**
+   * The other log that the group reads. It is `null` if deleted, and `""` if the caller may not see
+   * it.
+   */
   readonly source?: string | null;
   readonly stopped?: boolean;
   /** The source has no majority that confirms its end, so the lag may be higher. */
@@ -308,7 +322,7 @@ export interface GroupPicture extends GroupPosition {
   readonly name: string;
 }
 
-/** A size that is absent is unlimited. */
+/** The settings of a log that the page shows. An undefined size is unlimited. */
 export interface SettingsPicture {
   readonly segmentBytes?: number | undefined;
   readonly retentionBytes?: number | undefined;

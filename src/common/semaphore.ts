@@ -14,7 +14,7 @@ export class Semaphore {
     return this.#waiting.size + this.#urgent.size > 0;
   }
 
-  /** Takes a permit even if none is free. Those that wait then wait for one more release. */
+  /** Takes a permit even if none is free. The waiting jobs then need one more release. */
   overdraw(): void {
     this.#free--;
   }
@@ -45,7 +45,9 @@ export class Semaphore {
     });
   }
 
-  /** As `acquire`. @returns false when `signal` has ended the wait */
+  /**
+   * Waits for a permit like `acquire`, but returns false instead of throwing when `signal` aborts.
+   */
   acquireUnless(signal: AbortSignal): Promise<boolean> {
     return this.acquire(signal).then(
       () => true,

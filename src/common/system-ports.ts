@@ -1,6 +1,6 @@
 import type { Clock, Random, Scheduler } from "./ports.ts";
 
-/** The machine's clocks: monotonic for decisions, wall time for stamps. */
+/** The machine's clocks. Decisions use the monotonic one, and timestamps the wall clock. */
 export const systemClock: Clock = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
@@ -28,11 +28,13 @@ export const backgroundScheduler: Pick<Scheduler, "after"> = {
   },
 };
 
-/** Drawn in advance: a follower draws an election timeout for every message of its leader. */
+/**
+ * Random numbers are drawn in advance, because a follower needs one for each message of its leader.
+ */
 const words = new Uint32Array(1024);
 let used = words.length;
 
-/** Not reproducible, hence different on every node: election timeouts, disk and cluster ids. */
+/** Random numbers that differ on every node, for election timeouts and for disk and cluster ids. */
 export const systemRandom: Random = {
   next() {
     if (used === words.length) {

@@ -21,7 +21,7 @@ export interface TextFileOptions {
 
 /**
  * Reads a file or pipe that a user names, up to a limit.
- * @throws LogError INVALID_ARGUMENT, which never has any of the content
+ * @throws LogError INVALID_ARGUMENT, whose message never quotes the content
  */
 export async function readTextFile(path: string, options: TextFileOptions = {}): Promise<string> {
   const content = new Content(path, options);
@@ -40,7 +40,7 @@ export async function readTextFile(path: string, options: TextFileOptions = {}):
   return content.text();
 }
 
-/** {@link readTextFile} for commands, which may wait for a disk. */
+/** The synchronous form of {@link readTextFile}, for commands, which may block on a disk. */
 export function readTextFileSync(path: string, options: TextFileOptions = {}): string {
   const content = new Content(path, options);
   try {
@@ -98,7 +98,7 @@ class Content {
     return count > 0 && !isBinary && this.#bytes <= this.#maxBytes;
   }
 
-  /** The text without a byte order mark, with `\n` at the ends of lines. */
+  /** Returns the text without a byte order mark, and with `\n` at the ends of lines. */
   text(): string {
     if (this.#bytes > this.#maxBytes)
       throw this.#refusal(`${this.#path}: is larger than ${this.#maxBytes / 2 ** 20} MiB`, WRONG);

@@ -1,10 +1,12 @@
 import type { LogIndex } from "./brand.ts";
 
-/** The start of a part of the log whose timestamps never decrease. The first part has none. */
+/**
+ * The start of a part of the log in which timestamps never decrease. The first part has no start.
+ */
 export interface TimePeriod {
-  /** Index of the entry that started it, `control: time`. */
+  /** The index of the `control: time` entry that started the period. */
   readonly index: LogIndex;
-  /** Timestamp of that entry. */
+  /** The timestamp of the entry that started the period. */
   readonly timestamp: number;
 }
 

@@ -81,14 +81,14 @@ export const TRACE_EVENT_NAMES = [
 
 export type TraceEventName = (typeof TRACE_EVENT_NAMES)[number];
 
-/** Details of one event: plain values, which can be printed and compared. */
+/** The details of one event. They are plain values, so that they can be printed and compared. */
 export type TraceFacts = Readonly<Record<string, string | number | boolean | undefined>>;
 
 export interface TraceEvent {
-  /** Counts the events of one log on one node. */
+  /** The number of this event among the events of its log on its node. */
   readonly seq: number;
   readonly node: NodeId;
-  /** Name and id of the log; absent: the default log, or the node. */
+  /** The name and the id of the log. Undefined for events of the default log or of the node. */
   readonly log?: string;
   readonly logId?: LogId;
   /** Milliseconds of the injected clock. */

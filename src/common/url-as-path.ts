@@ -1,6 +1,7 @@
 /**
- * Why a text that should be a path is refused; absent: it is not a URL. A file system would take
- * `s3://bucket/x` for the local folder `s3:`. Only the scheme is shown: a URL may hold a password.
+ * Returns why a URL is refused as a path, or undefined if the text is not a URL. A file system
+ * would take `s3://bucket/x` for the local folder `s3:`. The message shows only the scheme, because
+ * a URL may hold a password.
  */
 export function urlProblem(path: string): string | undefined {
   const [scheme] = /^\s*[a-z][a-z\d+.-]+:\/\//i.exec(path) ?? [];

@@ -1,6 +1,6 @@
 import { fstatSync, write, writeSync } from "node:fs";
 
-/** Limit for waiting lines: a day of a quiet cluster. */
+/** The limit for lines that wait to be written. It holds a day's output of a quiet cluster. */
 const MAX_WAITING_BYTES = 1 << 20;
 const RETRY_MS = 100;
 /** How long the exit of the process waits for a slow reader. */
@@ -25,10 +25,13 @@ export class LineOutput {
   #waitingBytes = 0;
   #dropped = 0;
   #gone = false;
-  /** `writing`: a thread writes `rest` to the file. `full`: a timer will try again. */
+  /** In the state `writing`, a thread writes `rest` to the file. In `full`, a timer will retry. */
   #state: "idle" | "writing" | "full" = "idle";
 
-  /** `descriptor` must be non-blocking or a file. `sayDropped` makes the line for dropped ones. */
+  /**
+   * `descriptor` must be non-blocking or a file. `sayDropped` makes the line that reports dropped
+   * lines.
+   */
   constructor(
     descriptor: number,
     sayDropped: (count: number) => string,
@@ -40,14 +43,17 @@ export class LineOutput {
     this.#isFile = fstatSync(descriptor).isFile();
   }
 
-  /** For standard output or error, made non-blocking by `neverWaitForTerminal`. Flushes at exit. */
+  /**
+   * Returns the output for stdout or stderr, which `neverWaitForTerminal` has made non-blocking. It
+   * is flushed when the process exits.
+   */
   static of(stream: { readonly fd: number }, sayDropped: (count: number) => string): LineOutput {
     const output = new LineOutput(stream.fd, sayDropped);
     process.on("exit", () => output.flush());
     return output;
   }
 
-  /** `text`: whole lines. Returns at once. */
+  /** Queues `text`, which must be whole lines, and returns at once. */
   write(text: string): void {
     if (this.#gone) return;
     const bytes = Buffer.byteLength(text);
@@ -107,7 +113,7 @@ export class LineOutput {
     timer.unref();
   }
 
-  /** Makes `rest` the next bytes to write; false when there are none. */
+  /** Puts the next bytes to write into `rest`. Returns false if there are none. */
   #fill(): boolean {
     if (this.#rest.length > 0) return true;
     if (this.#lines.length === 0 && this.#dropped > 0) {

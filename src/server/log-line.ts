@@ -5,12 +5,12 @@ import { printableLines } from "../common/printable.ts";
 export interface LogLine {
   /** Milliseconds since 1970. */
   readonly time?: number;
-  /** A word; a number in logs of earlier versions. */
+  /** The level as a word. Logs of earlier versions have a number. */
   readonly level?: string | number;
   readonly node?: string;
-  /** Name of the log; absent: the default log, or the node. */
+  /** The name of the log. Undefined for lines about the default log or the node. */
   readonly log?: string;
-  /** Of that log. */
+  /** The node's current term in the log that the line is about. */
   readonly term?: number;
   readonly event?: string;
   readonly msg?: string;
@@ -30,7 +30,9 @@ export const INFO_EVENTS: ReadonlySet<string> = new Set([
   "stream.closed",
 ]);
 
-/** Of a named log they are only in the JSON log: a hundred elections would flood a terminal. */
+/**
+ * For a named log these events go only to the JSON log. A hundred elections would flood a terminal.
+ */
 const ROUTINE_EVENTS: ReadonlySet<string | undefined> = new Set([
   "node.ready",
   "election.started",
@@ -47,11 +49,11 @@ export function isLeaderReady({ event, log }: LogLine): boolean {
   return event === "leader.ready" && log === undefined;
 }
 
-/** The line in words, or `undefined` when it is only for the JSON log. */
+/** Returns the line in words, or `undefined` if it is only for the JSON log. */
 export function describeLine(line: LogLine): string | undefined {
   if (line.log !== undefined && ROUTINE_EVENTS.has(line.event)) return undefined;
   const words = wordsOf(line);
-  // A line of a file may have anything as its message.
+  // A line that was read from a file may have a message of any type.
   return typeof words === "string" ? printableLines(words) : undefined;
 }
 
@@ -61,7 +63,9 @@ function wordsOf(line: LogLine): string | undefined {
   return words === undefined || line.log === undefined ? words : `log ${line.log}: ${words}`;
 }
 
-/** The message of an event in the JSON log, also of those that are not printed for people. */
+/**
+ * Returns the message of an event for the JSON log, even if the event is not shown on a terminal.
+ */
 export function messageOf(line: LogLine & { readonly event: string }): string {
   return (
     wordsOf(line) ??
@@ -75,12 +79,12 @@ export function parseLogLine(raw: string): LogLine {
     const parsed: unknown = JSON.parse(raw);
     if (typeof parsed === "object" && parsed !== null) return parsed as LogLine;
   } catch {
-    // A stack trace or a warning of Node.js itself.
+    // The line is a stack trace, or a warning of Node.js itself.
   }
   return { msg: raw };
 }
 
-/** `14:03:07`, local. */
+/** Formats a time of day in the local zone, such as `14:03:07`. */
 export function clockTime(timeMs: number): string {
   return new Date(timeMs).toTimeString().slice(0, 8);
 }

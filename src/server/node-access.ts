@@ -16,12 +16,14 @@ import type { NodeLogger } from "./node-logger.ts";
 /** How often the files and open calls are checked again. */
 const REFRESH_MS = 1000;
 const MINUTE_MS = 60_000;
-/** In a minute: strangers must not fill the log. */
+/** The limit for warnings in one minute, so that unknown callers cannot fill the node's output. */
 const MAX_WARNINGS = 10;
 const DAY_MS = 86_400_000;
 const WARN_DAYS = 30;
 
-/** The certificates of a running node and the rights of its callers, as their files say now. */
+/**
+ * Holds a running node's certificates and its callers' rights, and reloads them when files change.
+ */
 export class NodeAccess {
   readonly tls: TlsCredentials | undefined;
   readonly access: AccessControl;
@@ -29,10 +31,10 @@ export class NodeAccess {
   readonly #logger: NodeLogger;
   /** What was wrong with the files when they were last read. */
   problems: readonly Problem[] = [];
-  /** Of the files, at the last check; and when they were last read without a problem. */
+  /** The version of the files at the last check, and when they were last read without a problem. */
   #version = "";
   #versionInForce = "";
-  /** Those of the last minute. */
+  /** The warnings that were logged in the current minute. */
   readonly #warnings = new Set<string>();
   #minuteMs = 0;
   #warnedMs = Number.NEGATIVE_INFINITY;
@@ -82,9 +84,9 @@ export class NodeAccess {
   }
 
   /**
-   * Follows the files. Ends calls and connections that are allowed no more. `renewConnections`
-   * makes those to other nodes again after a change: they show the certificates of their handshake
-   * until they end, and would all end at once when the authority of these is removed.
+   * Watches the files, and ends the calls and connections that they do not allow any more. After a
+   * change, `renewConnections` reconnects to the other nodes. A connection keeps the certificates
+   * of its handshake, so all old ones would otherwise end at once when their authority is removed.
    */
   watch(
     ports: readonly Pick<GrpcPort, "endRefused">[],
@@ -105,7 +107,7 @@ export class NodeAccess {
     return () => cancel();
   }
 
-  /** Never rejects. */
+  /** Reloads the files if they have changed. It never rejects. */
   async #readFiles(renewConnections: () => Promise<void>): Promise<void> {
     // While a file is being written it may be empty, which would take all rights away, and files
     // that are being replaced do not fit together. So they must be the same at two checks.
@@ -127,7 +129,7 @@ export class NodeAccess {
     if (problems.length === 0) this.#versionInForce = this.#version;
   }
 
-  /** Changes whenever a file does, or its owner or permissions. */
+  /** Returns a text that changes whenever a file, its owner or its permissions change. */
   async #versionOfFiles(): Promise<string> {
     const { tls, accessFile } = this.#config;
     const paths = [tls?.ca, tls?.cert, tls?.key, accessFile].filter((path) => path !== undefined);
@@ -138,7 +140,7 @@ export class NodeAccess {
     return (await Promise.all(found)).join();
   }
 
-  /** Logs why a connection between nodes failed; each reason once a minute. */
+  /** Logs why a connection between nodes failed. Each reason is logged at most once a minute. */
   warn(message: string): void {
     const nowMs = systemClock.nowMs();
     if (nowMs - this.#minuteMs > MINUTE_MS) {
@@ -153,12 +155,12 @@ export class NodeAccess {
   async #readRules(): Promise<void> {
     const { accessFile } = this.#config;
     if (accessFile === undefined) return;
-    // Read again, a pipe would be an empty file, which revokes nothing and allows nothing.
+    // A pipe that is read again looks like an empty file, which revokes nothing and allows nothing.
     if (this.access.rules !== undefined && (await isPipe(accessFile))) return;
-    // Its schema library is loaded only where there is such a file.
+    // The parser's schema library is loaded only if the node has an access file.
     const { readAccessFile } = await import("../runtime/config/access-file.ts");
     const rules = await readAccessFile(accessFile);
-    // It may have changed while it was read. A later check reads it again.
+    // The file may have changed while it was read. A later check then reads it again.
     if (this.access.rules !== undefined && (await this.#versionOfFiles()) !== this.#version) return;
     this.access.rules = rules;
     if (this.tls !== undefined) this.tls.revoked = rules.revoked;
@@ -175,7 +177,7 @@ export class NodeAccess {
     ];
   }
 
-  /** Once a day. */
+  /** Warns of certificates that expire soon, at most once a day. */
   #warnOfExpiry(): void {
     const nowMs = systemClock.wallMs();
     if (nowMs - this.#warnedMs < DAY_MS) return;
@@ -195,7 +197,9 @@ async function problemOf(read: () => Promise<void>): Promise<string | undefined>
   }
 }
 
-/** What the rules mean, without the comments and the layout of their file. */
+/**
+ * Returns the rules in a form that does not depend on the comments and the layout of their file.
+ */
 function linesOf({ anonymous, clients, revoked, tokens }: AccessRules): readonly string[] {
   const line = (who: string, rights: readonly string[]) => `${who}: ${rights.toSorted().join()}`;
   return [
@@ -208,7 +212,9 @@ function linesOf({ anonymous, clients, revoked, tokens }: AccessRules): readonly
   ];
 }
 
-/** The same for any order of the lines. It is short, because everybody may read the metrics. */
+/**
+ * Hashes the lines regardless of their order. The hash is short, because the metrics are public.
+ */
 function hashOf(lines: readonly string[] | undefined): number {
   if (lines === undefined) return 0;
   const text = [...new Set(lines)].sort().join("\n");

@@ -4,7 +4,7 @@ import type { TraceEvent } from "../common/trace.ts";
 import { LineOutput, missingLines } from "./line-output.ts";
 import { clockTime, describeLine, INFO_EVENTS, type LogLine, messageOf } from "./log-line.ts";
 
-/** The log of a node: JSON lines, or words on a terminal. */
+/** Writes the messages of a node as JSON lines, or as words on a terminal. */
 export interface NodeLogger {
   trace(event: TraceEvent): void;
   /** `facts` are for the JSON log; the message has them in words. */

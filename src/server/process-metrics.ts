@@ -37,16 +37,16 @@ export function openFileLimit(): number | undefined {
   return fromProc ?? (inherited ??= askShell()).limit;
 }
 
-/** Asked once, at the start: a running node must not wait for a shell. */
+/** The shell is asked only once, at the start, because a running node must not wait for it. */
 let inherited: ReturnType<typeof askShell> | undefined;
 
-/** A child inherits the limit of this process. */
+/** Asks a shell for its limit, which it inherits from this process. */
 function askShell(): { readonly limit: number | undefined } {
   const { stdout } = spawnSync("/bin/sh", ["-c", "ulimit -n"], { encoding: "utf8" });
   return { limit: Number(stdout) || undefined };
 }
 
-/** Undefined where there is no /proc. */
+/** Returns the result of `read`, or undefined on a system without /proc. */
 function ofLinux(read: () => number | undefined): number | undefined {
   try {
     return read();

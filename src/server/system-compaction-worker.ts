@@ -12,7 +12,9 @@ import {
   type Work,
 } from "./system-compaction-workers.ts";
 
-/** The entry of a worker thread: carries out the task of each message, and answers. */
+/**
+ * This is the entry point of a worker thread, which runs the task of each message and answers it.
+ */
 const keys = workerData as readonly Uint8Array[];
 const ports = {
   fileSystem: nodeFileSystem,

@@ -9,7 +9,7 @@ import type {
   CompressionTask,
 } from "../storage/compaction/index.ts";
 
-/** Seen from `src/runtime/`, and from `dist/runtime/` and `dist/bin/`. */
+/** This relative path works from `src/server/`, `dist/server/` and `dist/bin/`. */
 const ENTRY = new URL("../../dist/server/system-compaction-worker.js", import.meta.url);
 
 interface Job {
@@ -20,8 +20,8 @@ interface Job {
 }
 
 /**
- * Compacts and compresses on worker threads: `threads` at most, started when needed. If a thread
- * dies, only its task fails: new files count only when the hard state names them.
+ * Compacts and compresses on at most `threads` worker threads, which start when they are needed. If
+ * a thread dies, only its task fails, because new files count only when the hard state names them.
  */
 export class SystemCompactionWorkers implements CompactionWorkers {
   readonly #threads: number;
@@ -138,7 +138,7 @@ export type Work =
 /** The messages to a worker thread, which carries out one task at a time. */
 export type ToWorker =
   | Work
-  /** Stop the task under way. */
+  /** Stops the running task. */
   | { readonly kind: "stop" };
 
 /** How a task ended. */
@@ -146,7 +146,7 @@ export type FromWorker =
   | { readonly kind: "result"; readonly result: CompactionResult | CompressionResult }
   | { readonly kind: "failed"; readonly failure: Failure };
 
-/** An error as plain data. */
+/** An error as plain data, which can be sent between threads. */
 type Failure =
   | { readonly type: "fatal"; readonly kind: FatalKind; readonly message: string }
   | { readonly type: "log"; readonly code: LogError["code"]; readonly message: string }
@@ -160,7 +160,7 @@ export function failureOf(thrown: unknown): Failure {
   return { type: "log", code, message };
 }
 
-/** The error that was thrown in the worker, made again. */
+/** Rebuilds the error that was thrown in the worker. */
 function errorOf(failure: Failure): Error {
   switch (failure.type) {
     case "fatal":

@@ -30,7 +30,7 @@ export function addSystemMetrics(metrics: NodeMetrics, version: string): void {
 export async function addDiskSize(metrics: NodeMetrics, directory: string): Promise<void> {
   let last: number | undefined;
   let looking: Promise<void> | undefined;
-  // Nothing waits for it: a disk that hangs must not block the metrics that show this.
+  // Nothing waits for this call, because a disk that hangs must not block the metrics.
   const look = () => {
     looking ??= statfs(directory)
       .then(({ blocks, bsize }) => {

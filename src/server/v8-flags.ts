@@ -11,13 +11,13 @@ const V8_FLAGS: readonly (readonly [flag: string, unlessGiven: RegExp])[] = [
   // The young generation keeps the 1 or 2 MiB that it has at the start. V8 frees the buffers of
   // messages when it collects it, so a larger one holds many more of them.
   ["--semi-space-growth-factor=1", /semi.space/],
-  // V8 starts a full collection for every 64 MB of buffers. To mark the small heap at once costs
-  // less than in steps.
+  // V8 starts a full collection for every 64 MB of buffers. Marking the small heap at once costs
+  // less than marking it in steps.
   ["--no-incremental-marking", /incremental.marking/],
-  // Else the heap may grow to four times what is in use.
+  // Without this flag the heap may grow to four times what is in use.
   ["--heap-growing-percent=100", /heap.growing/],
-  // Else the objects of appends are made among the old ones once a few have lived through a
-  // collection, and only a full one frees them.
+  // Without this flag, V8 allocates the objects of appends in the old generation once a few have
+  // survived a collection, and only a full collection frees them.
   ["--no-allocation-site-pretenuring", /site.pretenuring/],
 ];
 

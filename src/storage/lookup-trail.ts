@@ -8,8 +8,8 @@ type Stage = "segment" | "index" | "frame" | "record";
 type Key = "offset" | "timestamp";
 
 /**
- * The steps of one lookup, for a person who wants to see them. The code that searches notes them
- * as `trail?.note(…)`, so an ordinary read, which has no trail, does not even make the texts.
+ * Records the steps of one lookup, so that they can be shown to a user. The search code calls
+ * `trail?.note(…)`, so an ordinary read, which has no trail, does not even build the texts.
  */
 export class LookupTrail {
   readonly steps: LookupStep[] = [];
@@ -18,13 +18,13 @@ export class LookupTrail {
     this.steps.push({ stage, text, readBytes: 0 });
   }
 
-  /** One comparison of a search: `item` has this `value` as its key. */
+  /** Records one comparison of a search, in which the `key` of `item` was `value`. */
   compared(stage: Stage, item: string, key: Key, value: number): void {
     const place = key === "offset" ? `begins at offset ${value}` : `is of ${timeText(value)}`;
     this.note(stage, `compare: ${item} ${place}`);
   }
 
-  /** The same segments. Each look at a base offset is noted as a comparison. */
+  /** Wraps the segments so that each access to a base offset is recorded as a comparison. */
   watchSegments(segments: readonly (OffsetRange & { readonly stem: string })[]): OffsetRange[] {
     this.note("segment", `binary search among the segments, ${segments.length} in all`);
     const compared = (stem: string, baseOffset: number): number => {
@@ -39,13 +39,13 @@ export class LookupTrail {
     }));
   }
 
-  /** One read of a file. */
+  /** Records one read of a file. */
   read(stage: Stage, path: string, position: number, readBytes: number): void {
     const text = `read ${readBytes} bytes of ${nameOf(path)}, from byte ${position}`;
     this.steps.push({ stage, text, readBytes });
   }
 
-  /** The same file, whose reads are noted. */
+  /** Wraps a file so that its reads are recorded. */
   watch(stage: Stage, file: Pick<File, "path" | "read">): Pick<File, "path" | "read"> {
     return {
       path: file.path,

@@ -16,10 +16,13 @@ import { PairedRecord, readRecordPair, repairNotes, winnerOf } from "./disk/pair
 import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity } from "./types.ts";
 
-/** Both files of the identity, the marks and the hard state, and the first segment. */
+/**
+ * The disk space for a new log: two files each of identity, disk marks and hard state, and the
+ * first segment.
+ */
 const NEW_LOG_BYTES = 20 << 10;
 
-/** What the directory of a new named log begins with. */
+/** The identity that is written into the directory of a new named log. */
 export interface LogFounding {
   readonly log: NamedIdentity;
   readonly cluster: ClusterIdentity;
@@ -32,16 +35,16 @@ export interface NamedDirectory extends LogDirectory {
 }
 
 export interface NamedDirectoriesOptions extends LogOptions {
-  /** Gives the disk another id, and resolves when that is durable. */
+  /** Gives the disk a new id after it has lost state, and resolves when the id is durable. */
   readonly diskForgot: (reason: string) => Promise<void>;
 }
 
 /**
- * The directories of a disk's named logs, `logs/<id>`, and their list (docs/internals/logs.md). A
- * node that has never had a named log has neither.
+ * Manages the directories of a disk's named logs, `logs/<id>`, and the list of these logs
+ * (docs/internals/logs.md). A node that has never had a named log has neither.
  */
 export class NamedDirectories {
-  /** What was found and repaired at start, one sentence each. */
+  /** One sentence for each problem that was found or repaired at start. */
   readonly notes: string[] = [];
   readonly #fileSystem: FileSystem;
   readonly #path: string;
@@ -49,7 +52,7 @@ export class NamedDirectories {
   readonly #options: NamedDirectoriesOptions;
   #list: PairedRecord<LogList> | undefined;
 
-  /** @param root the data directory at `path`, whose cluster is known */
+  /** @param root The data directory at `path`. Its cluster must be known. */
   constructor(
     fileSystem: FileSystem,
     path: string,
@@ -67,8 +70,8 @@ export class NamedDirectories {
   }
 
   /**
-   * Reads the list, finishes deletions, and finds out what was lost.
-   * @returns the paths in `logs` that are not listed; they are kept
+   * Reads the list, finishes interrupted deletions, and detects logs whose files were lost.
+   * @returns the paths in `logs` that are not in the list. They are left untouched.
    */
   async recover(): Promise<readonly string[]> {
     if (this.#root.identity.current.hasLogs !== true) return [];
@@ -90,18 +93,18 @@ export class NamedDirectories {
     return [...this.list.logs].flatMap(([id, state]) => (state === wanted ? [id] : []));
   }
 
-  /** Whether the records of so many new logs fit, and the list if there is none yet. */
+  /** Whether the disk has room for `count` new logs, and for the list if it does not exist yet. */
   hasRoomFor(count: number): Promise<boolean> {
     const listBytes = this.#list === undefined ? 2 * LOG_LIST_FORMAT.fileBytes : 0;
     return this.#root.space.hasRoomFor(listBytes + count * NEW_LOG_BYTES);
   }
 
-  /** Lists logs that are new to this disk. Their directories are made by {@link open}. */
+  /** Adds new logs to the list. {@link open} creates their directories. */
   async add(ids: readonly LogId[]): Promise<void> {
     if (ids.length === 0) return;
     const { identity } = this.#root;
     if (this.#list === undefined) {
-      // In this order: an identity with logs and without a list means that the list was lost.
+      // Create the list first, because `hasLogs` without a list means that the list was lost.
       await this.#openList([]);
       await identity.update((current) => ({ ...current, hasLogs: true }));
     }
@@ -110,9 +113,9 @@ export class NamedDirectories {
   }
 
   /**
-   * Opens the directory of a listed log, which is `ready` afterwards.
-   * @param founding for a log that is `creating`
-   * @throws FatalError as `openDataDirectory`
+   * Opens the directory of a listed log, and marks the log as `ready`.
+   * @param founding The identity for a log that is in the state `creating`.
+   * @throws FatalError in the same cases as `openDataDirectory`.
    */
   async open(id: LogId, founding?: LogFounding): Promise<NamedDirectory> {
     const fileSystem = this.#fileSystem;
@@ -141,7 +144,9 @@ export class NamedDirectories {
     return { ...opened, path, log };
   }
 
-  /** From now on a start finishes the deletion of these logs. */
+  /**
+   * Marks logs as deleted. If the node crashes after this, its next start finishes the deletion.
+   */
   markDeleted(ids: readonly LogId[]): Promise<void> {
     return this.#mark(ids, "deleting");
   }
@@ -164,7 +169,7 @@ export class NamedDirectories {
     await this.#list?.close();
   }
 
-  /** A list that was lost is made again of the directories `names`. */
+  /** Opens the list. If the list was lost, rebuilds it from the directories in `names`. */
   async #openList(names: readonly string[]): Promise<void> {
     const pair = await readRecordPair(this.#fileSystem, this.#path, LOG_LIST_FORMAT);
     let fresh = EMPTY_LOG_LIST;
@@ -173,7 +178,8 @@ export class NamedDirectories {
       await this.#options.diskForgot("the list of its logs was lost");
       const found = new Map<LogId, ListedState>();
       for (const id of names.filter(isLogId)) if (await this.#isOurs(id)) found.set(id, "ready");
-      // Logs between these may have been lost as well: the catalogue says which to make again.
+      // Other logs may have been lost too. With `created: 0`, the catalogue decides which logs to
+      // create again.
       fresh = { created: 0, logs: found };
     }
     this.#list = await PairedRecord.open(this.#fileSystem, pair, fresh);
@@ -223,13 +229,19 @@ export class NamedDirectories {
   }
 }
 
-/** The identity stores this reason, and has no room for a hundred paths. */
+/**
+ * Describes the missing logs. It names only the first, because the identity stores this text and
+ * has no room for a hundred paths.
+ */
 function missingText([first, ...others]: readonly LogId[]): string {
   const more = others.length === 0 ? "" : ` and ${others.length} more`;
   return `the files of a log are missing in ${LOGS_DIRECTORY}/${first}${more}`;
 }
 
-/** A node has one disk id for all its logs: what one of them finds out about it holds for all. */
+/**
+ * Returns a log's identity with the disk id of the data directory. All logs of a node share one
+ * disk id, so a loss of state that one log detects applies to all of them.
+ */
 function withDiskOf(root: DataDirectory, identity: DiskIdentity): LogDirectory["identity"] {
   let latest = identity;
   return {

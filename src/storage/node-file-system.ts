@@ -8,7 +8,7 @@ import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
 import { byteLengthOf, codeOf, failing, type File, type FileSystem } from "./disk/file-system.ts";
 import { lockDirectory } from "./node-lock.ts";
 
-/** Calls on file descriptors, each of them in the thread pool. */
+/** The operations on file descriptors. Each runs in the thread pool. */
 const descriptors = {
   open: promisify(callbacks.open),
   stat: promisify(callbacks.fstat),
@@ -20,7 +20,10 @@ const descriptors = {
   close: promisify(callbacks.close),
 };
 
-/** Every group commit goes through here. `promisify` would make an object for each answer. */
+/**
+ * Writes chunks to a descriptor. Every group commit calls this, so it avoids `promisify`, which
+ * would allocate an object for each result.
+ */
 function write(fd: number, chunks: readonly Uint8Array[], position: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const written = (error: Error | null, bytes: number): void => {
@@ -34,7 +37,7 @@ function write(fd: number, chunks: readonly Uint8Array[], position: number): Pro
   });
 }
 
-/** How long writes wait for a free file descriptor before they fail; reads wait on. */
+/** How long opening a file for writing waits for a free descriptor. Reads wait without a limit. */
 const WRITE_PATIENCE_MS = 10_000;
 const RETRY_MS = 50;
 
@@ -44,13 +47,13 @@ const DIRECTORY_MODE = 0o700;
 const { O_CREAT, O_EXCL, O_RDONLY, O_RDWR } = constants;
 const FLAGS = { create: O_RDWR | O_CREAT | O_EXCL, write: O_RDWR, read: O_RDONLY } as const;
 /**
- * With this flag a write returns when its bytes are on the disk: write and sync are one trip to
- * the thread pool. On other systems it may leave them in the drive's cache, which fdatasync of
- * libuv does not.
+ * With this flag, a write returns when its bytes are durable, so a write and its sync take one trip
+ * to the thread pool. Only Linux uses it. On other systems the flag may leave the bytes in the
+ * drive's cache, whereas libuv's fdatasync flushes that cache.
  */
 const O_SYNCED = process.platform === "linux" ? constants.O_DSYNC : 0;
 
-/** The machine's disk; compressed files look compressed. */
+/** The real file system, without decompression. */
 const bareFileSystem: FileSystem = {
   async open(file, mode, writes): Promise<File> {
     const action = mode === "create" ? "create" : "open";
@@ -74,7 +77,7 @@ const bareFileSystem: FileSystem = {
       missing.unshift(at);
     for (const at of missing) {
       const making = fs.mkdir(at, { mode: DIRECTORY_MODE }).catch(async (error: unknown) => {
-        // Another node may have made it meanwhile.
+        // Another node may have created the directory meanwhile.
         if (codeOf(error) !== "EEXIST" || !(await exists(at))) throw error;
       });
       await failing("create the directory", at, making);
@@ -104,7 +107,7 @@ const bareFileSystem: FileSystem = {
   lock: lockDirectory,
 };
 
-/** The machine's disk; compressed files look plain. */
+/** The real file system, in which compressed files read as plain files. */
 export const nodeFileSystem: FileSystem = inflatingFileSystem(bareFileSystem);
 
 /**
@@ -152,7 +155,7 @@ export class NodeFile implements File {
   readonly #writesAreSynced: boolean;
   #open = true;
 
-  /** `writesAreSynced`: a write to the descriptor returns when its bytes are on the disk. */
+  /** @param writesAreSynced Whether every write to the descriptor is durable when it returns. */
   constructor(path: string, fd: number, writesAreSynced: boolean) {
     this.path = path;
     this.#fd = fd;
@@ -222,7 +225,7 @@ export class NodeFile implements File {
   }
 }
 
-/** What is left of `chunks` after their first `written` bytes: a write may stop anywhere. */
+/** Returns the rest of `chunks` after the first `written` bytes, to continue a short write. */
 export function chunksAfter(chunks: readonly Uint8Array[], written: number): Uint8Array[] {
   let skip = written;
   const rest: Uint8Array[] = [];

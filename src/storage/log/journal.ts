@@ -16,11 +16,11 @@ import type { LogEnd } from "../types.ts";
 import { followFault, parseBlock } from "./log-tail.ts";
 
 /*
- * The journal makes a small group of entries durable with one sync: the group is written twice,
- * side by side, and moves into its segment a little later, together with those that follow. A torn
- * write was never acknowledged, and corruption of one copy leaves the other. So no second write has
- * to prove that the first was durable, as the index entries of a segment do
- * (docs/internals/crash-safety.md).
+ * The journal makes a small group of entries durable with one sync. One write stores two copies of
+ * the group. The entries move to their segment a little later, together with later groups. A torn
+ * write was never acknowledged, and if one copy becomes corrupt, the other remains. So the journal,
+ * unlike a segment with its index entries, needs no second write to prove that the first was
+ * durable (docs/internals/crash-safety.md).
  *
  * Group n is in slot n % 128, in two equal copies of 4 KiB:
  *
@@ -40,17 +40,20 @@ const SLOT_BYTES = 2 * JOURNAL_COPY_BYTES;
 const SLOTS = 128;
 export const JOURNAL_BYTES = SLOTS * SLOT_BYTES;
 
-/** The groups of a log that are in no segment yet. A log that closes removes it. */
+/**
+ * The file that holds the groups of entries that are not yet in a segment. The log deletes the file
+ * when it closes.
+ */
 export class Journal {
   readonly #file: File;
   readonly #fileSystem: FileSystem;
   readonly #slot = Buffer.alloc(SLOT_BYTES);
   readonly #view = viewOf(this.#slot);
-  /** Where the frames of the group written last end in the slot. */
+  /** The position in the slot buffer at which the frames of the previous group end. */
   #end = FRAMES_AT;
-  /** Of the next group, which goes into slot `sequence % SLOTS`. */
+  /** The sequence number of the next group, which goes into slot `sequence % SLOTS`. */
   #sequence = 0;
-  /** The last entry of each group that may be in no segment yet, oldest group first. */
+  /** The last index of each group that may not be in a segment yet, oldest group first. */
   #lasts: LogIndex[] = [];
 
   private constructor(fileSystem: FileSystem, file: File) {
@@ -58,7 +61,7 @@ export class Journal {
     this.#file = file;
   }
 
-  /** Creates the file with its full size: a write that does not grow a file is synced faster. */
+  /** Creates the file at its full size, because a write that does not grow a file syncs faster. */
   static async create(fileSystem: FileSystem, path: string): Promise<Journal> {
     const file = await fileSystem.open(path, "create", "synced");
     try {
@@ -75,7 +78,7 @@ export class Journal {
     return frameBytes <= JOURNAL_COPY_BYTES - FRAMES_AT && this.#lasts.length < SLOTS;
   }
 
-  /** Resolves when the frames, which end with entry `last`, are on the disk. */
+  /** Writes a group of frames that ends with entry `last`, and resolves when it is durable. */
   async write(chunks: readonly Uint8Array[], prevChain: number, last: LogIndex): Promise<void> {
     const slot = this.#slot;
     let end = FRAMES_AT;
@@ -95,13 +98,13 @@ export class Journal {
     await this.#file.writeAndSync([slot], (this.#sequence++ % SLOTS) * SLOT_BYTES);
   }
 
-  /** The segments hold every entry up to `index`, durably: its slots are free. */
+  /** Frees the slots of the entries up to `index`, which must be durable in the segments. */
   settled(index: LogIndex): void {
-    // Of groups before one that is settled, other entries can only have been cut off.
+    // Earlier groups are freed too: any entry above `index` in them has been truncated.
     this.#lasts = this.#lasts.slice(this.#lasts.findLastIndex((last) => last <= index) + 1);
   }
 
-  /** Removes the file. The segments must hold everything. */
+  /** Deletes the file. The segments must already hold all entries. */
   async remove(): Promise<void> {
     await this.#file.close();
     await this.#fileSystem.unlink(this.#file.path);
@@ -119,27 +122,30 @@ interface JournaledGroup {
 
 /** What a journal holds. */
 export interface JournalContents {
-  /** Newest first; many of them are in their segments, too. */
+  /** The intact groups, newest first. Many of them are also in their segments. */
   readonly groups: readonly JournaledGroup[];
   /**
-   * Where the copies begin that are not intact beside one that is. Corruption and an interrupted
-   * write look the same. Either way nothing is lost.
+   * The positions of invalid copies whose other copy is intact. Corruption and an interrupted write
+   * look the same here, and in both cases nothing is lost.
    */
   readonly brokenCopies: readonly number[];
-  /** Where both copies of a group are corrupt: a newer one proves that it had been written. */
+  /**
+   * The position of a group whose two copies are both corrupt, although a newer group proves that
+   * it was written. Undefined if there is no such group.
+   */
   readonly corruptGroup: number | undefined;
 }
 
-/** Why a start halts. */
+/** A problem with the journal that prevents the node from starting. */
 export interface JournalFault {
-  /** Absent where there is no file. */
+  /** The position of the problem. Undefined if the file is missing. */
   readonly byte: number | undefined;
   readonly what: string;
 }
 
 /**
- * Whether there is a journal that may have been used. It gets its full size before the hard state
- * names it, so a shorter file is one whose creation was interrupted.
+ * Whether a journal exists that may have been used. A journal reaches its full size before the hard
+ * state records it, so a shorter file comes from an interrupted creation.
  */
 export async function isJournal(fileSystem: FileSystem, path: string): Promise<boolean> {
   const bytes = await unlessDeleted(fileSystem, path, () =>
@@ -148,7 +154,7 @@ export async function isJournal(fileSystem: FileSystem, path: string): Promise<b
   return bytes !== undefined && bytes >= JOURNAL_BYTES;
 }
 
-/** Reads the journal that a running node uses, or that a killed one left. */
+/** Reads the journal of a running node, or the journal that a killed node left behind. */
 export async function lookAtJournal(
   fileSystem: FileSystem,
   path: string,
@@ -173,7 +179,10 @@ export async function lookAtJournal(
   return { groups, brokenCopies, corruptGroup: corruptSlot(slots, groups[0]?.sequence) };
 }
 
-/** All slots but the next one, whose write may be torn, hold the groups before the newest. */
+/**
+ * Returns the position of a slot that lacks its expected group. Every used slot must hold one of
+ * the latest groups, except the slot after the newest, whose write may be torn.
+ */
 function corruptSlot(
   slots: readonly (JournaledGroup | undefined)[],
   newest = -1,
@@ -186,8 +195,9 @@ function corruptSlot(
 }
 
 /**
- * Acknowledged entries that are lost: both copies of a group are corrupt, and a newer one begins
- * after `last`, the last entry of the log with all that the journal adds.
+ * Returns a fault if acknowledged entries are lost: both copies of a group are corrupt, and the
+ * newest group does not connect to the log.
+ * @param last The last index of the log, including all entries recovered from the journal.
  */
 export function lostGroup(
   { groups, corruptGroup }: JournalContents,
@@ -199,7 +209,9 @@ export function lostGroup(
   return { byte: corruptGroup, what: `both copies of a group after entry ${last} are corrupt` };
 }
 
-/** Absent where the copy was never written, is torn or corrupt. */
+/**
+ * Decodes one copy of a group. Returns undefined if it was never written, is torn or is corrupt.
+ */
 function decodeCopy(copy: Uint8Array, at: number): JournaledGroup | undefined {
   const view = viewOf(copy);
   if (!MAGIC.equals(copy.subarray(0, MAGIC.length))) return undefined;
@@ -215,7 +227,7 @@ function decodeCopy(copy: Uint8Array, at: number): JournaledGroup | undefined {
   }
 }
 
-/** Of a copy that begins with the magic. */
+/** Computes the checksum of a copy, assuming that the copy begins with the magic. */
 function crcOf(copy: Uint8Array): number {
   return crc32(copy.subarray(LENGTH_AT), MAGIC_CRC);
 }
@@ -227,9 +239,9 @@ export interface JournaledEntry {
 }
 
 /**
- * The entries that a log, which ends with `end`, lacks. Of two that continue the same entry the one
- * in the newer group counts: the other was cut off.
- * @param groups newest first
+ * Returns the journal's entries that continue a log that ends at `end`. If two entries continue the
+ * same entry, the one in the newer group wins, because the other was truncated.
+ * @param groups The journal's groups, newest first.
  */
 export function missingEntries(
   end: LogEnd,

@@ -6,10 +6,12 @@ import type { DirectorySpace } from "../disk/reserve.ts";
 import { Journal, JOURNAL_BYTES } from "./journal.ts";
 
 export interface JournalingOptions {
-  /** For the timer that empties the journal. */
+  /** Runs the timer that moves entries from the journal to the segments. */
   readonly scheduler: Scheduler;
   readonly space: DirectorySpace;
-  /** The journal is created after the first append of records, and not when the log opens. */
+  /**
+   * Whether to create the journal after the first append of records instead of when the log opens.
+   */
   readonly isLazy?: boolean | undefined;
 }
 
@@ -19,7 +21,7 @@ interface JournalPlace {
   readonly hardState: HardStateStore;
 }
 
-/** The journal of a log, from its creation to its removal. The log also works without one. */
+/** Creates and deletes the journal of a log. The log also works without a journal. */
 export class Journaling {
   readonly scheduler: Scheduler;
   readonly #space: DirectorySpace;
@@ -27,14 +29,14 @@ export class Journaling {
   #journal: Journal | undefined;
   #isStarted = false;
 
-  /** There must be no file yet. */
+  /** The journal file must not exist yet. */
   constructor(place: JournalPlace, { scheduler, space }: JournalingOptions) {
     this.#place = place;
     this.scheduler = scheduler;
     this.#space = space;
   }
 
-  /** Absent until the hard state says that it must exist, and where the disk had no room. */
+  /** The journal. Undefined until the hard state records it, or if the disk had no room for it. */
   get journal(): Journal | undefined {
     return this.#journal;
   }
@@ -43,7 +45,7 @@ export class Journaling {
     return this.#isStarted;
   }
 
-  /** Creates the journal. To be called once. */
+  /** Creates the journal. Call this only once. */
   async start(): Promise<void> {
     this.#isStarted = true;
     if (!(await this.#space.hasRoomFor(JOURNAL_BYTES))) return;
@@ -51,13 +53,13 @@ export class Journaling {
     const journal = await Journal.create(fileSystem, journalPath).catch((thrown: unknown) => {
       if (!isNoRoom(thrown)) throw thrown;
     });
-    // The room has gone since the look. Nothing relies on this file yet.
+    // The disk filled up after the check. Nothing relies on the file yet, so delete it.
     if (journal === undefined) return removeIfPresent(fileSystem, journalPath);
     await hardState.update({ journal: true });
     this.#journal = journal;
   }
 
-  /** Removes the journal. The segments must hold everything. */
+  /** Deletes the journal. The segments must already hold all entries. */
   async end(): Promise<void> {
     if (this.#journal === undefined) return;
     await this.#place.hardState.update({ journal: false });

@@ -15,30 +15,30 @@ import type { TermRuns } from "./term-runs.ts";
 
 export type Segment = OpenSegment | SealedSegment;
 
-/** What the log holds, in memory. A call changes it at once, and the files follow. */
+/** The state of the log in memory. Operations change it immediately, and the files follow later. */
 export class LogContents {
   readonly segments: SegmentList;
   readonly terms: TermRuns;
   readonly faults: FaultSet;
   /** The frames at the end of the log. */
   readonly cache: TailCache;
-  /** The entry before the first one held. */
+  /** The last entry before the log's first entry. */
   start: LogStart;
-  /** What the next entry builds on. */
+  /** The end of the log, which the next entry must continue. */
   tail: LogTail;
   /** The last entry whose frame and index entry are synced. */
   durable: LogIndex;
   committed = 0 as LogIndex;
-  /** Counts removed suffixes: what was read before one may no longer be in the log. */
+  /** Counts truncations of the log's end. Data read before a truncation may have left the log. */
   cuts = 0;
-  /** Counts repairs: what was read before one may no longer be corrupt. */
+  /** Counts repairs. An entry that was corrupt when read may have been repaired since. */
   repairs = 0;
   /** Called when entries are found to be corrupt. */
   onCorrupt: (entries: readonly FaultyEntry[]) => void = () => undefined;
   /** Called when corrupt entries are intact again. */
   onRepaired: () => void = () => undefined;
 
-  /** What recovery found: all of it is durable. */
+  /** Takes the state that recovery found, all of which is durable. */
   constructor(
     start: LogStart,
     segments: readonly Segment[],
@@ -55,7 +55,7 @@ export class LogContents {
     this.cache = new TailCache(this.durable, this.tail.chain, cacheBytes);
   }
 
-  /** Adds the frames from..to-1 of `frames` to the active segment; the cache has them already. */
+  /** Adds the frames from..to-1 of `frames` to the active segment. The cache already has them. */
   append(frames: FrameBlock, from: number, to: number): OpenSegment {
     const segment = this.#activeSegment;
     segment.appendBlock(frames, from, to);
@@ -78,7 +78,7 @@ export class LogContents {
 
   /**
    * Removes the entries from `from` on.
-   * @returns the segments that begin there or later, newest first, and the one that is active now.
+   * @returns the removed segments, newest first, and the segment that is active afterwards.
    */
   cut(from: LogIndex): { readonly dropped: readonly OpenSegment[]; readonly kept: OpenSegment } {
     const dropped: OpenSegment[] = [];
@@ -110,7 +110,7 @@ export class LogContents {
     return gone;
   }
 
-  /** Removes everything: an empty log with one empty segment goes on after `start`. */
+  /** Removes all entries. The log continues after `start` with one empty segment. */
   restart(start: LogStart): { readonly gone: readonly Segment[]; readonly active: OpenSegment } {
     const gone = this.segments.dropFront(this.segments.all.length);
     this.start = start;
@@ -126,7 +126,7 @@ export class LogContents {
     return { gone, active };
   }
 
-  /** Corruption was met. Entries that have left the log, or are known, do not count. */
+  /** Records corrupt entries. Ignores those that have left the log or are already recorded. */
   foundCorrupt(entries: readonly FaultyEntry[]): void {
     const fresh = entries.filter(
       (entry) => entry.index > this.start.last.index && this.faults.add(entry),
@@ -134,17 +134,20 @@ export class LogContents {
     if (fresh.length > 0) this.onCorrupt(fresh);
   }
 
-  /** These entries are intact again, in memory and on disk. */
+  /** Records that these entries are intact again, in memory and on disk. */
   repaired(indexes: readonly LogIndex[]): void {
     this.repairs++;
     if (indexes.length === 0) return;
     for (const index of indexes) this.faults.remove(index);
-    // The last entry may be the one that requests the next segment.
+    // The repaired entry may be the last one and request a new segment, which changes the tail.
     this.tail = this.#currentTail();
     this.onRepaired();
   }
 
-  /** What the entry after `index` builds on; absent within sealed segments and outside the log. */
+  /**
+   * Returns what the entry after `index` must continue. Returns undefined if `index` is outside the
+   * log, or in a sealed segment but not its last entry.
+   */
   endAt(index: LogIndex): LogEnd | undefined {
     const { start, tail } = this;
     if (index === tail.last.index) return tail;
@@ -153,7 +156,7 @@ export class LogContents {
     return endWithin(this.segments.holding(index), this.terms.termAt(index), index);
   }
 
-  /** The chain of the entry at `index`; absent where only the disk has it. */
+  /** Returns the chain of the entry at `index`, or undefined if it is not in memory. */
   chainAt(index: LogIndex): number | undefined {
     const cached = this.cache.chainAt(index);
     if (cached !== undefined || index > this.tail.last.index) return cached;
@@ -191,7 +194,7 @@ export class LogContents {
 /** The segments of the log, oldest first: sealed ones, then closed ones, then the active one. */
 export class SegmentList {
   readonly #segments: Segment[];
-  /** Those without footer: the last ones, and older ones whose footer was corrupt at start. */
+  /** The segments without a footer: the newest ones, and any whose footer was corrupt at start. */
   #unsealed: OpenSegment[];
 
   constructor(segments: readonly Segment[]) {
@@ -207,20 +210,20 @@ export class SegmentList {
     return this.#segments[0];
   }
 
-  /** The segment that is written; absent before the first entry. */
+  /** The segment that receives appends. Undefined before the first entry. */
   get active(): OpenSegment | undefined {
     const last = this.#segments.at(-1);
     assert(last?.sealed !== true, "the last segment of a log is never sealed");
     return last;
   }
 
-  /** Whether `index` starts the active segment, which exists already without entries. */
+  /** Whether the active segment is still empty and begins at `index`. */
   isFirstOfEmpty(index: LogIndex): boolean {
     const { active } = this;
     return active?.firstIndex === index && active.indexEntries.count === 0;
   }
 
-  /** The sealed segment with these files. */
+  /** Returns the sealed segment with this file name stem, if there is one. */
   sealed(stem: string): SealedSegment | undefined {
     const found = this.#segments.find((segment) => segment.stem === stem);
     return found?.sealed === true ? found : undefined;
@@ -231,15 +234,16 @@ export class SegmentList {
   }
 
   /**
-   * How many segments, from the oldest on, are immutable and end at or before `to`. One that lost
-   * its footer counts too, because the footer of a later one proves that all of it was committed.
+   * Counts the oldest segments that are immutable and end at or before `to`. A segment that has
+   * lost its footer counts too, because a later segment's footer proves that all of it was
+   * committed.
    */
   immutableUpTo(to: LogIndex): number {
     const immutable = this.#segments.findLastIndex(({ sealed }) => sealed) + 1;
     return Math.min(immutable, this.endingUpTo(to));
   }
 
-  /** How many segments, from the oldest on, end at or before `to`. */
+  /** Counts the oldest segments that end at or before `to`. */
   endingUpTo(to: LogIndex): number {
     return this.#lastPosition(({ lastIndex }) => lastIndex <= to) + 1;
   }
@@ -269,7 +273,7 @@ export class SegmentList {
     this.#unsealed = this.#unsealed.filter((segment) => segment !== open);
   }
 
-  /** The segments without footer, oldest first, each with the one after it. */
+  /** Yields each segment without a footer, oldest first, together with its successor. */
   *unsealed(): Iterable<{ readonly segment: OpenSegment; readonly next: Segment | undefined }> {
     for (const segment of this.#unsealed) {
       const at = this.#lastPosition(({ firstIndex }) => firstIndex <= segment.firstIndex);
@@ -291,7 +295,10 @@ export class SegmentList {
     return segments[segmentHolding(trail?.watchSegments(segments) ?? segments, offset)];
   }
 
-  /** The first segment, of those that end at entry `from` or later, stamped up to `timestamp`. */
+  /**
+   * Returns the first segment that ends at or after entry `from` and whose last timestamp is at
+   * least `timestamp`.
+   */
   reaching(timestamp: number, from: LogIndex): Segment | undefined {
     const before = this.#lastPosition((candidate) => candidate.lastIndex < from);
     for (let at = before + 1; at < this.#segments.length; at++) {
@@ -305,7 +312,10 @@ export class SegmentList {
     return this.#segments[this.#lastPosition(holds)];
   }
 
-  /** Position of the last segment for which `holds` is true, or -1. It is true for a prefix. */
+  /**
+   * Returns the position of the last segment for which `holds` is true, or -1. `holds` must be true
+   * for a prefix of the list and false for the rest.
+   */
   #lastPosition(holds: (segment: Segment) => boolean): number {
     const segments = this.#segments;
     return countHolding(segments.length, (at) => holds(segments[at] as Segment)) - 1;
@@ -315,14 +325,14 @@ export class SegmentList {
 /** The corrupt entries of the log. */
 export class FaultSet {
   readonly #byIndex = new Map<LogIndex, FaultyEntry>();
-  /** By index; absent after a change. */
+  /** The entries sorted by index. Every change clears this cache. */
   #sorted: readonly FaultyEntry[] | undefined;
 
   constructor(entries: readonly FaultyEntry[] = []) {
     for (const entry of entries) this.add(entry);
   }
 
-  /** Lowest index first. */
+  /** All corrupt entries, lowest index first. */
   get all(): readonly FaultyEntry[] {
     this.#sorted ??= [...this.#byIndex.values()].sort((a, b) => a.index - b.index);
     return this.#sorted;
@@ -336,7 +346,7 @@ export class FaultSet {
     return this.#byIndex.has(index);
   }
 
-  /** @returns whether it is new. */
+  /** Adds an entry. Returns false if the set already had it. */
   add(entry: FaultyEntry): boolean {
     if (this.#byIndex.has(entry.index)) return false;
     this.#byIndex.set(entry.index, entry);
@@ -358,19 +368,19 @@ export class FaultSet {
     for (const index of [...this.#byIndex.keys()]) if (index <= last) this.remove(index);
   }
 
-  /** Whether an entry of first..last is corrupt. */
+  /** Whether any entry from `first` to `last` is corrupt. */
   touches(first: LogIndex, last: LogIndex): boolean {
     return this.firstFrom(first, last) !== undefined;
   }
 
-  /** The first corrupt entry of first..last. */
+  /** Returns the index of the first corrupt entry from `first` to `last`, if there is one. */
   firstFrom(first: LogIndex, last: LogIndex): LogIndex | undefined {
     if (this.#byIndex.size === 0) return undefined;
     return this.all.find(({ index }) => index >= first && index <= last)?.index;
   }
 }
 
-/** What the next frame builds on, after the last entry of `segment`. */
+/** Returns the tail of a log that ends with the last entry of `segment`. */
 function tailOf(segment: OpenSegment): LogTail {
   const { indexEntries, lastIndex } = segment;
   return {
@@ -386,7 +396,10 @@ function tailOf(segment: OpenSegment): LogTail {
   };
 }
 
-/** What the entry after `index` of `segment` builds on; absent within a sealed one. */
+/**
+ * Returns what the entry after `index` must continue. For a sealed segment, this is known only at
+ * its last entry.
+ */
 function endWithin(segment: Segment, term: Term, index: LogIndex): LogEnd | undefined {
   const last = { index, term };
   const { firstIndex: segmentFirstIndex } = segment;

@@ -2,7 +2,9 @@ import { FatalError, LogError } from "../../common/errors.ts";
 import { deferred } from "../../common/promises.ts";
 import type { LogListener } from "../types.ts";
 
-/** Whether the log still works: it may be closed, and the first failure of its disk is final. */
+/**
+ * Tracks whether the log is closed or has failed. The first disk failure stops the log for good.
+ */
 export class LogHalt {
   readonly #listener: LogListener;
   readonly #halted = deferred<void>();
@@ -13,7 +15,7 @@ export class LogHalt {
     this.#listener = listener;
   }
 
-  /** Closed or failed: the log accepts no more work. */
+  /** Whether the log is closed or has failed, and so accepts no more work. */
   get stopped(): boolean {
     return this.#closed || this.#failure !== undefined;
   }
@@ -22,7 +24,7 @@ export class LogHalt {
     return this.#failure !== undefined;
   }
 
-  /** @returns whether it was open. */
+  /** Marks the log as closed. Returns false if it was already closed. */
   close(): boolean {
     const wasOpen = !this.#closed;
     this.#closed = true;
@@ -39,7 +41,7 @@ export class LogHalt {
     this.#listener.failed(this.#failure);
   };
 
-  /** Passes the errors of `work` on to the caller; a fatal one stops the log as well. */
+  /** Passes the errors of `work` on to the caller. A fatal error also stops the log. */
   guard<T>(work: Promise<T>): Promise<T> {
     return work.catch((thrown: unknown) => {
       if (thrown instanceof FatalError) this.fail(thrown);
@@ -53,8 +55,9 @@ export class LogHalt {
   }
 
   /**
-   * Runs work that must have succeeded when this resolves.
-   * @throws LogError CLOSED | FatalError
+   * Runs `work`, and resolves only if it has succeeded.
+   * @throws LogError CLOSED if the log is closed.
+   * @throws FatalError if the log has failed.
    */
   async unlessHalted(work: () => Promise<void>): Promise<void> {
     if (this.#closed) throw new LogError("CLOSED", "the log is closed");

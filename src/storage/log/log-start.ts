@@ -10,8 +10,8 @@ import type { PrefixRemoval, ResetRecord, SegmentFiles } from "./segment-files.t
 import type { LogWriter } from "./writer.ts";
 
 /**
- * Moves the start of the log: whole segments leave it, or a snapshot replaces them. They leave the
- * memory first, at once; then the manifest; then the disk.
+ * Moves the start of the log, by deleting whole segments or replacing them with a snapshot. The
+ * segments are removed first from memory, then from the manifest, and then from the disk.
  */
 export class LogStartMover {
   readonly #contents: LogContents;
@@ -37,7 +37,7 @@ export class LogStartMover {
     this.#checkpoints = checkpoints;
   }
 
-  /** As `WriteAheadLog.truncatePrefix`. */
+  /** Implements `WriteAheadLog.truncatePrefix`. */
   async truncate(to: LogIndex, recorded: PrefixRemoval): Promise<readonly SegmentStatus[]> {
     assert(
       to <= this.#files.snapshotIndex(recorded),
@@ -58,8 +58,8 @@ export class LogStartMover {
   }
 
   /**
-   * Puts a snapshot in place of all entries up to its end; what follows stays. `taken` is called
-   * when they have left the memory, which is after all that waits to be written into their files.
+   * Replaces all entries up to the end of a snapshot with the snapshot, and keeps the later
+   * entries. Waits for pending writes, removes the entries from memory, and then calls `taken`.
    */
   async replace(start: LogStart, taken: () => void, recorded: ResetRecord = {}): Promise<void> {
     const { last } = start;
@@ -71,11 +71,11 @@ export class LogStartMover {
       done.resolve();
     });
     await done.promise;
-    // Segments that were closed behind corruption could not be sealed until now.
+    // A corrupt entry in a removed segment may have kept later segments from being sealed.
     this.#sealer.sealNext();
   }
 
-  /** Removes everything: the log is empty, and goes on after `start`. */
+  /** Removes all entries. The log continues after `start`. */
   reset(start: LogStart, recorded: ResetRecord = {}, taken?: () => void): Promise<void> {
     const { gone, active } = this.#contents.restart(start);
     this.#sealedRepair.forget(gone);
@@ -90,8 +90,9 @@ export class LogStartMover {
   }
 
   /**
-   * Takes all up to the end of a snapshot out of the memory, sealed or not: what it covers is
-   * committed. Equal histories have equal segments, so it ends where one of this log does.
+   * Removes the segments up to the end of a snapshot from memory. Unsealed ones can go too, because
+   * everything in a snapshot is committed. Equal logs have equal segment boundaries, so the
+   * snapshot ends where a segment of this log ends.
    */
   #dropThrough({ last: { index }, chain }: LogStart): readonly Segment[] {
     const { segments } = this.#contents;

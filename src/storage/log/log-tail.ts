@@ -52,15 +52,15 @@ export function startBehind({ last, nextOffset, chain }: LogStart): SegmentStart
 }
 
 /**
- * A segment of entries without records takes more of them up to this size, however small
- * `segment.bytes` is. Uploading and deleting a segment writes about 1 KiB of such entries: if they
- * ended another segment, maintenance would never come to rest.
+ * A segment that has no records accepts further entries without records up to this size, however
+ * small `segment.bytes` is. Uploading and deleting a segment writes about 1 KiB of such entries. If
+ * they filled another segment, log maintenance would never finish.
  */
 const MIN_BYTES_WITHOUT_RECORDS = 4096;
 
 /**
- * Whether the leader starts a new segment with an entry of `frameBytes` stamped at `timestamp`.
- * Only the stamping leader asks; followers obey the frame's `segmentFirstIndex`.
+ * Whether an entry of `frameBytes` bytes, stamped at `timestamp`, starts a new segment. Only the
+ * leader decides this. Followers obey the frame's `segmentFirstIndex`.
  */
 function startsSegment(
   tail: LogTail,
@@ -81,11 +81,12 @@ function startsSegment(
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 /**
- * Makes the frames of accepted entries, which follow `tail`: numbers, segment, checksums and chain.
- * Timestamps are `nowWallMs`, or the tail's if that is later. They fall only with an entry that
- * starts a time period, which always starts a segment.
- * The frames share one allocation, so that they are written and sent without copies. `sealer`
- * encrypts the records; the leader reads its other entries itself, and so does every node.
+ * Builds the frames for entries that follow `tail`, and gives each its index, offset, segment,
+ * checksums and chain. The timestamp is `nowWallMs`, or the tail's if that is later. It can
+ * decrease only at an entry that starts a time period, which always starts a segment too.
+ *
+ * The frames share one allocation, so they can be written and sent without copying. `sealer`
+ * encrypts only data entries, because every node must read the other entries.
  */
 export function stampBlock(
   tail: LogTail,
@@ -129,7 +130,7 @@ export function stampBlock(
   return new FrameBlock(bytes, starts, view);
 }
 
-/** The stamp of the next entry. One object serves the whole group, changed for each entry. */
+/** Returns the stamp of the next entry. The caller reuses this object for the whole group. */
 function firstStamp(tail: LogTail, term: Term, timestamp: number): Writable<FrameStamp> {
   return {
     type: "data",
@@ -144,9 +145,9 @@ function firstStamp(tail: LogTail, term: Term, timestamp: number): Writable<Fram
 }
 
 /**
- * The frames in `bytes`, verified: checksums, chain from `prevChain` on, and the rules of
- * {@link followFault} between them.
- * @throws LogError CORRUPT when the bytes are not consecutive frames.
+ * Parses `bytes` into frames. Verifies their checksums, the chain from `prevChain` on, and the
+ * rules of {@link followFault}.
+ * @throws LogError CORRUPT if the bytes are not intact, consecutive frames.
  */
 export function parseBlock(bytes: Uint8Array, prevChain: number): FrameBlock {
   const view = viewOf(bytes);
@@ -185,7 +186,10 @@ export function isRollRequest(type: EntryType, payload: Uint8Array): boolean {
   return type === "control" && isSame(payload, ROLL_REQUEST);
 }
 
-/** The rule that the frames first..last break after `end`; absent where they follow it. */
+/**
+ * Checks that the frames from `first` to `last` continue a log that ends at `end`. Returns the rule
+ * that they break, or undefined if they break none.
+ */
 export function followFault(
   end: LogEnd,
   frames: FrameBlock,
@@ -202,12 +206,12 @@ export function followFault(
   for (let at = first; at <= last; at++) {
     const recordCount = frames.recordCount(at);
     const ofSegment = frames.segmentFirstIndex(at);
-    if (frames.index(at) !== index + 1) return "indexes have no gaps (I1)";
-    if (frames.baseOffset(at) !== offset) return "offsets have no gaps (I2)";
+    if (frames.index(at) !== index + 1) return "indexes have no gaps";
+    if (frames.baseOffset(at) !== offset) return "offsets have no gaps";
     if (frames.term(at) < term) return "terms never fall";
     if (frames.timestamp(at) < time && !timeMayFallAt(frames.frame(at)))
       return "timestamps fall only where a time period starts";
-    if (frames.isData(at) !== recordCount > 0) return "only data has records (I3)";
+    if (frames.isData(at) !== recordCount > 0) return "only data has records";
     if (ofSegment !== segment && ofSegment !== index + 1)
       return "an entry continues or starts a segment";
     index++;

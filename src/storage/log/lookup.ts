@@ -45,7 +45,7 @@ export class Lookup {
     this.#reader = reader;
   }
 
-  /** As `WriteAheadLog.locate`. */
+  /** Implements `WriteAheadLog.locate`. */
   locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
     const { segments } = this.#contents;
     return this.#reader.lookUp(async () => {
@@ -59,7 +59,7 @@ export class Lookup {
     });
   }
 
-  /** As `WriteAheadLog.locateEntry`. */
+  /** Implements `WriteAheadLog.locateEntry`. */
   locateEntry(index: LogIndex): Promise<RecordLocation | undefined> {
     return this.#reader.lookUp(async () => {
       const { segments, start, tail } = this.#contents;
@@ -68,12 +68,12 @@ export class Lookup {
     });
   }
 
-  /** As `WriteAheadLog.entryType`. */
+  /** Implements `WriteAheadLog.entryType`. */
   async entryType(index: LogIndex): Promise<EntryType | undefined> {
     return (await this.#header(index))?.type;
   }
 
-  /** The header of an entry, which may be intact although the payload is not. */
+  /** Reads the header of an entry. The header may be intact even if the payload is corrupt. */
   #header(index: LogIndex): Promise<FrameHeader | undefined> {
     return this.#reader.lookUp(async () => {
       const segment = this.#contents.segments.holding(index);
@@ -87,7 +87,7 @@ export class Lookup {
     });
   }
 
-  /** As `WriteAheadLog.locateTime`. */
+  /** Implements `WriteAheadLog.locateTime`. */
   locateTime(
     timestamp: number,
     from: LogIndex,
@@ -103,7 +103,7 @@ export class Lookup {
     });
   }
 
-  /** As `WriteAheadLog.offsetAfter`. */
+  /** Implements `WriteAheadLog.offsetAfter`. */
   offsetAfter(index: LogIndex): Offset | Promise<Offset> {
     const { segments, start, tail } = this.#contents;
     if (index >= tail.last.index) return tail.nextOffset;
@@ -118,7 +118,8 @@ export class Lookup {
   }
 
   /**
-   * As `WriteAheadLog.nonDataFrames`: footers and index entries list them, so only they are read.
+   * Implements `WriteAheadLog.nonDataFrames`. Each segment lists its non-data entries, in its
+   * footer or in memory, so no other frames are read.
    */
   async *nonDataFrames(
     from = 0 as LogIndex,
@@ -136,7 +137,7 @@ export class Lookup {
     }
   }
 
-  /** As `WriteAheadLog.stateFrames`. */
+  /** Implements `WriteAheadLog.stateFrames`. */
   async *stateFrames(
     from: LogIndex,
     leftOut: (index: LogIndex) => void,
@@ -154,7 +155,7 @@ export class Lookup {
       const view = viewOf(bytes);
       for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
         const { header, bytes: frame } = frameAt(bytes, view, at);
-        // Of a data entry only the header is needed: its payload must not stay in memory.
+        // Only the header of a data entry is needed, and its payload must not stay in memory.
         if (header.type === "data" && changesState(header)) yield { header, bytes: NO_BYTES };
         else if (changesState(header)) yield { header, bytes: frame };
       }
@@ -162,7 +163,10 @@ export class Lookup {
     }
   }
 
-  /** As `#header`; absent also where the entry has left the log. */
+  /**
+   * Reads the header of a corrupt entry. Returns undefined if the header is corrupt too, or if the
+   * entry has been removed or repaired.
+   */
   async #headerIfHeld(index: LogIndex): Promise<FrameHeader | undefined> {
     const isHeld = () => this.#contents.faults.has(index);
     if (!isHeld()) return undefined;
@@ -172,7 +176,7 @@ export class Lookup {
     });
   }
 
-  /** The frame of one entry; absent where it is corrupt. */
+  /** Reads the frame of one entry. Returns undefined if it is corrupt. */
   async #frame(index: LogIndex): Promise<Frame | undefined> {
     const run = await this.#run(index, 1);
     if (run === undefined) return undefined;
@@ -181,7 +185,7 @@ export class Lookup {
     return frame;
   }
 
-  /** The entries from `index` on; absent where that one is corrupt. */
+  /** Reads entries from `index` on. Returns undefined if the first one is corrupt. */
   async #run(index: LogIndex, maxBytes: number): Promise<FrameRun | undefined> {
     const to = maxBytes === 1 ? index : this.#contents.tail.last.index;
     try {
@@ -204,7 +208,10 @@ export class Lookup {
     return footer.nonData.map(({ index }) => index);
   }
 
-  /** The footer has become corrupt since the start. The entries say the same, at a higher cost. */
+  /**
+   * Finds the non-data entries by reading every frame. This slow path is for a segment whose footer
+   * has become corrupt since the node started.
+   */
   async #searchNonData(segment: SealedSegment): Promise<readonly LogIndex[]> {
     const found: LogIndex[] = [];
     const add = (index: LogIndex): void => void found.push(index);
@@ -248,7 +255,7 @@ export class Lookup {
   }
 }
 
-/** The last entry whose `key` is at most `target`; absent when the first one's is greater. */
+/** Returns the last entry whose `key` is at most `target`, or undefined if there is none. */
 function floorInMemory(
   segment: OpenSegment,
   key: IndexEntryKey,

@@ -1,17 +1,19 @@
 /**
- * What a starting node finds about a segment besides its frames, the entries in its `.log` file.
- * Each fact was written only after the frames that it speaks of had been synced.
+ * What a starting node knows about a segment, apart from the frames in its `.log` file. Each of
+ * these facts was written only after the frames that it covers had been synced.
  */
 export interface Evidence {
-  /** A sealed segment has a footer, which names its last entry. `undefined`: there is none. */
+  /**
+   * The last entry according to the footer of a sealed segment. Undefined if there is no footer.
+   */
   readonly footerLastIndex: number | undefined;
-  /** The first entry of the next segment. `undefined`: this one is the newest. */
+  /** The first entry of the next segment. Undefined if this segment is the newest. */
   readonly nextFirstIndex: number | undefined;
   /** The last entry that the `.index` file proves. The caller finds it with {@link countProven}. */
   readonly lastIndexed: number;
   /**
-   * The node had synced the entries up to this one, and knew that they were committed. It may be
-   * an entry of another segment.
+   * The node had synced the entries up to this index, and knew that they were committed. The index
+   * may belong to another segment.
    */
   readonly knownCommit: number;
 }

@@ -27,13 +27,13 @@ import {
 } from "./sealed-segment.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 
-/** Writes files of sealed segments again, one at a time. */
+/** Rewrites the files of sealed segments, one at a time. */
 export class SealedRepair {
   readonly #contents: LogContents;
   readonly #files: SegmentFiles;
   readonly #indexEntries: IndexEntryPages;
   readonly #listener: LogListener;
-  /** Frames that wait for the next time that a segment's file is written, by its stem. */
+  /** The repaired frames that wait for the next rewrite of their segment, by the segment's stem. */
   readonly #patches = new Map<string, Map<LogIndex, Frame>>();
   #last: Promise<unknown> = Promise.resolve();
 
@@ -54,7 +54,7 @@ export class SealedRepair {
     await this.#last.catch(() => undefined);
   }
 
-  /** Runs `work` while no file is being written again. */
+  /** Runs `work` while no file is being rewritten. */
   exclusively<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#last.then(work, work);
     this.#last = turn;
@@ -62,7 +62,7 @@ export class SealedRepair {
     return turn;
   }
 
-  /** Forgets all that waits for segments that have left the log. */
+  /** Drops the cached index pages and pending patches of segments that have left the log. */
   forget(gone: readonly Segment[]): void {
     for (const segment of gone) {
       if (!segment.sealed) continue;
@@ -79,7 +79,9 @@ export class SealedRepair {
     return this.exclusively(() => this.#rebuildIndexEntries(found));
   }
 
-  /** Puts the frame of `entry` back. Frames that arrive during one rewrite share the next one. */
+  /**
+   * Replaces the corrupt frame of `entry`. Frames that arrive during one rewrite share the next.
+   */
   async putBack(entry: FaultyEntry, frame: Frame): Promise<void> {
     const { faults, segments } = this.#contents;
     const segmentOfEntry = () => {
@@ -97,14 +99,17 @@ export class SealedRepair {
     });
   }
 
-  /** Writes the `.log` file of `segment` again, which also rebuilds a corrupt footer. */
+  /** Rewrites the `.log` file of `segment`, which also rebuilds a corrupt footer. */
   rewrite(segment: SealedSegment, why: string): Promise<void> {
     return this.exclusively(async () => {
       if (this.#contents.segments.holds(segment)) await this.#rewrite(segment, why);
     });
   }
 
-  /** As `WriteAheadLog.takeDeflated`: the bytes are the same, whatever was written before. */
+  /**
+   * Implements `WriteAheadLog.takeDeflated`. The compressed copy has the right bytes even if the
+   * segment was rewritten in the meantime.
+   */
   takeDeflated(file: string, storedBytes: number): Promise<boolean> {
     return this.exclusively(async () => {
       const stem = file.slice(0, -".log".length);
@@ -154,11 +159,11 @@ export class SealedRepair {
 }
 
 /**
- * Writes the `.log` file of a sealed segment again, with `patches` in place of corrupt frames, and
- * replaces the old one. Once no corrupt frame is left, the file must be the one that the footer
- * describes (SHA-256 and all); if the footer is corrupt too, it is rebuilt from the frames.
+ * Rewrites the `.log` file of a sealed segment, with `patches` in place of corrupt frames. Once no
+ * corrupt frame is left, the file must match the footer, including its SHA-256. A corrupt footer is
+ * rebuilt from the frames.
  * @returns the entries that are still corrupt.
- * @throws FatalError("corruption") when the frames are not those that the footer describes.
+ * @throws FatalError("corruption") if the frames do not match the footer.
  */
 async function rebuildLog(
   files: SegmentFiles,
@@ -205,7 +210,7 @@ async function rebuildLog(
   return faulty;
 }
 
-/** The footer by its frames, which must be the old one where that is intact. */
+/** Computes the footer from the frames. If the old footer is intact, the two must be equal. */
 async function footerOf(
   old: File,
   { start, frameBytes }: SealedSegment,
@@ -224,13 +229,16 @@ async function footerOf(
   return footer;
 }
 
-/** Exactly one whole frame, which continues `prevChain` where that is known. */
+/**
+ * Decodes `bytes` as exactly one frame, which must continue `prevChain` if that is given. Returns
+ * undefined otherwise.
+ */
 export function frameOf(bytes: Uint8Array, prevChain: number | undefined): Frame | undefined {
   const frame = decodeFrame(bytes, 0, prevChain);
   return typeof frame === "string" || frame.bytes.length !== bytes.length ? undefined : frame;
 }
 
-/** A walk over the frames of a sealed segment: its footer proves that each of them was synced. */
+/** Creates a walk over a sealed segment, whose footer proves that every frame was synced. */
 function walkSealed(
   log: File,
   { start, frameBytes: end, lastIndex }: SealedSegment,
@@ -252,11 +260,11 @@ function faultyEntry({ stem }: SealedSegment, indexEntry: IndexEntry): FaultyEnt
 }
 
 /**
- * Rebuilds the `.index` file of a sealed segment from its frames, and from what is left of it where
- * frames are corrupt. The known commit in it is that of the segment's beginning: less than was
- * known, never more.
+ * Rebuilds the `.index` file of a sealed segment from its frames. For a corrupt frame, it uses the
+ * old index entry. The known commit is set to the entry before the segment, which may be less than
+ * the node knew, but never more.
  * @returns the entries whose frames are corrupt.
- * @throws FatalError("corruption") where index entry and frame of an entry are both corrupt.
+ * @throws FatalError("corruption") if both the index entry and the frame of an entry are corrupt.
  */
 export async function rebuildIndex(
   files: SegmentFiles,

@@ -14,7 +14,7 @@ import type { SegmentStatus } from "../types.ts";
 import { indexEntrySeed, type SegmentStart } from "./index-entry.ts";
 import { BLOCK_BYTES, SegmentDigest } from "./segment.ts";
 
-/** What stays in memory of a sealed segment: some numbers, whatever its size. */
+/** A sealed segment in memory. It takes only a few numbers, whatever the segment's size. */
 export class SealedSegment {
   readonly sealed = true;
   readonly stem: string;
@@ -29,7 +29,7 @@ export class SealedSegment {
   readonly frameBytes: number;
   /** Size of the whole file, footer included. */
   readonly fileBytes: number;
-  /** Size of the file on this disk while it is compressed. */
+  /** The size of the compressed file on this disk. Undefined if the file is not compressed. */
   storedBytes: number | undefined;
   #status: SegmentStatus | undefined;
 
@@ -56,7 +56,7 @@ export class SealedSegment {
     return this.start.baseOffset;
   }
 
-  /** Cached, because it is read often for every segment. */
+  /** Returns the segment's status, which is cached because it is read often for every segment. */
   status(): SegmentStatus {
     if (this.#status !== undefined && this.#status.storedBytes === this.storedBytes)
       return this.#status;
@@ -96,13 +96,16 @@ export class SealedSegment {
  * ```
  */
 const FOOTER_VERSION = 1;
-/** Length, checksum and magic: the last bytes of a sealed file. */
+/** The size of the trailer that ends a sealed file: the footer's length, checksum and magic. */
 export const FOOTER_TRAILER_BYTES = 16;
 const FIXED_BYTES = 152;
 const SHA_AT = 120;
 const MAGIC = Buffer.from("BALSAEND");
 
-/** Where an entry that is not `data` lies. The footer lists them, so that a start finds them. */
+/**
+ * The location of an entry that is not `data`. The footer lists these entries, so that a starting
+ * node finds them without reading all frames.
+ */
 interface NonDataEntry {
   readonly index: LogIndex;
   readonly position: number;
@@ -120,7 +123,7 @@ export interface Footer {
   readonly prevTerm: Term;
   readonly prevChain: number;
   readonly lastChain: number;
-  /** Length of all frames: the footer begins there. */
+  /** The length of all frames, which is also the position of the footer. */
   readonly frameBytes: number;
   readonly runs: readonly TermRun[];
   readonly nonData: readonly NonDataEntry[];
@@ -183,7 +186,9 @@ export function encodeFooter(footer: Footer): Uint8Array {
   return bytes;
 }
 
-/** Length of the footer that ends with `trailer`; absent when the bytes do not end a footer. */
+/**
+ * Returns the length of the footer that ends with `trailer`, or undefined if it is not a trailer.
+ */
 function footerLength(trailer: Uint8Array): number | undefined {
   if (trailer.length !== FOOTER_TRAILER_BYTES) return undefined;
   if (MAGIC.compare(trailer, 8, FOOTER_TRAILER_BYTES) !== 0) return undefined;
@@ -191,7 +196,7 @@ function footerLength(trailer: Uint8Array): number | undefined {
   return length < FIXED_BYTES + FOOTER_TRAILER_BYTES ? undefined : length;
 }
 
-/** `corrupt`: no footer, or a wrong checksum. `version`: written by another version. */
+/** Why a footer is unreadable: it is invalid (`corrupt`) or has an unknown format (`version`). */
 export type FooterFault = "corrupt" | "version";
 
 /** Decodes bytes that are exactly one footer, and verifies its checksum. */
@@ -247,10 +252,10 @@ function readFields(
   };
 }
 
-/** Most footers fit into one read. */
+/** The size of the first read, which is enough for most footers. */
 const FIRST_READ_BYTES = 4 << 10;
 
-/** The footer at the end of a `.log` file; absent when the file does not end like one. */
+/** Reads the footer of a `.log` file. Returns undefined if the file does not end with a trailer. */
 export async function readFooter(
   file: Pick<File, "read">,
   fileBytes: number,
@@ -266,7 +271,7 @@ export async function readFooter(
   return footer.frameBytes + length === fileBytes ? footer : "corrupt";
 }
 
-/** Collects what the footer says of a segment, frame by frame. */
+/** Collects the contents of a segment's footer, frame by frame. */
 export class SegmentStatistics {
   readonly #digest = new SegmentDigest();
   readonly #runs: { term: Term; count: number }[] = [];
@@ -295,7 +300,7 @@ export class SegmentStatistics {
     }
   }
 
-  /** A frame was corrupt: there is no footer for these frames. */
+  /** Records that a frame was corrupt, so that no footer can be computed. */
   break(): void {
     this.#broken = true;
   }
@@ -320,7 +325,10 @@ export class SegmentStatistics {
     return this.#last;
   }
 
-  /** The footer of these frames; absent after {@link break}. No more frames may follow. */
+  /**
+   * Returns the encoded footer, or undefined after {@link break}. No frames may be added
+   * afterwards.
+   */
   footerBytes(start: SegmentStart): Uint8Array | undefined {
     const first = this.#first;
     const last = this.#last;

@@ -7,13 +7,14 @@ import type { LogHalt } from "./log-halt.ts";
 import { encodeFooter, type Footer, SealedSegment } from "./sealed-segment.ts";
 import { type FilePair, type OpenSegment, SegmentDigest } from "./segment.ts";
 
-/** Read at once where a digest must be computed again. */
+/** The size of each read when a digest must be recomputed. */
 const PIECE_BYTES = 1 << 20;
 
 /**
- * Makes closed segments immutable, oldest first, once the first entry of the next one is committed
- * (so that no suffix cut ever meets a footer) and durable here (so that a footer always has a
- * segment with entries after it).
+ * Seals closed segments, oldest first, by writing their footers. A segment is sealed once the first
+ * entry of the next segment is committed and durable on this node. Because that entry is committed,
+ * no truncation reaches a footer. Because it is durable, a sealed segment is always followed by a
+ * segment with entries.
  */
 export class Sealer {
   readonly #contents: LogContents;
@@ -30,7 +31,7 @@ export class Sealer {
     this.#listener = listener;
   }
 
-  /** Seals what can be sealed now. Called when an entry is committed, durable or repaired. */
+  /** Seals every segment that is ready. Called when an entry is committed, synced or repaired. */
   sealNext(): void {
     if (this.#run === undefined && this.#next() !== undefined) this.#run = this.#drain();
   }
@@ -40,7 +41,7 @@ export class Sealer {
     await this.#run;
   }
 
-  /** Finishes the footer that is being written and writes no other. */
+  /** Finishes the footer that is being written, and seals no further segments. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#run;
@@ -54,7 +55,8 @@ export class Sealer {
       const { files } = segment;
       if (files === undefined || next === undefined || next.firstIndex > settled) return undefined;
       if (this.#isWhole(segment)) return { segment, files };
-      // A segment that lost its footer waits for its corrupt entries. It does not delay the others.
+      // A segment that lost its footer waits for its corrupt entries to be repaired, but does not
+      // delay later segments.
       if (!next.sealed) return undefined;
     }
     return undefined;
@@ -70,20 +72,20 @@ export class Sealer {
         await this.#seal(next.segment, next.files);
       this.#run = undefined;
     } catch (thrown) {
-      // The run stays: nothing is sealed after a failure.
+      // `#run` stays set, so nothing is sealed after a failure.
       this.#halt.fail(thrown);
     }
   }
 
   async #seal(segment: OpenSegment, files: FilePair): Promise<void> {
     const digest = segment.digest ?? (await this.#digestOf(segment));
-    // Corruption was found: it is sealed once it is whole again.
+    // The segment has a corrupt entry. It will be sealed after the repair.
     if (digest === undefined || !this.#isWhole(segment)) return;
     const footer = this.#footerOf(segment, digest);
     const bytes = encodeFooter(footer);
     await files.log.write([bytes], footer.frameBytes);
     await files.log.sync();
-    // It may have left the log meanwhile; then its files are closed where it was removed.
+    // If the segment has left the log meanwhile, the code that removed it closes its files.
     const { segments } = this.#contents;
     if (!segments.holds(segment)) return;
     const sealed = new SealedSegment(segment.stem, footer, footer.frameBytes + bytes.length);
@@ -94,8 +96,8 @@ export class Sealer {
   }
 
   /**
-   * Computes the digest from the verified file, after a start or a cut. Absent where a frame is
-   * corrupt.
+   * Computes the digest by reading and verifying the file, which is necessary after a start or a
+   * truncation. Returns undefined if a frame is corrupt.
    */
   async #digestOf(segment: OpenSegment): Promise<SegmentDigest | undefined> {
     const digest = new SegmentDigest();

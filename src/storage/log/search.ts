@@ -1,6 +1,6 @@
 import { countHolding } from "../../common/binary-search.ts";
 
-/** The records of a segment: offsets from `baseOffset` up to, and without, `nextOffset`. */
+/** The offsets of a segment's records: from `baseOffset` up to, but not including, `nextOffset`. */
 export interface OffsetRange {
   readonly baseOffset: number;
   readonly nextOffset: number;

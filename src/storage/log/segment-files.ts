@@ -15,7 +15,7 @@ import type { FilePair } from "./segment.ts";
 
 const NAME = /^(\d{20})(?:-([1-9]\d{0,15}))?\.(log|index)$/;
 
-/** Ends the name of a file that is written again, until it replaces the old one. */
+/** The suffix of a rewritten file, until it is renamed over the old file. */
 const REPAIR_SUFFIX = ".repair";
 
 /** A file name in `log/`, decoded. */
@@ -23,21 +23,21 @@ export interface SegmentFileName {
   /** The name without `.log` or `.index`. */
   readonly stem: string;
   readonly baseOffset: Offset;
-  /** Only in the name of a segment that shares its base offset with the one before. */
+  /** The first index. A name includes it only if the previous segment has the same base offset. */
   readonly firstIndex: LogIndex | undefined;
   readonly kind: "log" | "index";
 }
 
 /**
- * Names a segment by its base offset, 20 digits. A segment without records leaves its base offset
- * to its successor, whose name then adds the index of its first entry.
+ * Names a segment by its base offset, in 20 digits. A segment without records has the same base
+ * offset as its successor, so the successor's name also includes its first index.
  */
 export function segmentStem(segment: SegmentRef, previous: SegmentRef | undefined): string {
   const base = String(segment.baseOffset).padStart(20, "0");
   return previous?.baseOffset === segment.baseOffset ? `${base}-${segment.firstIndex}` : base;
 }
 
-/** Decodes a file name; absent when the log never writes such a name. */
+/** Decodes a file name. Returns undefined if it is not the name of a segment's file. */
 export function parseSegmentFileName(name: string): SegmentFileName | undefined {
   const [, base, first, kind] = NAME.exec(name) ?? [];
   const baseOffset = Number(base);
@@ -57,7 +57,10 @@ export function isRepairName(name: string): boolean {
   return parseSegmentFileName(repaired ?? deflatedFrom(name) ?? "") !== undefined;
 }
 
-/** Orders names like their segments: of equal base offsets the plain name is the first. */
+/**
+ * Compares names in the order of their segments. For equal base offsets, the name without an index
+ * comes first.
+ */
 export function compareSegmentNames(
   a: Pick<SegmentFileName, "baseOffset" | "firstIndex">,
   b: Pick<SegmentFileName, "baseOffset" | "firstIndex">,
@@ -65,13 +68,13 @@ export function compareSegmentNames(
   return a.baseOffset - b.baseOffset || (a.firstIndex ?? 0) - (b.firstIndex ?? 0);
 }
 
-/** What is recorded together with the removal of a prefix. */
+/** The fields that are written to the hard state together with the removal of a prefix. */
 export interface PrefixRemoval {
   readonly snapshot?: EntryId;
   readonly compactedTo?: LogIndex;
 }
 
-/** What is recorded together with a reset. */
+/** The fields that are written to the hard state together with a reset. */
 export interface ResetRecord {
   readonly compactedTo?: LogIndex;
 }
@@ -83,10 +86,10 @@ export interface ResetRecord {
 export class SegmentFiles {
   readonly fileSystem: FileSystem;
   readonly budgets: StorageBudgets;
-  /** The files that reads use. */
+  /** The pool of files that are open for reading. */
   readonly pool: FilePool;
   readonly #directory: string;
-  /** Absent offline, where no segment is created or removed. */
+  /** Undefined in offline tools, which never create or remove segments. */
   readonly #hardState: HardStateStore | undefined;
 
   constructor(
@@ -110,12 +113,11 @@ export class SegmentFiles {
     return join(this.#directory, `${stem}.index`);
   }
 
-  /** Closes the files that reads have used. */
+  /** Closes this log's files in the read pool. */
   closeRead(): Promise<void> {
     return this.pool.close(this.#directory);
   }
 
-  /** Creates an `.index` file. */
   createIndex(stem: string): Promise<File> {
     return this.fileSystem.open(this.indexPath(stem), "create", "synced");
   }
@@ -129,7 +131,7 @@ export class SegmentFiles {
     return this.fileSystem.syncDirectory(this.#directory);
   }
 
-  /** Writes the file at `path` again, as {@link replaceFile} does. */
+  /** Replaces the file at `path` atomically, using {@link replaceFile}. */
   async replace(path: string, write: (file: File) => Promise<void>): Promise<void> {
     const beside = `${path}${REPAIR_SUFFIX}`;
     await removeIfPresent(this.fileSystem, beside);
@@ -137,27 +139,31 @@ export class SegmentFiles {
     await this.pool.forget(path);
   }
 
-  /** Replaces the file at `path` by the compressed file beside it, which is whole and synced. */
+  /** Replaces the file at `path` with its compressed copy, which must be complete and synced. */
   async takeDeflated(path: string): Promise<void> {
     await this.fileSystem.rename(deflateName(path), path);
     await this.fileSystem.syncDirectory(this.#directory);
     await this.pool.forget(path);
   }
 
-  /** Creates the files of a segment, then names it in the manifest. Frames follow only then. */
+  /**
+   * Creates the files of a segment, and then records it in the manifest. Frames may be written only
+   * after that.
+   */
   async create(stem: string, start: SegmentStart): Promise<FilePair> {
     const files = await this.#createPair(stem, start);
     const { baseOffset, firstIndex } = start;
     const activeSegment = { baseOffset, firstIndex };
     const hardState = this.#named();
-    // A removal of a prefix at the same time may be about to name another first segment.
+    // Write `firstSegment` only if it is unset, because a concurrent removal of a prefix may be
+    // about to change it.
     const first = hardState.current.firstSegment === undefined;
     const patch = first ? { firstSegment: activeSegment, activeSegment } : { activeSegment };
     await hardState.update(patch);
     return files;
   }
 
-  /** Last entry of the newest snapshot, recorded or about to be. */
+  /** Returns the last index of the newest snapshot: the given one, or else the recorded one. */
   snapshotIndex({ snapshot }: PrefixRemoval): LogIndex {
     return (snapshot ?? this.#named().current.snapshot)?.index ?? (0 as LogIndex);
   }
@@ -167,8 +173,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Removes the oldest segments. Once the manifest begins with `next`, every later start ignores
-   * them and removes what is left of them.
+   * Removes the oldest segments. Once the manifest names `next` as the first segment, every later
+   * start ignores the older segments and deletes their remaining files.
    */
   async dropCompactedLog(
     stems: readonly string[],
@@ -180,19 +186,20 @@ export class SegmentFiles {
   }
 
   /**
-   * Replaces the log by one empty segment after `start`. Once the hard state says that this was
-   * begun, the old files do not count, and every later start continues it.
+   * Replaces the log with one empty segment after `start`. Once the hard state records the reset,
+   * the old files are ignored, and a start after a crash completes the reset.
    */
   async reset(start: LogStart, recorded: ResetRecord): Promise<FilePair> {
     await this.#named().update({ ...recorded, snapshot: start.last, reset: start });
     return this.finishReset(start);
   }
 
-  /** Continues {@link reset} after the hard state was written, from any point on. */
+  /** Completes a {@link reset} that the hard state has recorded, wherever it was interrupted. */
   async finishReset(start: LogStart): Promise<FilePair> {
     const names = (await this.fileSystem.list(this.#directory)) ?? [];
     const ours = names.filter((name) => parseSegmentFileName(name) ?? isRepairName(name));
-    // Newest first: if the hard state is lost as well, the beginning of a log is left.
+    // Delete the newest files first. If the hard state is lost too, the rest is a prefix of the
+    // log.
     await this.#remove(ours.reverse().map((name) => join(this.#directory, name)));
     const segmentStart = startBehind(start);
     const { baseOffset, firstIndex } = segmentStart;
@@ -202,7 +209,7 @@ export class SegmentFiles {
     return files;
   }
 
-  /** Removes the files in this order. Some of them may be deleted already. */
+  /** Deletes the files in the given order. Some of them may already be gone. */
   async #remove(paths: readonly string[]): Promise<void> {
     const names = new Set(await this.fileSystem.list(this.#directory));
     for (const path of paths) {
@@ -223,8 +230,9 @@ export class SegmentFiles {
   }
 
   /**
-   * Removes the newest segment. It is emptied first, so that a file that the manifest does not name
-   * never holds entries; then the manifest names `previous`; then the files are removed.
+   * Removes the newest segment in three steps: empties it, makes `previous` the active segment in
+   * the manifest, and deletes the files. In this order, a file that the manifest does not name
+   * never holds entries.
    */
   async drop(stem: string, files: FilePair, previous: SegmentRef): Promise<void> {
     await this.cut(files, INDEX_HEADER_BYTES, 0);
@@ -243,7 +251,9 @@ export class SegmentFiles {
     return this.#hardState;
   }
 
-  /** Cuts index entries before frames: an index entry proves that its frame is durable. */
+  /**
+   * Truncates the index before the frames, because an index entry claims that its frame is durable.
+   */
   async cut(files: FilePair, indexBytes: number, logBytes: number): Promise<void> {
     await files.index.truncate(indexBytes);
     await files.index.sync();

@@ -11,14 +11,14 @@ import type { SegmentFiles } from "./segment-files.ts";
 
 const PIECE_BYTES = 1 << 20;
 
-/** Verifies every byte of the sealed segments, round and round. */
+/** The scrubber: verifies every byte of the sealed segments, in repeated rounds. */
 export class SegmentVerifier {
   readonly #contents: LogContents;
   readonly #files: SegmentFiles;
   readonly #indexEntries: IndexEntryPages;
   readonly #reader: FrameReader;
   readonly #sealedRepair: SealedRepair;
-  /** The entry to verify next. Before a segment's first one come its header and index entries. */
+  /** The next entry to verify. A segment's `.index` file is verified before its first entry. */
   #next = 0 as LogIndex;
   #run: Promise<unknown> = Promise.resolve();
 
@@ -69,7 +69,9 @@ export class SegmentVerifier {
     return undefined;
   }
 
-  /** Verifies a piece of `segment`, unless it leaves the log meanwhile. */
+  /**
+   * Verifies the next piece of `segment`. Ignores errors if the segment leaves the log meanwhile.
+   */
   async #stepOver(segment: SealedSegment, maxBytes: number): Promise<number> {
     try {
       return await this.#step(segment, maxBytes);
@@ -123,7 +125,7 @@ export class SegmentVerifier {
     const head = compressed ? await pool.use(path, headFaultOf) : undefined;
     const intact = typeof footer === "object" && footer.lastChain === segment.lastChain;
     const why = intact ? head?.what : "footer written again";
-    // A footer is computed from all frames: it waits until none of them is corrupt.
+    // A footer is computed from all frames, so it can be rewritten only when none is corrupt.
     if (why !== undefined && !this.#contents.faults.touches(segment.firstIndex, segment.lastIndex))
       await this.#sealedRepair.rewrite(segment, why);
     return segment.fileBytes - segment.frameBytes;

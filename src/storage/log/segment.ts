@@ -17,7 +17,7 @@ import {
 import { isRollRequest } from "./log-tail.ts";
 import { TermRuns } from "./term-runs.ts";
 
-/** The open files of a segment that may still be written. Nothing else writes them. */
+/** The open files of an unsealed segment. All writes to the segment go through these handles. */
 export interface FilePair {
   readonly log: File;
   readonly index: File;
@@ -28,17 +28,17 @@ export class OpenSegment {
   readonly sealed = false;
   readonly stem: string;
   readonly indexEntries: IndexEntryTable;
-  /** `active` while new entries go into it. */
+  /** The state is `active` while the segment receives new entries. */
   state: SegmentState = "active";
-  /** Entries that are not `data`: few, and listed in the footer. */
+  /** The indexes of the few entries that are not `data`. The footer will list them. */
   readonly #nonData: LogIndex[] = [];
-  /** Where it holds a `control: roll`. */
+  /** The index of the segment's `control: roll` entry, if it has one. */
   #rollIndex: LogIndex | undefined;
-  /** Absent until the files exist and the manifest names them. */
+  /** The open files. Undefined until the files exist and the manifest names them. */
   files: FilePair | undefined;
   /** Bytes of frames in the file, including those that are being written. */
   diskBytes = 0;
-  /** Digest of the bytes in the file; absent after a start, and after a cut. */
+  /** The digest of the bytes in the file. Undefined after a restart or a truncation. */
   digest: SegmentDigest | undefined = new SegmentDigest();
 
   constructor(stem: string, start: SegmentStart) {
@@ -50,7 +50,7 @@ export class OpenSegment {
     return this.indexEntries.start;
   }
 
-  /** Its last entry is `control: roll`. */
+  /** Whether the segment's last entry is `control: roll`. */
   get rollRequested(): boolean {
     return this.#rollIndex === this.lastIndex;
   }
@@ -101,15 +101,15 @@ export class OpenSegment {
     for (let at = from; at < to; at++) if (!frames.isData(at)) this.#addNonData(frames.frame(at));
   }
 
-  /** Adds an entry whose bytes are corrupt, and of which only the index entry is known. */
+  /** Adds a corrupt entry, of which only the index entry is known. */
   appendFaulty(indexEntry: IndexEntry): void {
     this.indexEntries.appendIndexEntry(indexEntry);
     if (indexEntry.recordCount === 0) this.#nonData.push(indexEntry.index);
-    // The file will hold other bytes than those that were hashed.
+    // A running digest would lack this entry's bytes, so it must be recomputed from the file.
     this.digest = undefined;
   }
 
-  /** The bytes of a faulty entry are intact again. */
+  /** Updates the segment after a corrupt entry has been repaired. */
   repaired({ header, bytes }: Frame): void {
     if (isRollRequest(header.type, payloadOf({ header, bytes }))) this.#rollIndex = header.index;
   }
@@ -142,12 +142,15 @@ export class OpenSegment {
   }
 }
 
-/** Entries in one page of the table. It grows by pages: doubling would copy megabytes. */
+/**
+ * The number of entries in one page of the table. The table grows by pages, because doubling a
+ * single buffer would copy megabytes.
+ */
 const PAGE_ENTRIES = 1024;
 
 /**
- * What the table keeps of an entry: position u32, chain u32, offset f64, timestamp f64. Where the
- * next entry begins gives its length and its number of records.
+ * The bytes that the table keeps for each entry: position u32, chain u32, offset f64 and timestamp
+ * f64. The length and record count follow from where the next entry begins.
  */
 const KEPT_BYTES = 24;
 const CHAIN_AT = 4;
@@ -167,7 +170,7 @@ const NO_INDEX_ENTRY = {
   chain: 0,
 } as IndexEntry;
 
-/** The index entries of a segment that is not sealed, in memory, in half the bytes of the file. */
+/** The index entries of an unsealed segment in memory. They take half as many bytes as on disk. */
 export class IndexEntryTable {
   readonly start: SegmentStart;
   readonly #seed: number;
@@ -189,7 +192,7 @@ export class IndexEntryTable {
     return this.#count;
   }
 
-  /** Bytes of all frames: the position of the next one. */
+  /** The length of all frames, which is also the position of the next frame. */
   get frameBytes(): number {
     return this.#frameBytes;
   }
@@ -243,11 +246,11 @@ export class IndexEntryTable {
     this.#count = keep;
   }
 
-  /** The index entries first..last as they go to disk. */
+  /** Encodes the index entries from `first` to `last` for the `.index` file. */
   encode(first: LogIndex, last: LogIndex, knownCommit: number): Uint8Array {
     const bytes = Buffer.allocUnsafe((last - first + 1) * INDEX_ENTRY_BYTES);
     const view = viewOf(bytes);
-    // One object serves all: one for each would be a third of what a follower allocates.
+    // Reuse one object. A new object per entry would make up a third of a follower's allocations.
     const indexEntry = { ...NO_INDEX_ENTRY };
     for (let index = first, at = 0; index <= last; index++, at += INDEX_ENTRY_BYTES) {
       writeIndexEntry(view, at, this.start, this.#readInto(indexEntry, index));
@@ -305,7 +308,9 @@ export class IndexEntryTable {
     return this.#page(index).getFloat64(this.#at(index) + OFFSET_AT, true) as Offset;
   }
 
-  /** The page that has the entry at `index`, at byte {@link #at}. */
+  /**
+   * Returns the page that holds the entry at `index`. {@link #at} gives its position in the page.
+   */
   #page(index: LogIndex): DataView {
     const at = index - this.start.firstIndex;
     assert(at >= 0 && at < this.#count, "the segment holds this entry");
@@ -322,7 +327,7 @@ export class IndexEntryTable {
 /** Bytes covered by one block checksum of the footer. */
 export const BLOCK_BYTES = 1 << 16;
 
-/** The sums over a segment's frames that its footer holds. */
+/** The checksums of a segment's frames, which its footer stores. */
 interface DigestResult {
   readonly sha256: Uint8Array;
   readonly blockCrcs: readonly number[];
@@ -335,7 +340,7 @@ export class SegmentDigest {
   #blockCrc = 0;
   #length = 0;
 
-  /** Bytes read so far. */
+  /** The number of bytes hashed so far. */
   get length(): number {
     return this.#length;
   }
@@ -352,7 +357,7 @@ export class SegmentDigest {
     }
   }
 
-  /** Returns the sums. No more bytes may follow. */
+  /** Returns the checksums. No bytes may be added afterwards. */
   finish(): DigestResult {
     if (this.#length % BLOCK_BYTES !== 0) this.#endBlock();
     return { sha256: this.#hash.digest(), blockCrcs: this.#blockCrcs };

@@ -5,25 +5,31 @@ import { type FrameBlock, headerChainAt, headerTermAt, viewOf } from "../../comm
 import type { FrameRun } from "../types.ts";
 
 const FIRST_SLOTS = 1024;
-/** Each further slab is twice as large, up to half of the limit. A quiet log needs little. */
+/**
+ * The size of the first slab, which is small because a quiet log needs little memory. Each further
+ * slab is twice as large, up to half of the cache's limit.
+ */
 const FIRST_SLAB_BYTES = 16 << 10;
 
-/** Memory that is filled from start to end with short pieces. */
+/** A buffer that is filled from start to end with short runs of frames. */
 interface Slab {
   readonly memory: Uint8Array;
   used: number;
-  /** Chunks that lie in it. One that was cut off counts for ever: it may still be written. */
+  /**
+   * The number of chunks in the slab. A truncated chunk is never subtracted, because a write in
+   * progress may still use its bytes.
+   */
   chunks: number;
 }
 
 /** Consecutive frames that lie next to each other in memory. */
 interface Piece {
   readonly bytes: Uint8Array;
-  /** Absent for a long piece, which has memory of its own. */
+  /** The slab that holds the bytes. Undefined for a long piece, which has its own buffer. */
   readonly slab: Slab | undefined;
 }
 
-/** All that lies there. `start` counts bytes of the log. */
+/** A piece in the cache. `start` is its position, in bytes since the cache was created. */
 interface Chunk extends Piece {
   readonly firstIndex: number;
   readonly start: number;
@@ -31,29 +37,32 @@ interface Chunk extends Piece {
 }
 
 /**
- * The frames at the end of the log, as bytes: those that wait to be written, and recent ones that
- * followers and readers need. Each entry costs eight bytes beside its frame.
+ * Caches the frames at the end of the log: those that wait to be written, and recent ones that
+ * followers and readers need. Each entry costs eight bytes in addition to its frame.
  *
- * Short pieces are copied into slabs, so that they are written as one, and so that their memory is
- * used again. V8 frees buffers that live as long as these only with full collections: a node would
+ * Short pieces are copied into slabs, so that one write covers many of them and their memory can be
+ * reused. V8 frees such long-lived buffers only in full collections, so without reuse a node would
  * hold 60 MB of them.
  */
 export class TailCache implements Holder {
   readonly #limitBytes: number;
   readonly #slabBytes: number;
   #chunks: Chunk[] = [];
-  /** Where each entry starts, in bytes since the cache was created; slot = index modulo length. */
+  /**
+   * Where each entry starts, in bytes since the cache was created. This is a ring buffer: an
+   * entry's slot is its index modulo the length.
+   */
   #starts = new Float64Array(FIRST_SLOTS);
   #first: number;
   #next: number;
   #end = 0;
-  /** Entries up to it are in their segments. */
+  /** The last entry that has been written to its segment. */
   #written: number;
-  /** Chain of the entry before the first one held. */
+  /** The chain of the entry before the first cached entry. */
   #prevChain: number;
-  /** The one that is being filled. */
+  /** The slab that is being filled. */
   #slab: Slab | undefined;
-  /** Those that no frame is in any more. */
+  /** Empty slabs that are ready for reuse. */
   readonly #free: Slab[] = [];
 
   /** The first entry will follow `lastIndex`, whose chain is `chain`. */
@@ -66,12 +75,14 @@ export class TailCache implements Holder {
     this.#slabBytes = Math.ceil(limitBytes / 2);
   }
 
-  /** First entry held; after the last entry of the log when none is held. */
+  /**
+   * The first cached index. If the cache is empty, this is the index after the log's last entry.
+   */
   get firstIndex(): LogIndex {
     return this.#first as LogIndex;
   }
 
-  /** About the memory that it takes. */
+  /** The approximate memory use of the cache. */
   get bytes(): number {
     const held = this.#end - (this.#chunks[0]?.start ?? this.#end);
     const unused = (this.#slab?.memory.length ?? 0) - (this.#slab?.used ?? 0);
@@ -99,7 +110,7 @@ export class TailCache implements Holder {
     this.#addBytes(firstIndex, start, frames.bytes);
   }
 
-  /** Removes the entries from `from` on. `chain` is that of the entry before. */
+  /** Removes the entries from `from` on. `chain` is the chain of the entry before `from`. */
   truncate(from: LogIndex, chain: number): void {
     if (from >= this.#next) return;
     this.#written = Math.min(this.#written, from - 1);
@@ -118,8 +129,8 @@ export class TailCache implements Holder {
   }
 
   /**
-   * Removes the oldest frames above the limit, but none after `writtenIndex`. Their memory is used
-   * again: no write may be under way.
+   * Removes the oldest frames while the cache exceeds its limit, but none after `writtenIndex`.
+   * Their memory is reused, so no write may be in progress.
    */
   evict(writtenIndex: LogIndex): void {
     this.#written = writtenIndex;
@@ -130,7 +141,10 @@ export class TailCache implements Holder {
     }
   }
 
-  /** Gives up the frames that are written. Their memory is not used again: a write may need it. */
+  /**
+   * Drops the frames that have been written. Their memory is not reused, because a write in
+   * progress may still need it.
+   */
   release(): void {
     this.#slab = undefined;
     this.#free.length = 0;
@@ -140,7 +154,7 @@ export class TailCache implements Holder {
     if (this.#starts.length > FIRST_SLOTS) this.#starts = new Float64Array(FIRST_SLOTS);
   }
 
-  /** Removes the oldest chunks that are written, down to `keptBytes`, but never the newest. */
+  /** Removes the oldest written chunks until at most `keptBytes` remain. Keeps the newest chunk. */
   #dropWritten(keptBytes: number): readonly Chunk[] {
     let dropped = 0;
     for (const [at, chunk] of this.#chunks.entries()) {
@@ -154,7 +168,7 @@ export class TailCache implements Holder {
     return this.#chunks.splice(0, dropped);
   }
 
-  /** Chain of an entry that is held, or of the one before the first; else absent. */
+  /** Returns the chain of a cached entry or of the entry just before the cache, else undefined. */
   chainAt(index: LogIndex): number | undefined {
     if (index === this.#first - 1) return this.#prevChain;
     return index >= this.#first && index < this.#next ? this.#chainOf(index) : undefined;
@@ -165,7 +179,10 @@ export class TailCache implements Holder {
     return this.#endOf(last) - this.#startOf(first);
   }
 
-  /** Last of the frames from `first` to `upTo` that fit into `maxBytes`; at least `first`. */
+  /**
+   * Returns the last index up to `upTo` such that the frames from `first` on fit into `maxBytes`.
+   * The result is at least `first`.
+   */
   lastWithin(first: LogIndex, upTo: LogIndex, maxBytes: number): LogIndex {
     const start = this.#startOf(first);
     let low: number = first;
@@ -179,21 +196,21 @@ export class TailCache implements Holder {
   }
 
   /**
-   * The bytes of the frames first..last, which must be held, in as few pieces as possible. They are
-   * valid until the next call of `evict`.
+   * Returns the bytes of the frames first..last, which must be cached, in as few pieces as
+   * possible. The bytes are valid until the next call of `evict`.
    */
   slices(first: LogIndex, last: LogIndex): Uint8Array[] {
     return this.#pieces(first, last).map(({ bytes }) => bytes);
   }
 
-  /** As `WriteAheadLog.read`; absent when `from` is not held. */
+  /** Reads like `WriteAheadLog.read`. Returns undefined if `from` is not cached. */
   read(from: LogIndex, maxBytes: number, upTo: LogIndex): FrameRun | undefined {
     return this.#run(from, maxBytes, upTo, ({ bytes, slab }) =>
       slab === undefined ? bytes : new Uint8Array(bytes),
     );
   }
 
-  /** As `read`, without a copy: the bytes are valid until the next call of `evict`. */
+  /** Reads like `read`, but without copying. The bytes are valid until the next call of `evict`. */
   peek(from: LogIndex, maxBytes: number, upTo: LogIndex): FrameRun | undefined {
     return this.#run(from, maxBytes, upTo, ({ bytes }) => bytes);
   }
@@ -295,7 +312,7 @@ export class TailCache implements Holder {
     return viewOf(chunk.bytes.subarray(start - chunk.start));
   }
 
-  /** Position in the list of the chunk that holds the byte at `start`. */
+  /** Returns the position in `#chunks` of the chunk that holds the byte at `start`. */
   #chunkAt(start: number): number {
     let low = 0;
     let high = this.#chunks.length - 1;

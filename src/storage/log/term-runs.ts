@@ -3,13 +3,15 @@ import { countHolding } from "../../common/binary-search.ts";
 import type { LogIndex, Term } from "../../common/brand.ts";
 import type { EntryId, LogTerms, TermRun } from "../../raft/types.ts";
 
-/** The term of every entry, as runs: a few numbers for each election. */
+/**
+ * Stores the term of every entry as runs of equal terms, which takes a few numbers per election.
+ */
 export class TermRuns {
   #prev: EntryId;
   readonly #runs: { readonly term: Term; readonly first: number }[] = [];
   #next: number;
 
-  /** `prev`: the entry before the first one. */
+  /** @param prev The entry before the first entry. */
   constructor(prev: EntryId) {
     this.#prev = prev;
     this.#next = prev.index + 1;
@@ -53,13 +55,13 @@ export class TermRuns {
     return run.term;
   }
 
-  /** The id of an entry; absent when the log does not hold it. */
+  /** Returns the index and term of an entry, or undefined if the log does not hold it. */
   idAt(index: LogIndex): EntryId | undefined {
     if (index <= this.#prev.index || index >= this.#next) return undefined;
     return { index, term: this.termAt(index) };
   }
 
-  /** The runs of first..last, as a footer lists them. */
+  /** Returns the runs of the entries first..last, in the form that a footer stores. */
   between(first: LogIndex, last: LogIndex): TermRun[] {
     const found: TermRun[] = [];
     for (const [at, run] of this.#runs.entries()) {

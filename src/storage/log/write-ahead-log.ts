@@ -31,9 +31,9 @@ import type { PrefixRemoval, ResetRecord, SegmentFiles } from "./segment-files.t
 import { LogWriter } from "./writer.ts";
 
 /**
- * The segmented write-ahead log. A call changes {@link LogContents} at once; {@link LogWriter},
- * {@link Sealer} and {@link LogStartMover} change the files in the order of the calls, as group
- * commits. `LogListener.persisted` reports what is durable.
+ * The segmented write-ahead log. A call changes {@link LogContents} in memory immediately. {@link
+ * LogWriter}, {@link Sealer} and {@link LogStartMover} then change the files in the order of the
+ * calls, using group commits. `LogListener.persisted` reports which entries are durable.
  */
 export class WriteAheadLog {
   readonly #contents: LogContents;
@@ -51,8 +51,8 @@ export class WriteAheadLog {
   readonly #journaling: Journaling | undefined;
 
   /**
-   * `checkpoints`: a prefix is deleted only if one is at its end. Absent: none is kept. Without
-   * `journaling` every group goes into its segment at once.
+   * @param checkpoints If given, a prefix is deleted only if a checkpoint exists at its end.
+   * @param journaling If omitted, every group is written directly to its segment.
    */
   constructor(
     contents: LogContents,
@@ -99,12 +99,14 @@ export class WriteAheadLog {
     return this.#contents.tail;
   }
 
-  /** The entry before the first one held: index 0 until a prefix is deleted. */
+  /** The entry just before the log's first entry. Its index is 0 until a prefix is deleted. */
   get start(): LogStart {
     return this.#contents.start;
   }
 
-  /** The last durable entry: its frame and its index entry are synced. */
+  /**
+   * The last durable entry. It is synced in the journal, or in its segment with its index entry.
+   */
   get durable(): LogIndex {
     return this.#contents.durable;
   }
@@ -114,8 +116,9 @@ export class WriteAheadLog {
   }
 
   /**
-   * Corrupt entries, lowest index first. They count as present in `terms`, `tail` and `durable`;
-   * a read that reaches one ends before it, and one that begins there rejects with CORRUPT.
+   * The corrupt entries, lowest index first. They count as present in `terms`, `tail` and
+   * `durable`. A read stops before a corrupt entry, and a read that begins at one rejects with
+   * CORRUPT.
    */
   get faulty(): readonly FaultyEntry[] {
     return this.#contents.faults.all;
@@ -125,28 +128,31 @@ export class WriteAheadLog {
     return this.#contents.terms.toLogTerms();
   }
 
-  /** @param upTo only those that end at or before this entry */
+  /** Lists the segments, oldest first. With `upTo`, lists only those that end at or before it. */
   segments(upTo?: LogIndex): readonly SegmentStatus[] {
     const { segments } = this.#contents;
     const count = upTo === undefined ? undefined : segments.endingUpTo(upTo);
     return segments.all.slice(0, count).map((segment) => segment.status());
   }
 
-  /** The segment that ends with this entry, found without listing all. */
+  /** Finds the segment that ends with this entry, without listing all segments. */
   segmentEndingAt(lastIndex: LogIndex): SegmentStatus | undefined {
     const { segments } = this.#contents;
     const found = segments.all[segments.endingUpTo((lastIndex - 1) as LogIndex)];
     return found?.lastIndex === lastIndex ? found.status() : undefined;
   }
 
-  /** The sealed segment that begins with this entry, found without listing all. */
+  /** Finds the sealed segment that begins with this entry, without listing all segments. */
   sealedSegment(firstIndex: LogIndex): SegmentStatus | undefined {
     const { segments } = this.#contents;
     const found = segments.all[segments.endingUpTo((firstIndex - 1) as LogIndex)];
     return found?.sealed === true && found.firstIndex === firstIndex ? found.status() : undefined;
   }
 
-  /** Frames must follow the tail (I1, I2, chain): anything else is an AssertionError. */
+  /**
+   * Appends frames. They must continue the tail's index, offset and chain.
+   * @throws AssertionError if they do not.
+   */
   append(appended: FrameBlock | readonly Frame[]): void {
     const frames = appended instanceof FrameBlock ? appended : FrameBlock.of(appended);
     if (frames.count === 0 || this.#halt.stopped) return;
@@ -164,7 +170,7 @@ export class WriteAheadLog {
     this.#appendRun(frames, from, frames.count);
   }
 
-  /** Frames from..to-1 of `frames`, all of the active segment. */
+  /** Appends the frames from..to-1 of `frames`, which all belong to the active segment. */
   #appendRun(frames: FrameBlock, from: number, to: number): void {
     if (to === from) return;
     const segment = this.#contents.append(frames, from, to);
@@ -179,10 +185,10 @@ export class WriteAheadLog {
   }
 
   /**
-   * Removes the segments that end at or before `to`, up to the last one that ends with an intact
-   * checkpoint: at once for readers, durably when it resolves (docs/internals/crash-safety.md).
-   * `snapshot` is recorded in the same write; it, or the one recorded before, must cover what is
-   * removed.
+   * Removes the segments that end at or before `to`, up to the last one that ends at an intact
+   * checkpoint. Readers see the change immediately, and it is durable when the promise resolves
+   * (docs/internals/crash-safety.md). `recorded` goes into the same write of the hard state. Its
+   * snapshot, or else the previously recorded snapshot, must cover the removed entries.
    * @returns the removed segments, oldest first.
    */
   async truncatePrefix(
@@ -193,29 +199,30 @@ export class WriteAheadLog {
   }
 
   /**
-   * Replaces the log by an empty one after `start`, whose checkpoint must be durable: at once in
-   * memory, durably when it resolves. `compactedTo` is recorded in the same write.
+   * Replaces the log with an empty log that continues after `start`. The checkpoint at `start` must
+   * be durable. Memory changes immediately, and the change is durable when the promise resolves.
+   * `recorded` goes into the same write of the hard state.
    */
   reset(start: LogStart, recorded?: ResetRecord): Promise<void> {
     return this.#halt.unlessHalted(() => this.#startMover.reset(start, recorded));
   }
 
   /**
-   * Replaces all entries up to `start.last`, corrupt or not, by a snapshot that ends there; what
-   * follows stays. `start.last` must be the last entry of a segment of this log. `taken` is called
-   * at the moment when the log begins there for readers. Durable when it resolves. `compactedTo` is
-   * recorded in the same write.
+   * Replaces all entries up to `start.last`, corrupt or not, with a snapshot that ends there, and
+   * keeps the later entries. `start.last` must be the last entry of a segment of this log. Calls
+   * `taken` at the moment when readers see the new start, and resolves when the change is durable.
+   * `recorded` goes into the same write of the hard state.
    */
   replaceCompacted(start: LogStart, taken: () => void, recorded?: ResetRecord): Promise<void> {
     return this.#halt.unlessHalted(() =>
-      // Nothing follows, so nothing has to stay.
+      // If no entry follows the snapshot, there is nothing to keep, and the log is reset.
       start.last.index === this.#contents.tail.last.index
         ? this.#startMover.reset(start, recorded, taken)
         : this.#startMover.replace(start, taken, recorded),
     );
   }
 
-  /** The commit index is at least `index`. Closed segments below it are sealed. */
+  /** Records that the commit index is at least `index`, and seals the closed segments below it. */
   committed(index: LogIndex): void {
     if (index <= this.#contents.committed || this.#halt.stopped) return;
     this.#contents.committed = index;
@@ -223,10 +230,12 @@ export class WriteAheadLog {
   }
 
   /**
-   * Frames from `from` on: at most `maxBytes` of them, but at least one, none past `upTo`.
-   * Returns recent frames from memory at once, and a promise for others.
-   * @throws LogError OFFSET_TRIMMED when `from` is at or before `start`.
-   * @throws FatalError("corruption") naming file and byte.
+   * Reads the frames from `from` to at most `upTo`. Returns at most `maxBytes`, but at least one
+   * frame. Cached frames are returned synchronously, and others as a promise.
+   * @throws LogError OFFSET_TRIMMED if `from` is at or before `start`.
+   * @throws LogError CORRUPT if the first frame is corrupt.
+   * @throws FatalError("corruption") with the file and byte, for corruption that cannot be
+   *   repaired.
    */
   read(
     from: LogIndex,
@@ -238,8 +247,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * As `read`, if the frames are in memory, without a copy. They are valid until the caller returns
-   * to the event loop: their memory is used again.
+   * Reads cached frames without copying them. Returns undefined if `from` is not cached. The bytes
+   * are valid only until the caller returns to the event loop, because their memory is reused.
    */
   peek(from: LogIndex, maxBytes: number): FrameRun | undefined {
     const { cache, tail } = this.#contents;
@@ -254,22 +263,22 @@ export class WriteAheadLog {
     return this.#halt.guard(this.#lookup.locate(offset, trail));
   }
 
-  /** The place of the entry at `index`; absent when this log does not hold it. */
+  /** Returns the location of the entry at `index`, or undefined if the log does not hold it. */
   locateEntry(index: LogIndex): Promise<RecordLocation | undefined> {
     return this.#halt.guard(this.#lookup.locateEntry(index));
   }
 
   /**
-   * The type of an entry that this log holds, by its header. That may be intact although the
-   * payload is corrupt; absent if it is not.
+   * Reads the type of an entry of this log from its header, which may be intact even if the payload
+   * is corrupt. Returns undefined if the header is corrupt.
    */
   entryType(index: LogIndex): Promise<EntryType | undefined> {
     return this.#halt.guard(this.#lookup.entryType(index));
   }
 
   /**
-   * The first entry stamped at or after `timestamp`, from the segment of entry `from` on; absent
-   * when there is none. Default: from the first segment on.
+   * Finds the first entry with a timestamp at or after `timestamp`, or undefined if there is none.
+   * The search begins in the segment of entry `from`, by default in the first segment.
    */
   locateTime(
     timestamp: number,
@@ -279,23 +288,23 @@ export class WriteAheadLog {
     return this.#halt.guard(this.#lookup.locateTime(timestamp, from, trail));
   }
 
-  /** Offset after the records of the entry at `index` (0: the log start offset). */
+  /** Returns the offset after the records of entry `index`. For 0, that is the log start offset. */
   offsetAfter(index: LogIndex): Offset | Promise<Offset> {
     const offset = this.#lookup.offsetAfter(index);
     return typeof offset === "number" ? offset : this.#halt.guard(offset);
   }
 
   /**
-   * Frames that are not `data`, in order, from `from` on. A corrupt one is left out and reported to
-   * `leftOut`; it may be repaired before the others arrive.
+   * Yields the frames that are not `data`, in order, starting at `from`. A corrupt frame is skipped
+   * and reported to `leftOut`. It may be repaired while the iteration is still running.
    */
   nonDataFrames(from?: LogIndex, leftOut?: (index: LogIndex) => void): AsyncIterable<Frame> {
     return this.#lookup.nonDataFrames(from, leftOut);
   }
 
   /**
-   * As `nonDataFrames`, with the entries of named producers and groups, which come without their
-   * payload. It reads the whole log from there on.
+   * Works like `nonDataFrames`, but also yields the entries of named producers and groups, without
+   * their payloads. It reads the whole log from `from` on.
    */
   stateFrames(from: LogIndex, leftOut: (index: LogIndex) => void): AsyncIterable<Frame> {
     return this.#lookup.stateFrames(from, leftOut);
@@ -307,8 +316,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * What the entry after `index` must continue, if that entry may still be replaced. Absent within
-   * sealed segments, and for entries that are not held.
+   * Returns what the entry after `index` must continue, if that entry may still be replaced.
+   * Returns undefined inside sealed segments and outside the log.
    */
   endAt(index: LogIndex): LogEnd | undefined {
     return this.#contents.endAt(index);
@@ -320,8 +329,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Puts a faulty entry's bytes back, durably. Resolves when it is intact again.
-   * @throws LogError INVALID_ARGUMENT when the frame is not, by index, term and chain, that entry.
+   * Durably replaces the frame of a corrupt entry. Resolves when the entry is intact again.
+   * @throws LogError INVALID_ARGUMENT if the frame's index, term or chain do not match the entry.
    */
   async repair(frame: Uint8Array): Promise<void> {
     if (!this.#halt.stopped) await this.#halt.guard(this.#repair.repair(frame));
@@ -337,15 +346,16 @@ export class WriteAheadLog {
   }
 
   /**
-   * Verifies about `maxBytes` more of the sealed segments, round and round, and reports corrupt
-   * entries to `corruptionFound`. Resolves with the bytes verified, and whether a round ended.
+   * Verifies about `maxBytes` more of the sealed segments, and reports corrupt entries to
+   * `corruptionFound`. After the last segment, the next call starts a new round.
+   * @returns the number of bytes verified, and whether a round ended.
    */
   async scrub(maxBytes: number): Promise<{ readonly bytes: number; readonly roundEnded: boolean }> {
     if (this.#halt.stopped) return { bytes: 0, roundEnded: true };
     return this.#halt.guard(this.#scrubber.scrub(maxBytes));
   }
 
-  /** Waits for the writes under way; later calls are ignored. */
+  /** Waits for pending writes and closes the files. Later calls are ignored. */
   async close(): Promise<void> {
     if (!this.#halt.close()) return;
     if (!this.#halt.failed) await this.#halt.orHalted(this.#writer.idle());
@@ -361,7 +371,7 @@ export class WriteAheadLog {
     await this.#files.closeRead();
     this.#files.budgets.frames.leave(this.#contents.cache);
     this.#files.budgets.indexEntries.leave(this.#indexEntries);
-    // Everything is in the segments.
+    // All entries are in the segments, so the journal can be deleted.
     await this.#journaling?.end();
   }
 }

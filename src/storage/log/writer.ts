@@ -13,22 +13,25 @@ import type { Sealer } from "./sealer.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import type { FilePair, OpenSegment } from "./segment.ts";
 
-/** What a truncateSuffix changes on the disk, as decided when it was called. */
+/**
+ * The disk changes that one call of `truncateSuffix` requires, as computed at the time of the call.
+ */
 interface SuffixCut {
   readonly from: LogIndex;
   /** Segments that begin at or after `from`, newest first. */
   readonly dropped: readonly OpenSegment[];
-  /** The segment that becomes the last one, and the bytes of frames it keeps. */
+  /** The segment that becomes the last one. It keeps `keptBytes` bytes of frames. */
   readonly kept: OpenSegment;
   readonly keptBytes: number;
 }
 
-/** Bytes of a group of frames, without those that join it from the journal. */
+/** The maximum size of a group of frames, leaving room for those that join it from the journal. */
 const MAX_OWN_BYTES = MAX_GROUP_BYTES - JOURNAL_BYTES;
 
 /**
- * How long entries may be in the journal only. Those that follow meanwhile share their write. A
- * segment grows, and a sync of a growing file can take ten times as long as one of the journal.
+ * How long entries may stay only in the journal. Entries that arrive in that time are written to
+ * the segment together. That saves time, because a segment grows, and syncing a growing file can
+ * take ten times as long as syncing the journal.
  */
 const SETTLE_AFTER_MS = 500;
 
@@ -36,9 +39,10 @@ const SETTLE_AFTER_MS = 500;
 type Work = WriteGroup | (() => Promise<void>);
 
 /**
- * First half of a group commit: carries out appends and cuts in the order of the calls. While one
- * group is written and synced, the entries that arrive gather in the next. A small group is durable
- * once the journal has it, and is written into its segment later, with those that follow.
+ * The first half of a group commit: performs appends and truncations in the order of the calls.
+ * While one group is being written and synced, new entries gather in the next group. A small group
+ * is durable once it is in the journal. It is written to its segment later, together with the
+ * groups that follow it.
  */
 export class LogWriter {
   readonly #contents: LogContents;
@@ -52,7 +56,7 @@ export class LogWriter {
   #current: WriteGroup | undefined;
   /** Entries that only the journal has. */
   #journaled: WriteGroup | undefined;
-  /** Or will have, when the work before is done. */
+  /** Whether this writer has created the journal or has queued its creation. */
   #hasJournal = false;
   #cancelSettling: Cancel | undefined;
   #run: Promise<void> | undefined;
@@ -82,7 +86,7 @@ export class LogWriter {
     const journaling = this.#journaling;
     if (journaling === undefined || this.#hasJournal || journaling.isStarted) return;
     const { newJournals } = this.#files.budgets;
-    // Without a turn the log goes on without a journal, and asks again with its next records.
+    // If another log is creating its journal, this log tries again with its next records.
     if (!hasRecords({ segment, first, last }) || !newJournals.tryAcquire()) return;
     this.#hasJournal = true;
     this.#add(() => journaling.start().finally(() => newJournals.release()));
@@ -93,7 +97,7 @@ export class LogWriter {
     this.#add(() => this.#carryOutCut(cut));
   }
 
-  /** Discards what waits to be written, and runs `work` after what is being written. */
+  /** Discards the waiting entries, and runs `work` after the write that is in progress. */
   restart(work: () => Promise<void>): Promise<void> {
     this.#forget(0 as LogIndex);
     const done = deferred<void>();
@@ -114,7 +118,7 @@ export class LogWriter {
     });
   }
 
-  /** Resolves when all work given so far is on disk, in the segments. */
+  /** Resolves when all work queued so far is durable in the segments. */
   async idle(): Promise<void> {
     if (this.#journaling !== undefined) this.#add(() => this.#settle());
     while (this.#run !== undefined) await this.#run;
@@ -126,7 +130,10 @@ export class LogWriter {
     this.#run ??= this.#drain();
   }
 
-  /** Removes entries from `from` on from all groups: they were cut off, and are not reported. */
+  /**
+   * Removes the truncated entries, from `from` on, from all groups. They are never reported
+   * durable.
+   */
   #forget(from: LogIndex): void {
     if (this.#current !== undefined) shrinkGroup(this.#current, from);
     if (this.#journaled !== undefined) shrinkGroup(this.#journaled, from);
@@ -140,7 +147,7 @@ export class LogWriter {
         await (typeof work === "object" ? this.#writeGroup(this.#takeGroup(work)) : work());
       this.#run = undefined;
     } catch (thrown) {
-      // The run stays: nothing may be written after a failure.
+      // `#run` stays set and never resolves, because nothing may be written after a failure.
       this.#halt.fail(thrown);
       await new Promise<never>(() => undefined);
     }
@@ -171,9 +178,10 @@ export class LogWriter {
     this.#current = undefined;
   }
 
-  /** Absent where the group must go into its segment at once. */
+  /** Returns the journal if `group` may go there, or undefined if it must go to its segment. */
   #journalFor({ segment, first, last }: WriteGroup): Journal | undefined {
-    // A sealed segment always has a successor with an entry.
+    // A segment's first group goes directly into the segment, because a sealed segment must always
+    // be followed by a segment with an entry.
     if (segment.diskBytes === 0) return undefined;
     const bytes = this.#contents.cache.byteLength(first, last);
     const journal = this.#journaling?.journal;
@@ -182,7 +190,7 @@ export class LogWriter {
 
   async #writeToJournal(group: WriteGroup, journal: Journal): Promise<void> {
     const { cache } = this.#contents;
-    // Earlier entries are durable first: in the journal, or in the segment with index entries.
+    // Earlier entries must be durable first: in the journal, or in the segment with index entries.
     if (this.#contents.durable < group.first - 1) await this.#indexEntries.idle();
     if (isEmptyGroup(group)) return;
     const { first, last } = group;
@@ -197,7 +205,7 @@ export class LogWriter {
     this.#indexEntries.persisted(group.last);
   }
 
-  /** The entries that only the journal has, and `group`, which follows them. */
+  /** Merges the entries that only the journal has with `group`, which follows them. */
   #withJournaled(group: WriteGroup): WriteGroup {
     const before = this.#journaled;
     this.#journaled = undefined;
@@ -206,7 +214,7 @@ export class LogWriter {
     return { segment: group.segment, first: before.first, last: group.last };
   }
 
-  /** Writes what only the journal has into its segment. */
+  /** Writes the entries that only the journal has to their segment. */
   async #settle(): Promise<void> {
     this.#cancelSettling?.();
     this.#cancelSettling = undefined;
@@ -224,7 +232,7 @@ export class LogWriter {
     const chunks = cache.slices(first, group.last);
     segment.diskBytes = position + cache.byteLength(first, group.last);
     const synced = files.log.writeAndSync(chunks, position);
-    // The processor has nothing else to do while the disk works.
+    // Compute the digest while the disk is busy with the write.
     if (segment.digest?.length === position)
       for (const chunk of chunks) segment.digest.update(chunk);
     await synced;
@@ -235,7 +243,8 @@ export class LogWriter {
   }
 
   /**
-   * The old segment is complete and synced, frames and index entries, before the next one exists.
+   * Creates the files of a new segment, after all frames and index entries of the previous segment
+   * are synced.
    */
   async #roll(segment: OpenSegment): Promise<FilePair> {
     await this.#settle();
@@ -255,7 +264,7 @@ export class LogWriter {
       segment.files = undefined;
     }
     if (kept.files === undefined || kept.diskBytes <= keptBytes) return;
-    // It includes the bytes that are cut.
+    // The digest covers the truncated bytes, so it is no longer valid.
     kept.digest = undefined;
     await this.#files.cut(kept.files, indexEntryPosition(kept.start, from), keptBytes);
     kept.diskBytes = keptBytes;
@@ -263,9 +272,8 @@ export class LogWriter {
 }
 
 /**
- * Second half of a group commit: index entries of frames that are synced, written and synced while
- * the frames of the next group are on their way. Groups that arrive during a sync share the next
- * one.
+ * The second half of a group commit: writes and syncs the index entries of synced frames, while the
+ * next group's frames are being written. Groups that arrive during a sync share the next sync.
  */
 class IndexEntryWriter {
   readonly #contents: LogContents;
@@ -291,7 +299,7 @@ class IndexEntryWriter {
     this.#listener = listener;
   }
 
-  /** The frames of `group` are synced. */
+  /** Queues the index entries of `group`, whose frames must be synced. */
   add(group: WriteGroup): void {
     this.#waiting.push(group);
     this.#run ??= this.#drain();
@@ -316,7 +324,7 @@ class IndexEntryWriter {
       }
       this.#run = undefined;
     } catch (thrown) {
-      // The run stays: what waits for it must not go on.
+      // `#run` stays set and never resolves, so that work that waits for it does not continue.
       this.#halt.fail(thrown);
       await new Promise<never>(() => undefined);
     }
@@ -339,7 +347,7 @@ class IndexEntryWriter {
     this.persisted(left.last);
   }
 
-  /** Every entry up to `index` is durable, in its segment or in the journal. */
+  /** Reports that every entry up to `index` is durable, in its segment or in the journal. */
   persisted(index: LogIndex): void {
     if (this.#halt.failed || index <= this.#contents.durable) return;
     this.#contents.durable = index;
@@ -348,7 +356,7 @@ class IndexEntryWriter {
   }
 }
 
-/** Groups that wait at the same time belong to one segment and follow each other. */
+/** Merges waiting groups into one. They always belong to one segment and are consecutive. */
 function extentOf(groups: readonly WriteGroup[]): WriteGroup | undefined {
   const first = groups[0];
   if (first === undefined || isEmptyGroup(first)) return undefined;
@@ -360,11 +368,11 @@ function extentOf(groups: readonly WriteGroup[]): WriteGroup | undefined {
   return { segment: first.segment, first: first.first, last };
 }
 
-/** Entries of one segment on their way to disk together. */
+/** Consecutive entries of one segment that are written together. */
 interface WriteGroup {
   readonly segment: OpenSegment;
   readonly first: LogIndex;
-  /** Falls when the suffix is truncated meanwhile. Below `first` the group is empty. */
+  /** The last entry. A truncation can lower it. If it is below `first`, the group is empty. */
   last: LogIndex;
 }
 
@@ -376,7 +384,7 @@ function isEmptyGroup(group: WriteGroup): boolean {
   return group.last < group.first;
 }
 
-/** Removes the entries from `from` on, which were cut off. */
+/** Removes the truncated entries, from `from` on, from a group. */
 function shrinkGroup(group: WriteGroup, from: LogIndex): void {
   if (group.last >= from) group.last = (from - 1) as LogIndex;
 }

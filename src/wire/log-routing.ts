@@ -1,12 +1,12 @@
-// How a call names its log. An older node ignores fields and metadata that it does not know, and
-// would serve its only log. So the calls for a named log go to twins of the two services, which
-// such a node refuses.
+// This file defines how a call names its log. An older node ignores fields and metadata that it
+// does not know, and would serve its only log. So the calls for a named log go to "twins" of the
+// two services, which have the same calls under other service names. An older node refuses them.
 import { withReason } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
 import type { CallName } from "./call-network.ts";
 
-/** Metadata of the calls of the twins. */
+/** The metadata key that names the log in a call to a twin service. */
 export const LOG_ID_KEY = "balsa-log-id";
 
 const TWINS: ReadonlyMap<string, string> = new Map([
@@ -29,14 +29,14 @@ export function concernsLog(name: string): boolean {
   return !CLUSTER_CALLS.has(name);
 }
 
-/** The path of the same call for a named log; absent if it concerns no log. */
+/** Returns the path of the same call for a named log, or undefined if the call concerns no log. */
 export function namedPath(path: string): string | undefined {
   const [, service = "", name = ""] = path.split("/");
   const twin = TWINS.get(service);
   return twin !== undefined && concernsLog(name) ? `/${twin}/${name}` : undefined;
 }
 
-/** The id in the metadata of a call to a twin, or why there is none. */
+/** Returns the log id in the metadata of a call to a twin service, or an error if it is invalid. */
 export function logIdIn(metadata: unknown): LogId | LogError {
   if (isLogId(metadata)) return metadata;
   const fault = metadata === undefined ? "is missing" : "is not the id of a log";
@@ -45,7 +45,7 @@ export function logIdIn(metadata: unknown): LogId | LogError {
   });
 }
 
-/** The error of a node that does not know a call, if that call needs named logs. */
+/** Returns the error for a node that does not know a call, if that call needs named logs. */
 export function knowsOneLog(unknownMethod: string): LogError | undefined {
   if (!/\.NamedLog(Admin)?\/|\/(Resolve|Create|Delete)Log\b|\/ListLogs\b/.test(unknownMethod))
     return undefined;
@@ -53,5 +53,5 @@ export function knowsOneLog(unknownMethod: string): LogError | undefined {
   return withReason("nodeTooOld", new LogError("INVALID_ARGUMENT", ONE_LOG, { hint }));
 }
 
-/** In the message of that error. */
+/** The message of the error from a node that does not support named logs. */
 export const ONE_LOG = "the node is of an earlier version, which has only the default log";

@@ -2,13 +2,13 @@ import type { MethodDefinition } from "@grpc/grpc-js";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 
-/** A call of a service. A handler receives a checked message, or the error that it has. */
+/** A call of a service. Its handler receives a checked message, or an error if that is invalid. */
 export interface Method<Request, Response>
   extends Omit<MethodDefinition<Request, Response>, "requestDeserialize"> {
   readonly requestDeserialize: (bytes: Buffer) => Received<Request>;
 }
 
-/** The definition of a call, with checks of every received message. */
+/** Wraps the definition of a call so that every received message is checked. */
 export function checked(method: MethodDefinition<object, object>): Method<object, object> {
   const { requestDeserialize, responseDeserialize } = method;
   return {
@@ -22,7 +22,7 @@ export function checked(method: MethodDefinition<object, object>): Method<object
   };
 }
 
-/** Numbers that are never counted up: they may be as large as JavaScript can represent exactly. */
+/** The fields that are never incremented, and so may be as large as the largest safe integer. */
 const NOT_COUNTED: ReadonlySet<string> = new Set([
   "producerId",
   "holder",
@@ -37,7 +37,7 @@ const NOT_COUNTED: ReadonlySet<string> = new Set([
  */
 export type Received<T> = T | LogError;
 
-/** Makes a deserialiser, which must not throw, of one that may. */
+/** Wraps a decoder that may throw as a deserialiser that returns the error instead. */
 function receiving<T>(decode: (bytes: Buffer) => T): (bytes: Buffer) => Received<T> {
   return (bytes) => {
     try {
@@ -54,8 +54,9 @@ function receiving<T>(decode: (bytes: Buffer) => T): (bytes: Buffer) => Received
 }
 
 /**
- * Checks all numbers of a message, of nested messages and of lists. Each must be a non-negative
- * integer that can still be counted up; any other was rounded when it was decoded, or is an attack.
+ * Checks all numbers of a message, including those in nested messages and lists. Each must be a
+ * non-negative integer that is small enough to be incremented. Any other number was rounded when it
+ * was decoded, or is an attack.
  * @throws LogError INVALID_ARGUMENT naming the field
  */
 export function checkNumbers(message: object): void {

@@ -25,7 +25,7 @@ export const RAFT_PROTO = "balsa/raft/v1/raft.proto";
 
 const OPTIONS: Options = { longs: Number, enums: String, defaults: true };
 
-/** Loads a file, by its place below `proto/` or by its full path. Clients use `schemaOf`. */
+/** Loads a file by its path below `proto/` or by its full path. Clients use `schemaOf` instead. */
 export function loadProto(file: string, options: Options = {}): PackageDefinition {
   const root = fileURLToPath(new URL("../../proto/", import.meta.url));
   return loadSync(resolve(root, file), { ...OPTIONS, ...options });
@@ -43,7 +43,7 @@ function withRawBatches(schema: Schema): Schema {
   return JSON.parse(JSON.stringify(schema), raw) as Schema;
 }
 
-/** The calls of a service as protobufjs carries them, with batches as bytes. */
+/** Returns the calls of a service as protobufjs encodes them, with batches as bytes. */
 export function stockService(
   file: string,
   name: string,
@@ -63,7 +63,7 @@ let loadedAdmin: AdminService | undefined;
 let loadedLog: LogService | undefined;
 let loadedRaft: RaftService | undefined;
 
-/** The clients' service for Balsa's own server and client; parsed at the first call. */
+/** Returns the `Log` service, which clients call. Its schema is parsed on first use. */
 export function logService(): LogService {
   loadedLog ??= withPlainAppends(
     loadService(LOG_PROTO, "balsa.log.v1.Log") as unknown as LogService,
@@ -89,13 +89,13 @@ function withPlainAppends(service: LogService): LogService {
   };
 }
 
-/** The operators' service; parsed at the first call. */
+/** Returns the `Admin` service, which operators call. Its schema is parsed on first use. */
 export function adminService(): AdminService {
   loadedAdmin ??= loadService(ADMIN_PROTO, "balsa.admin.v1.Admin") as unknown as AdminService;
   return loadedAdmin;
 }
 
-/** The peers' service; parsed at the first call. */
+/** Returns the `Raft` service, which nodes call. Its schema is parsed on first use. */
 export function raftService(): RaftService {
   loadedRaft ??= withPlainReplication(
     loadService(RAFT_PROTO, "balsa.raft.v1.Raft") as unknown as RaftService,
@@ -103,7 +103,10 @@ export function raftService(): RaftService {
   return loadedRaft;
 }
 
-/** As above. The transport calls `encodeAppendEntries` itself, which copies frames once. */
+/**
+ * Uses the hand-written codecs for the messages that replicate entries. The transport calls
+ * `encodeAppendEntries` itself, so that frames are copied only once.
+ */
 function withPlainReplication(service: RaftService): RaftService {
   const method = service.AppendEntries;
   return {
@@ -118,7 +121,7 @@ function withPlainReplication(service: RaftService): RaftService {
   };
 }
 
-/** The public files for reflection, with the names of their fields unchanged. */
+/** Loads the public files for gRPC reflection, with the names of their fields unchanged. */
 export function publicPackages(): PackageDefinition {
   const keepCase = true;
   return { ...loadProto(LOG_PROTO, { keepCase }), ...loadProto(ADMIN_PROTO, { keepCase }) };

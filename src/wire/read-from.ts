@@ -6,7 +6,7 @@ export type ReadFrom =
   | { readonly last: number }
   | { readonly timestamp: number };
 
-/** A smaller time is in seconds: as milliseconds it would be in the first months of 1970. */
+/** A Unix time below this is read as seconds. As milliseconds it would be in early 1970. */
 const LEAST_MS = 1e10;
 
 /**
@@ -26,7 +26,7 @@ export function readFromIn(text: string): ReadFrom | undefined {
   return timestamp >= 0 && !hasImpossibleDay(text) ? { timestamp } : undefined;
 }
 
-/** `Date.parse` takes 31 February for a day in March. */
+/** Detects dates such as 31 February, which `Date.parse` reads as a day in March. */
 function hasImpossibleDay(text: string): boolean {
   const [, year, month, day] = (/^@(\d{4})-(\d\d?)-(\d\d?)/.exec(text) ?? []).map(Number);
   if (year === undefined || month === undefined) return false;

@@ -6,17 +6,17 @@ import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 
 let loaded: typeof library | undefined;
 
-/** Loaded for the first append that may be traced: most nodes never see one. */
+/** Loads the library for the first append that may be traced. Most nodes never see one. */
 function api(): typeof library {
   return (loaded ??= createRequire(import.meta.url)("@opentelemetry/api") as typeof library);
 }
 
-/** Gives the library to a process that has imported it, so that nothing is loaded later. */
+/** Supplies the library if the process has already imported it, so that nothing is loaded later. */
 export function traceWith(imported: typeof library): void {
   loaded = imported;
 }
 
-/** The part that a process has in one append: as client, leader or follower. */
+/** The span kind for each role that a process has in an append: client, leader or follower. */
 const KINDS = {
   append: "PRODUCER",
   "balsa.append": "SERVER",
@@ -24,11 +24,12 @@ const KINDS = {
 } as const;
 
 /**
- * OpenTelemetry for appends; no other file calls its API. gRPC's metadata belongs to a whole
- * stream, which carries many appends, so each append has a `traceparent` of its own.
+ * The OpenTelemetry span of an append. No other file calls the OpenTelemetry API. Each append has
+ * its own `traceparent`, because gRPC metadata belongs to a whole stream, which carries many
+ * appends.
  */
 export class AppendSpan {
-  /** W3C Trace Context: the parent for the spans of the next process. */
+  /** The W3C Trace Context that makes this span the parent of the next process's spans. */
   readonly traceparent: string;
   readonly #span: Span;
   #synced = false;
@@ -39,18 +40,20 @@ export class AppendSpan {
     this.#span = span;
   }
 
-  /** This node's disk has the entry. */
+  /** Records that this node's disk has the entry. */
   synced(): void {
     if (!this.#synced) this.#span.addEvent("synced");
     this.#synced = true;
   }
 
-  /** A majority has the entry. */
+  /** Records that a majority has the entry. */
   committed(): void {
     this.#span.addEvent("committed");
   }
 
-  /** The append shares a batch with `first`, whose trace has the spans of the nodes. */
+  /**
+   * Links this span to `first`, which is in the same batch and whose trace has the nodes' spans.
+   */
   sharesBatchOf(first: AppendSpan): void {
     this.#span.addLink({ context: first.#span.spanContext() });
   }
@@ -64,7 +67,9 @@ export class AppendSpan {
   }
 }
 
-/** A client's append, in the trace that is active. Absent unless it is traced. */
+/**
+ * Starts the span of a client's append in the active trace. Returns undefined if it is untraced.
+ */
 export function startAppend(recordCount: number, log: string): AppendSpan | undefined {
   const tracer = registeredTracer();
   if (tracer === undefined) return undefined;
@@ -72,7 +77,7 @@ export function startAppend(recordCount: number, log: string): AppendSpan | unde
   return start(tracer, "append", attributes, api().context.active());
 }
 
-/** A node's share in an append. Absent unless both the append and this process are traced. */
+/** Starts a node's span for an append, if both the append and this process are traced. */
 export function continueAppend(
   name: "balsa.append" | "balsa.replicate",
   traceparent: string | undefined,
@@ -90,7 +95,7 @@ function destination(log: string): Attributes {
   return { "messaging.system": "balsa", "messaging.destination.name": log };
 }
 
-/** What the sampler leaves out is neither sent nor kept. */
+/** Starts a span. If it is not sampled, this returns undefined, so that nothing is sent or kept. */
 function start(
   tracer: Tracer,
   name: keyof typeof KINDS,
@@ -103,7 +108,9 @@ function start(
   return sampled ? new AppendSpan(span) : undefined;
 }
 
-/** Absent until the program registers an SDK: then an append costs no more than this look. */
+/**
+ * Returns undefined until the program registers an SDK. Until then, tracing costs only this check.
+ */
 function registeredTracer(): Tracer | undefined {
   const { ProxyTracerProvider, trace } = api();
   const provider = trace.getTracerProvider();
@@ -111,10 +118,10 @@ function registeredTracer(): Tracer | undefined {
   return provider.getTracer("balsa");
 }
 
-/** Version, ids, and flags; the lowest flag says that the trace is sampled. */
+/** Matches a sampled `traceparent`: version, ids, and flags whose lowest bit is set. */
 const SAMPLED = /^[0-9a-f]{2}-(?<traceId>[0-9a-f]{32})-(?<spanId>[0-9a-f]{16})-[0-9a-f][13579bdf]$/;
 
-/** Absent unless it is sampled. The text comes from outside: no append fails if it is invalid. */
+/** Parses a sampled `traceparent`. Any other text gives undefined, and does not fail the append. */
 function parentContext(traceparent: string): Context | undefined {
   const { traceId = "", spanId = "" } = SAMPLED.exec(traceparent)?.groups ?? {};
   const { isSpanContextValid, ROOT_CONTEXT, trace, TraceFlags } = api();

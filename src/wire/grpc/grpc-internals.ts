@@ -15,8 +15,8 @@ import { type ChannelCredentials, type Client, credentials, type Server } from "
 import { assert } from "../../common/assert.ts";
 
 /**
- * Credentials whose connections go through `open`, which gets each new TCP connection. The public
- * credentials hide the socket, which the keepalive watches, and cannot refuse a revoked chain.
+ * Returns credentials that pass each new TCP connection through `open`. The public credentials hide
+ * the socket, which the keepalive must watch, and cannot refuse a revoked chain.
  */
 export function credentialsOf(open: (socket: Socket) => Promise<Socket>): ChannelCredentials {
   const made = credentials.createInsecure();
@@ -47,8 +47,9 @@ interface Transport {
 }
 
 /**
- * The session of `client` on a connection; undefined until the node has answered on it. The
- * keepalive sends its pings there: that of the library takes a slow link for a dead one.
+ * Returns the session of `client` on a connection, or undefined until the node has answered on it.
+ * Balsa's keepalive pings on this session, because the library's mistakes a slow link for a dead
+ * one.
  */
 export function sessionOf(client: Client, tcp: Socket): Http2Session | undefined {
   const { internalChannel } = client.getChannel() as unknown as ChannelInternals;
@@ -78,17 +79,17 @@ export function onPing(session: Http2Session, listener: (payload: Buffer) => voi
 
 /** Node's own state of a TCP connection. */
 export interface TcpHandle {
-  /** Includes `writeQueueSize`. */
+  /** The bytes written so far, including those in `writeQueueSize`. */
   readonly bytesWritten: number;
-  /** Bytes that the system has not taken yet. */
+  /** The bytes that the operating system has not taken yet. */
   readonly writeQueueSize: number;
   /** grpc-js lets a client's connection keep the process alive while it has calls. */
   hasRef(): boolean;
 }
 
 /**
- * Undefined once the socket is closed. HTTP/2 and TLS write past the socket's public counters,
- * which also cannot show a write that is partly done.
+ * Returns the socket's handle, or undefined once it is closed. The socket's public counters miss
+ * what HTTP/2 and TLS write, and cannot show a write that is partly done.
  */
 export function handleOf(tcp: Socket): TcpHandle | undefined {
   const { _handle: handle } = tcp as unknown as { _handle: TcpHandle | null };
@@ -132,15 +133,15 @@ export function interceptStreams(server: Http2Server, intercept: (call: NewStrea
 }
 
 interface RequestTap {
-  /** A piece has arrived, also while the stream is paused. */
+  /** Called when a piece has arrived, even while the stream is paused. */
   arrived(piece: Buffer): void;
-  /** The library is about to decode a piece. Returns what it gets instead. */
+  /** Called before the library decodes a piece. The library decodes the returned buffer instead. */
   decoding(piece: Buffer): Buffer;
 }
 
 /**
- * Shows `tap` the request bytes of a stream that the library serves; returns false if it reads
- * none. The library collects a message out of sight, and reports it only when it is whole.
+ * Passes the request bytes of a stream to `tap`, or returns false if the library reads none. The
+ * library itself collects a message internally, and reports it only when it is complete.
  */
 export function tapRequest(stream: ServerHttp2Stream, tap: RequestTap): boolean {
   const [decode] = stream.listeners("data") as ((piece: Buffer) => void)[];
@@ -165,14 +166,14 @@ export function readOneAhead(call: Readable): void {
   state.highWaterMark = 1;
 }
 
-/** What only the wording of a status tells: the library has one code for several causes. */
+/** Patterns for status messages of grpc-js, which uses one status code for several causes. */
 export const STATUS_WORDING = {
-  /** UNAVAILABLE of a call that was never sent, and so had no effect. */
+  /** Matches the UNAVAILABLE status of a call that was never sent, and so had no effect. */
   neverSent: /^(No connection established|Name resolution failed|Failed to connect)/,
-  /** Why the connection failed. */
+  /** Captures the reason why the connection failed. */
   lastError: /^No connection established\. Last error: (?:Error: )?(.*)\. Resolution note: /s,
-  /** RESOURCE_EXHAUSTED of one message. */
+  /** Matches the RESOURCE_EXHAUSTED status that means that one message is too large. */
   tooLarge: /larger than|size limit/i,
-  /** PERMISSION_DENIED of a stream that was reset with INADEQUATE_SECURITY. */
+  /** Matches the PERMISSION_DENIED status of a stream that was reset with INADEQUATE_SECURITY. */
   rightEnded: /^Protocol not secure enough$/,
 } as const;

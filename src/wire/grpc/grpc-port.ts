@@ -21,7 +21,7 @@ import { toStatus } from "../status.ts";
 import type { TlsCredentials } from "../tls/tls.ts";
 import { type Caller, TlsServer } from "../tls/tls-server.ts";
 
-/** A call as it begins: no message of it was read. */
+/** A call that is beginning. None of its messages has been read yet. */
 export interface GuardedCall {
   readonly path: string;
   readonly headers: IncomingHttpHeaders;
@@ -30,13 +30,13 @@ export interface GuardedCall {
 
 /** Decides who may use a port. */
 export interface PortGuard {
-  /** Whether a connection may stay after its TLS handshake; absent: all may. */
+  /** Whether a connection may stay after its TLS handshake. If omitted, all connections may. */
   admits?(caller: Caller, address: string): boolean;
-  /** Why a call may not begin, or not go on; undefined: it may. */
+  /** Returns the reason why a call may not begin or continue, or undefined if it may. */
   refusal(call: GuardedCall): LogError | undefined;
-  /** The call begins. The guard may set headers for its handler. */
+  /** Called when the call begins. The guard may set headers for the call's handler. */
   begins?(call: GuardedCall): void;
-  /** `code`: `OK`, or the code of the error with which the call ended. */
+  /** Called when the call has ended. `code` is `OK`, or the code of the call's error. */
   ended?(call: GuardedCall, code: string): void;
 }
 
@@ -45,17 +45,17 @@ interface GrpcPortOptions extends PortAddress {
   readonly scheduler: Scheduler;
   /** Paths of the methods to which a client sends many messages. */
   readonly streaming: readonly string[];
-  /** Bytes that a client may send ahead, on each connection and on each of its streams. */
+  /** How many bytes a client may send ahead, on each connection and on each of its streams. */
   readonly windowBytes: number;
-  /** With `keepalive`: the window of a connection is only as wide as its link is fast. */
+  /** If true, and `keepalive` is set, each connection's window adapts to the speed of its link. */
   readonly fitsWindow?: boolean;
   /** Whether a connection with an open call is kept when the port is full. */
   readonly callsKeep: boolean;
-  /** How connections of clients that vanished are found; absent: they are not. */
+  /** The timing of the pings that detect vanished clients. If omitted, no pings are sent. */
   readonly keepalive?: KeepaliveTimes;
-  /** With `keepalive`: data from this member is arriving. */
+  /** Called while data from this member is arriving. It requires `keepalive`. */
   readonly onMemberData?: (member: string) => void;
-  /** With TLS, which every connection then must use. */
+  /** If this is set, every connection must use TLS. */
   readonly tls?: TlsCredentials | undefined;
   readonly guard?: PortGuard | undefined;
 }
@@ -78,7 +78,7 @@ export class GrpcPort {
   #port: Port | undefined;
 
   constructor(options: GrpcPortOptions) {
-    // grpc-js writes to stderr what its callers get as an error too.
+    // Otherwise grpc-js would print errors to stderr that its callers also receive.
     setLogVerbosity(logVerbosity.NONE);
     this.#options = options;
     const { limits, scheduler, tls } = options;
@@ -87,9 +87,10 @@ export class GrpcPort {
   }
 
   /**
-   * Listens for `server`.
-   * @returns `host:port` that is listened on
-   * @throws FatalError "io" when another program has the port, "config" when the address is no use
+   * Listens for the connections of `server`.
+   * @returns the `host:port` on which it listens
+   * @throws FatalError "io" when another program has the port, "config" when the address is
+   *   unusable
    */
   async open(server: Server): Promise<string> {
     const injector = (this.#injector = server.createConnectionInjector(
@@ -108,7 +109,7 @@ export class GrpcPort {
     const { connections } = this;
     const serve = (connection: Connection, socket: Socket) => {
       accepted = connection;
-      // The event "session" comes within this call.
+      // The "session" event fires synchronously within this call.
       injector.injectConnection(socket);
       accepted = undefined;
     };
@@ -139,11 +140,11 @@ export class GrpcPort {
         stream.close(constants.NGHTTP2_INADEQUATE_SECURITY);
   }
 
-  /** Accepts no more connections and calls. All end within little more than `graceMs`. */
+  /** Stops accepting connections and calls. Open ones end within a little more than `graceMs`. */
   async drain(graceMs: number): Promise<void> {
     const ended = this.#port?.stopListening();
     this.#injector?.drain(graceMs);
-    // The library then waits for the client; one that is paused never answers.
+    // The library waits for each client to close, but a paused client never does.
     const closeAll = () => this.connections.closeAll();
     const cancel = this.#options.scheduler.after(graceMs + GOAWAY_MS, closeAll);
     await ended;
@@ -166,7 +167,7 @@ export class GrpcPort {
     if (!fitsWindow) session.setLocalWindowSize(windowBytes);
   }
 
-  /** Puts the TLS handshake, if there is one, before `serve`. */
+  /** Wraps `serve` so that the TLS handshake comes first, if the port uses TLS. */
   #secured(serve: (connection: Connection, socket: Socket) => void) {
     const { tls: credentials, guard } = this.#options;
     if (credentials === undefined)
@@ -188,7 +189,7 @@ export class GrpcPort {
     interceptStreams(http2Server, ({ stream, headers, rawHeaders, serve }) => {
       if (!this.calls.admit(stream, rawHeaders)) return;
       const connection = stream.session && this.#connectionOf.get(stream.session);
-      // Nobody gets past the guard, not even a connection that should not exist.
+      // An unknown connection should not exist, and must not bypass the guard.
       if (connection === undefined) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
       if (!this.#guard(stream, headers, connection)) return;
       this.#use(stream, connection);
@@ -197,7 +198,7 @@ export class GrpcPort {
     });
   }
 
-  /** Returns whether the guard lets the call begin; if not, it was answered. */
+  /** Returns whether the guard lets the call begin. A refused call is answered here. */
   #guard(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, connection: Connection): boolean {
     const { guard } = this.#options;
     if (guard === undefined) return true;
@@ -225,7 +226,9 @@ export class GrpcPort {
   }
 }
 
-/** Answers a call that no handler gets. What its client still sends is not read. */
+/**
+ * Answers a call with an error, without a handler. Anything else that the client sends is ignored.
+ */
 function refuse(stream: ServerHttp2Stream, refusal: LogError, scheduler: Scheduler): void {
   const { code, details, metadata } = toStatus(refusal);
   stream.respond(
@@ -242,7 +245,7 @@ function refuse(stream: ServerHttp2Stream, refusal: LogError, scheduler: Schedul
   scheduler.defer(() => stream.close(constants.NGHTTP2_NO_ERROR));
 }
 
-/** With which code a call ended. */
+/** Returns the code with which a call ended. */
 function codeOf({ sentTrailers, sentHeaders }: ServerHttp2Stream): string {
   const end = { ...sentHeaders, ...sentTrailers };
   if (Number(end["grpc-status"]) === 0) return "OK";

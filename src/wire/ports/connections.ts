@@ -8,25 +8,25 @@ import type { Cancel, Scheduler } from "../../common/ports.ts";
 import type { Caller } from "../tls/tls-server.ts";
 
 export interface ConnectionLimits {
-  /** Connections of the whole port. */
+  /** The maximum number of connections on the whole port. */
   readonly connections: number;
-  /** Connections of one remote address: fewer, so that one machine cannot fill the port. */
+  /** The maximum for one remote address. It is lower, so that one machine cannot fill the port. */
   readonly perAddress: number;
 }
 
-/** Connections that this node closed, by reason. */
+/** Counts the connections that this node closed, by reason. */
 interface ClosedConnections {
-  /** Refused: all others were in use. */
+  /** The connection was refused because the port was full and all others were in use. */
   full: number;
-  /** Closed to make room for a newer one. */
+  /** The connection was closed to make room for a newer one. */
   replaced: number;
-  /** Refused: too many came at once, and each wanted a TLS handshake. */
+  /** The connection was refused because too many TLS handshakes began at once. */
   flood: number;
-  /** Made no call in time. */
+  /** The connection was closed because it made no call in time. */
   silent: number;
-  /** Refused after the TLS handshake: its certificate does not open this port. */
+  /** The connection was refused because its certificate gives no access to this port. */
   stranger: number;
-  /** Refused by the operating system: no file descriptor was left. */
+  /** The operating system refused the connection because no file descriptor was left. */
   noFile: number;
 }
 
@@ -35,15 +35,15 @@ export interface Connection {
   readonly socket: Socket;
   readonly address: string;
   readonly remote: string;
-  /** Number of reasons to keep it when the port is full: open calls, and a member that uses it. */
+  /** The number of open calls and members that use it. If it is above 0, a full port keeps it. */
   uses: number;
   member: string | undefined;
-  /** Set when the handshake is done; undefined: there is no TLS. */
+  /** The caller's identity, set when the TLS handshake is done. Undefined without TLS. */
   caller: Caller | undefined;
   cancelTimeout: Cancel;
 }
 
-/** How long the handshakes that begin are counted, before the count starts again from 0. */
+/** The length of the period in which new TLS handshakes are counted against their limit. */
 const HANDSHAKES_MS = 100;
 
 /**
@@ -64,20 +64,20 @@ export class Connections {
   readonly #scheduler: Scheduler;
   readonly #open = new Set<Connection>();
   readonly #perAddress = new Map<string, number>();
-  /** Never made a call; the oldest first. */
+  /** The connections that have never made a call, oldest first. */
   readonly #silent = new Set<Connection>();
-  /** TLS handshakes that began lately, by address. */
+  /** The number of TLS handshakes that each address has begun in the current period. */
   readonly #handshakes = new Map<string, number>();
-  /** Absent: the port has no TLS. */
+  /** The limit for handshakes in one period. Undefined if the port has no TLS. */
   readonly #maxHandshakes: number | undefined;
-  /** Not in use now; the longest unused first. */
+  /** The connections that are not in use, the longest unused first. */
   readonly #idle = new Set<Connection>();
 
-  /** `secured`: every connection begins with a TLS handshake. */
+  /** @param secured whether every connection begins with a TLS handshake */
   constructor(limits: ConnectionLimits, scheduler: Scheduler, secured = false) {
     this.#limits = limits;
     this.#scheduler = scheduler;
-    // On a small port fewer: newer ones must not replace them before their first call.
+    // A small port allows fewer, or new connections would replace others before their first call.
     if (secured) this.#maxHandshakes = Math.min(MAX_HANDSHAKES, Math.ceil(limits.connections / 4));
   }
 
@@ -116,12 +116,12 @@ export class Connections {
     return connection;
   }
 
-  /** Notes a new call. `keep`: the connection is in use until `release`. */
+  /** Records a new call. If `keep` is true, the connection counts as in use until `release`. */
   use(connection: Connection, keep: boolean): void {
     if (!this.#open.has(connection)) return;
     connection.cancelTimeout();
     this.#silent.delete(connection);
-    // Re-inserted: the set's order is the order of last use.
+    // Delete and add the connection again, so that the set stays in the order of last use.
     this.#idle.delete(connection);
     if (keep) connection.uses++;
     if (connection.uses === 0) this.#idle.add(connection);
@@ -160,7 +160,7 @@ export class Connections {
     return this.#makeRoom(address) ? undefined : "full";
   }
 
-  /** Whether another handshake may begin now. One address gets half of them. */
+  /** Whether another TLS handshake may begin now. One address may use only half of the limit. */
   #admitHandshake(address: string): boolean {
     const most = this.#maxHandshakes;
     if (most === undefined) return true;

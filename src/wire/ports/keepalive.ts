@@ -4,13 +4,13 @@ import { backgroundScheduler, systemClock } from "../../common/system-ports.ts";
 import { handleOf, type TcpHandle } from "../grpc/grpc-internals.ts";
 import type { ReceiveWindow } from "./receive-window.ts";
 
-/** When a connection is tested, and when it is given up. */
+/** The times after which a connection is tested, and given up. */
 export interface KeepaliveTimes {
-  /** Time between two pings of a quiet connection. */
+  /** The time between two pings on a quiet connection. */
   readonly everyMs: number;
   /**
    * The connection ends when a ping is unanswered and no byte has moved for this long. A link that
-   * was seen to be slow gets `everyMs` more, which a quiet one has before its ping.
+   * is known to be slow gets `everyMs` in addition, as a quiet link does before its ping.
    */
   readonly timeoutMs: number;
   /** Whether a connection without calls is tested too. */
@@ -18,11 +18,13 @@ export interface KeepaliveTimes {
 }
 
 const TICK_MS = 250;
-/** A late tick counts for no more, so a pause of this process is not held against the peer. */
+/**
+ * A late tick counts as at most this long, so that the peer is not blamed if this process pauses.
+ */
 const LONGEST_TICK_MS = 2 * TICK_MS;
-/** More bytes in one tick than pings and their answers take. */
+/** This many bytes in one tick count as data, because pings and their answers take fewer. */
 const DATA_BYTES = 512;
-/** A ping that takes this long among data has waited behind it. */
+/** If a ping takes this long while data moves, it has been queued behind that data. */
 const SLOW_PING_MS = 100;
 /**
  * How long a slow link may seem to stand still. TCP waits before it repeats lost packets, and the
@@ -34,7 +36,7 @@ const STALL_MS = 2000;
 export class Congestion {
   #lastMs = Number.NEGATIVE_INFINITY;
 
-  /** Milliseconds since then; infinite if they never did. */
+  /** Returns the milliseconds since calls last waited, or infinity if they never did. */
   readonly sinceMs = (): number => systemClock.nowMs() - this.#lastMs;
 
   note(): void {
@@ -42,7 +44,7 @@ export class Congestion {
   }
 }
 
-/** Who learns what a connection does. */
+/** The observers that the keepalive informs about the traffic on a connection. */
 export interface ConnectionWatchers {
   readonly congestion?: Congestion;
   /**
@@ -54,11 +56,11 @@ export interface ConnectionWatchers {
 }
 
 interface Ping {
-  /** Time since the ping was sent, or a byte moved. */
+  /** The time since the ping was sent or a byte last moved. */
   silentMs: number;
-  /** Bytes have moved while it waited. */
+  /** True if bytes have moved while the ping waited for its answer. */
   isBehindData: boolean;
-  /** It has waited while the link was known to be slow. */
+  /** True if the link was known to be slow while the ping waited for its answer. */
   isOnSlowLink: boolean;
 }
 
@@ -99,9 +101,9 @@ class Keepalive {
   /** The ping that has no answer yet. */
   #ping: Ping | undefined;
   #sincePingMs = 0;
-  /** Time since one ping waited behind moving data for more than one tick: the link was slow. */
+  /** The time since the link was last slow: a ping waited behind data for more than one tick. */
   #sinceSlowMs = Number.POSITIVE_INFINITY;
-  /** Time without a byte from the peer, before or after the session. */
+  /** The time without a byte from the peer, while there is no HTTP/2 session. */
   #sessionlessSilentMs = 0;
   #tickMs = systemClock.nowMs();
 
@@ -112,8 +114,9 @@ class Keepalive {
   }
 
   /**
-   * The system accepts connections for a paused process, which then never begins a session. After
-   * a session, Node keeps the socket until the peer closes it, which a vanished peer never does.
+   * Ends a silent connection that has no session. The system accepts connections for a paused
+   * process, which then never begins a session. And after a session, Node keeps the socket until
+   * the peer closes it, which a vanished peer never does.
    */
   tickWithoutSession(): void {
     const { bytesRead } = this.#tcp;
@@ -127,8 +130,9 @@ class Keepalive {
     const { bytesWritten, writeQueueSize } = handle;
     const read = this.#tcp.bytesRead - this.#read;
     const taken = bytesWritten - writeQueueSize - this.#taken;
-    // The system takes bytes for a dead peer too, until its buffer is full. Only then does it show
-    // that the peer receives. That sign is needed: Node reads nothing while a write is blocked.
+    // The system accepts bytes even for a dead peer, until its buffer is full. Only after that do
+    // accepted bytes prove that the peer receives. This proof is needed because Node reads nothing
+    // while a write is blocked.
     const moved = read > 0 || (this.#wasBlocked && taken > 0);
     this.#read += read;
     this.#taken += taken;
@@ -177,8 +181,9 @@ class Keepalive {
 }
 
 /**
- * Tells a sender that its bytes arrive, which its own system's buffer hides from it. One more byte
- * of window is a frame that needs no answer; Node allows only ten pings without one.
+ * Tells a sender that its bytes are arriving, which its own system's buffer hides from it. Widening
+ * the window by one byte sends a frame that needs no answer. A ping would not do, because Node
+ * allows only ten unanswered pings.
  */
 function confirmReceipt(session: Http2Session): void {
   const { effectiveLocalWindowSize } = session.state;

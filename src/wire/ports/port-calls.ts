@@ -3,27 +3,30 @@ import { MAX_HEADER_BYTES } from "../../common/limits.ts";
 import { tapRequest } from "../grpc/grpc-internals.ts";
 
 export interface CallLimits {
-  /** Calls that are open at the same time. */
+  /** The maximum number of calls that are open at the same time. */
   readonly calls: number;
-  /** Request bytes in memory that no handler has taken yet, of all calls together. */
+  /** The limit for the request bytes, of all calls together, that no handler has taken yet. */
   readonly requestBytes: number;
 }
 
-/** Calls that this node ended, by reason. */
+/** Counts the calls that this node ended, by reason. */
 export interface RefusedCalls {
-  /** Too many were open. */
+  /** Too many calls were open. */
   calls: number;
-  /** Its headers were too large. */
+  /** The call's headers were too large. */
   headers: number;
-  /** Its caller has no right to it. */
+  /** The caller had no right to make the call. */
   rights: number;
   /** There were too many request bytes, and this call had received nothing for the longest time. */
   memory: number;
 }
 
-/** Memory of a piece of a message besides its bytes: a client may send it byte by byte. */
+/** The memory overhead of each piece of a message. A client may send a message byte by byte. */
 const PIECE_OVERHEAD_BYTES = 512;
-/** A piece is a slice of a read of up to 64 KiB. A smaller one is copied, to free the rest. */
+/**
+ * A piece is a slice of a read of up to 64 KiB. A piece below this size is copied, so that the rest
+ * of the read can be freed.
+ */
 const MIN_SLICE_BYTES = 4096;
 
 /**
@@ -35,9 +38,9 @@ const MIN_SLICE_BYTES = 4096;
 export class PortCalls {
   readonly refused: RefusedCalls = { calls: 0, headers: 0, rights: 0, memory: 0 };
   readonly #limits: CallLimits;
-  /** Calls that have received bytes, in the order of their last one. */
+  /** The calls that have received bytes, the one that received least recently first. */
   readonly #calls = new Set<Call>();
-  /** The last of them: most messages come on the same stream as the one before. */
+  /** The last call in `#calls`. Most messages come on the same stream as the previous one. */
   #latest: Call | undefined;
   #open = 0;
   #requestBytes = 0;
@@ -54,9 +57,9 @@ export class PortCalls {
     return this.#requestBytes;
   }
 
-  /** Returns whether the call may be served; if not, it was ended. */
+  /** Returns whether the call may be served. A refused call is ended here. */
   admit(stream: ServerHttp2Stream, rawHeaders: readonly string[]): boolean {
-    // An error is followed by `close`, which is what counts.
+    // Errors can be ignored, because each is followed by a `close` event.
     stream.on("error", () => undefined);
     if (stream.destroyed || stream.closed) return false;
     const headerBytes = rawHeaders.reduce((sum, { length }) => sum + length, 0);
@@ -72,9 +75,9 @@ export class PortCalls {
   }
 
   /**
-   * Counts the bytes that the call's handler has not taken. grpc-js has attached the handler
-   * before. `streaming`: the client sends many messages, and each is taken when the stream is read
-   * further. A single request is taken when the client has ended it.
+   * Counts the bytes that the call's handler has not taken. grpc-js must have attached the handler
+   * already. If `streaming` is true, the client sends many messages, and each counts as taken when
+   * the stream is read further. A single request counts as taken when the client has ended it.
    */
   watch(stream: ServerHttp2Stream, streaming: boolean): void {
     const call = new Call(stream);
@@ -113,15 +116,13 @@ export class PortCalls {
   }
 }
 
-/** A slice keeps the whole read in memory, which up to four large slices share. */
+/** Estimates a piece's memory. A slice keeps the whole read alive, shared by up to four slices. */
 function costOf({ length, buffer }: Buffer): number {
   const shared = length < MIN_SLICE_BYTES ? 0 : buffer.byteLength / 4;
   return Math.max(length, shared) + PIECE_OVERHEAD_BYTES;
 }
 
-/**
- * Follows the messages of one call, each of which is a flag, four bytes of length, and the content.
- */
+/** Tracks the messages of one call. Each is a flag, four bytes of length, and the content. */
 class Call {
   readonly stream: ServerHttp2Stream;
   held = 0;
@@ -140,7 +141,7 @@ class Call {
     return this.#received + this.stream.readableLength;
   }
 
-  /** Follows the next piece; returns it, or a copy, for the decoder to keep. */
+  /** Accounts for the next piece, and returns it or a copy of it for the decoder to keep. */
   take(piece: Buffer): Buffer {
     let at = 0;
     while (at < piece.length) {

@@ -19,7 +19,7 @@ export interface PortLimits {
   readonly client: GrpcPortLimits;
   readonly peer: GrpcPortLimits;
   readonly http: ConnectionLimits;
-  /** Files that the named logs may keep open to write. */
+  /** How many files the named logs may keep open for writing. */
   readonly namedLogFiles: number;
 }
 
@@ -47,7 +47,7 @@ export function portLimits(openFiles = Number.POSITIVE_INFINITY): PortLimits {
   };
 }
 
-/** One address gets three quarters: it may be a proxy, or have all clients of a small cluster. */
+/** One address may use 3/4 of the port, because it may be a proxy or the host of all clients. */
 function shared(connections: number): ConnectionLimits {
   return { connections, perAddress: Math.ceil((connections * 3) / 4) };
 }

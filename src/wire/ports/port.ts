@@ -5,9 +5,9 @@ import type { Connection, Connections } from "./connections.ts";
 
 /** Where a port listens. */
 export interface PortAddress {
-  /** `host:port`; port 0 takes a free one. Without a host: loopback. */
+  /** The address as `host:port`. Port 0 picks a free port, and an empty host means loopback. */
   readonly listen: string;
-  /** What connects to it, for errors: `clients`. */
+  /** Who connects to the port, for use in error messages. An example is `clients`. */
   readonly purpose: string;
 }
 
@@ -20,14 +20,14 @@ interface PortOptions extends PortAddress {
 }
 
 /**
- * Connections that the system completes before the node takes them. When there are more, it drops
- * the packets of everybody, who then tries again only after a second.
+ * How many connections the system may complete before the node accepts them. Beyond that, the
+ * system drops the packets of all new callers, who then retry only after a second.
  */
 const MAX_BACKLOG = 4096;
 
 /** A TCP port that limits its connections and hands them to a server. */
 export class Port {
-  /** `host:port` that is listened on. */
+  /** The `host:port` on which this port listens. */
   readonly address: string;
   readonly #servers: readonly Server[];
   readonly #connections: Connections;
@@ -39,7 +39,8 @@ export class Port {
   }
 
   /**
-   * @throws FatalError "io" when another program has the port, "config" when the address is no use
+   * @throws FatalError "io" when another program has the port, "config" when the address is
+   *   unusable
    */
   static async open(options: PortOptions): Promise<Port> {
     try {
@@ -58,7 +59,7 @@ export class Port {
     await Promise.all(ended);
   }
 
-  /** Ends every connection too. */
+  /** Stops listening, and ends every connection. */
   async close(): Promise<void> {
     const ended = this.stopListening();
     this.#connections.closeAll();

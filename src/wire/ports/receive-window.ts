@@ -4,9 +4,9 @@ import type { Http2Session } from "node:http2";
 const LEAST_BYTES = 65_535;
 
 /**
- * Keeps the window of a connection at what arrives in one second. Node reads nothing while a write
- * is blocked, so a sender that may hand over megabytes to a slow link hears no answer for many
- * seconds.
+ * Keeps the receive window of a connection at the number of bytes that arrive in one second. Node
+ * reads nothing while a write is blocked, so a sender that is allowed to write megabytes to a slow
+ * link would hear no answer for many seconds.
  */
 export class ReceiveWindow {
   readonly #session: Pick<Http2Session, "setLocalWindowSize">;
@@ -18,7 +18,9 @@ export class ReceiveWindow {
     this.#maxBytes = maxBytes;
   }
 
-  /** Only on a slow link does a low rate say more than that there is little to send. */
+  /**
+   * Shrinks the window only on a slow link. Otherwise a low rate just means that little is sent.
+   */
   fit(bytesPerSecond: number, isSlow: boolean): void {
     const kept = isSlow ? this.#bytes / 2 : this.#bytes;
     const bytes = Math.floor(Math.min(this.#maxBytes, Math.max(LEAST_BYTES, kept, bytesPerSecond)));

@@ -44,8 +44,8 @@ export function* iterateFrames(bytes: Uint8Array): Generator<Frame> {
 }
 
 /**
- * The batch of a data frame.
- * @throws LogError CORRUPT when the payload is no batch of `recordCount` records
+ * Decodes the batch of a data frame.
+ * @throws LogError CORRUPT when the payload is not a batch of `recordCount` records
  */
 export function frameBatch(frame: Frame): BatchRecord[] {
   const { baseOffset, recordCount } = frame.header;
@@ -58,7 +58,7 @@ export function frameBatch(frame: Frame): BatchRecord[] {
   );
 }
 
-/** The records of one frame with their offsets; none when the entry is not `data`. */
+/** Returns the records of one frame with their offsets. Only a `data` frame has any. */
 export function frameRecords(frame: Frame): LogRecord[] {
   const { header } = frame;
   if (header.type !== "data") return [];
@@ -80,7 +80,7 @@ export function frameRecords(frame: Frame): LogRecord[] {
   }));
 }
 
-/** A frame with these neighbouring records of `frame`, as compaction makes it. */
+/** Builds a frame from consecutive records of another frame, as compaction does. */
 function partOf(
   { header }: Frame,
   skip: number,
@@ -97,7 +97,9 @@ function partOf(
   return encodeFrame(stamp, joinBatch(records), 0);
 }
 
-/** The frame, or if it has more than `maxBytes`, two frames with about half of its bytes each. */
+/**
+ * Splits a frame of more than `maxBytes` into two halves. Other frames are returned as they are.
+ */
 export function halvedAbove(maxBytes: number, frame: Frame): Frame[] {
   if (frame.bytes.length <= maxBytes || frame.header.recordCount < 2) return [frame];
   const records = splitBatch(payloadOf(frame));
@@ -107,7 +109,7 @@ export function halvedAbove(maxBytes: number, frame: Frame): Frame[] {
   return [partOf(frame, 0, records.slice(0, cut)), partOf(frame, cut, records.slice(cut))];
 }
 
-/** The frames in `bytes`, without the other records. */
+/** Returns the frames in `bytes`, reduced to the records that `isWanted` selects. */
 export function selectRecords(
   bytes: Uint8Array,
   isWanted: (record: EncodedRecord, offset: number) => boolean,
@@ -129,7 +131,7 @@ export function selectRecords(
   return frames;
 }
 
-/** The record at `offset` as a frame of its own, from frames that were verified before. */
+/** Returns the record at `offset` as a frame of its own. The frames must be verified already. */
 export function selectOffset(bytes: Uint8Array, offset: Offset): Frame | undefined {
   const view = viewOf(bytes);
   for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {

@@ -6,7 +6,9 @@ export function beginsLikeGzip(bytes: Buffer): boolean {
   return bytes.toString("hex", 0, 3) === "1f8b08";
 }
 
-/** The same stream, whose first chunk has at least `bytes` bytes, or all that there are. */
+/**
+ * Joins the first chunks of a stream until they have at least `bytes` bytes, or the stream ends.
+ */
 export async function* withHead(
   chunks: AsyncIterable<Buffer>,
   bytes: number,
@@ -23,8 +25,8 @@ export async function* withHead(
 const UTF16_MARKS: Readonly<Record<string, string>> = { fffe: "utf-16le", feff: "utf-16be" };
 
 /**
- * A stream of JSON as UTF-8. It is converted if it begins with the byte order mark of UTF-16, as
- * files do that Windows PowerShell writes.
+ * Yields a stream of JSON as UTF-8. The stream is converted if it begins with the byte order mark
+ * of UTF-16, as files written by Windows PowerShell do.
  * @throws LogError INVALID_ARGUMENT
  */
 export async function* asUtf8(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
@@ -57,8 +59,9 @@ const CARRIAGE_RETURN = 0x0d;
 const STORED = "it is stored byte for byte; to store plain text, pipe the input through";
 
 /**
- * Notices what editors and Windows add to a text, in input that is stored byte for byte. A key with
- * an invisible byte is another key, and a line of UTF-16 is cut within a character.
+ * Detects the bytes that editors and Windows add to a text, in input that is stored byte for byte.
+ * They cause trouble: an invisible byte makes a different key, and splitting UTF-16 into lines cuts
+ * characters in two.
  */
 export class TextMarks {
   readonly #isSplit: boolean;
@@ -70,7 +73,7 @@ export class TextMarks {
   /** The first piece has a `\r` with other text after it, and no newline. */
   #hasInnerReturn = false;
 
-  /** @param input `whole`: all of the input is one value, and so one piece */
+  /** @param input `whole` if all of the input is one value, and so one piece */
   constructor(input: "lines" | "whole" = "lines") {
     this.#isSplit = input === "lines";
   }
@@ -124,7 +127,7 @@ function hasUtf8Mark(bytes: Buffer): boolean {
   return bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf;
 }
 
-/** Text in UTF-8, or in an encoding such as Latin-1: that has no control characters either. */
+/** Whether the bytes are text in UTF-8, or have no control characters, as text in Latin-1. */
 function isText(bytes: Buffer): boolean {
   return isUtf8(bytes) ? !bytes.includes(0) : bytes.every((byte) => byte >= 0x20 || isBlank(byte));
 }

@@ -6,8 +6,8 @@ export interface Member {
 }
 
 /**
- * The members of `object`, which must be valid JSON. `JSON.parse` alone would round large numbers
- * and drop the first of two members with one name.
+ * Yields the members of `object`, which must be valid JSON. `JSON.parse` alone would round large
+ * numbers, and drop the first of two members with the same name.
  */
 export function* membersOf(object: string): Generator<Member> {
   for (let at = object.indexOf('"'); at !== -1; at = object.indexOf('"', at)) {
@@ -19,7 +19,7 @@ export function* membersOf(object: string): Generator<Member> {
   }
 }
 
-/** Whether objects and lists lie more than `maxDepth` deep in each other. `text` may be invalid. */
+/** Whether objects and lists are nested more than `maxDepth` deep. `text` may be invalid JSON. */
 export function isDeeperThan(maxDepth: number, text: string): boolean {
   if (text.length <= maxDepth) return false;
   let depth = 0;

@@ -11,23 +11,25 @@ const EXAMPLE =
 const ONE_PER_LINE =
   "each line is one record: `jq -c .` joins the lines, `jq -c '.[]'` splits a list";
 
-/** The fields with which Balsa prints where a record was. A copy gets its own. */
+/** The fields in which Balsa prints a record's position. An appended copy gets a new position. */
 const PLACE = ["offset", "term", "index"];
 const PRINTED: ReadonlySet<string> = new Set([...PLACE, "timestamp", "producer", "location"]);
 
 /** How many ignored fields a warning names, and how many characters of a name. */
 const MAX_NAMED_FIELDS = 20;
 const MAX_NAME_LENGTH = 64;
-/** A million open brackets take `JSON.parse` half a second and 100 MB. */
+/**
+ * Nesting is limited because a million open brackets cost `JSON.parse` half a second and 100 MB.
+ */
 const MAX_JSON_DEPTH = 1000;
-/** The encoding of an empty header. */
+/** The size of an empty header when it is encoded. */
 const LEAST_HEADER_BYTES = 6;
 
 /** Reads lines of JSON as records, and notes the fields that it does not store. */
 export class JsonRecords {
   readonly #ignored = new Set<string>();
   #ignoresMore = false;
-  /** For errors: `line 3`. */
+  /** The position in the input, for error messages. An example is `line 3`. */
   #place = "";
 
   /** The first names of the fields that were not stored. */
@@ -46,12 +48,13 @@ export class JsonRecords {
   }
 
   /**
-   * The record in a line; none if the line is blank. `place` is for the error: `line 3`.
+   * Returns the record in a line, or undefined if the line is blank.
+   * @param place the position for error messages, such as `line 3`
    * @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE
    */
   read(line: Buffer, place: string): RecordInput | undefined {
     this.#place = place;
-    // This also removes a byte order mark, which files that were joined have in later lines too.
+    // `trim` also removes a byte order mark, which concatenated files have in later lines too.
     const text = line.toString().trim();
     if (text === "") return undefined;
     if (!isUtf8(line)) throw this.#notUtf8(line);
@@ -120,7 +123,7 @@ export class JsonRecords {
     throw this.#refusal('has a key that is neither a text nor {"base64":"…"}');
   }
 
-  /** The bytes of a text or of `{"base64":"…"}`; none for other JSON. */
+  /** Returns the bytes of a JSON string or of `{"base64":"…"}`, and undefined for other JSON. */
   #bytes(field: string, source: string): Buffer | undefined {
     if (source.startsWith('"')) return Buffer.from(this.#wellFormed(field, textOf(source)));
     if (!source.startsWith("{")) return undefined;
@@ -186,7 +189,10 @@ function shortened(name: string): string {
   return name.length > MAX_NAME_LENGTH ? `${name.slice(0, MAX_NAME_LENGTH)}…` : name;
 }
 
-/** A decoder skips other characters, stops at the first `=`, and drops a single last digit. */
+/**
+ * Whether the text decodes without loss. Node's decoder silently skips other characters, stops at
+ * the first `=`, and drops a single last digit.
+ */
 function isWholeBase64(text: string): boolean {
   const [, digits] = /^([\w+/-]*)={0,2}$/.exec(text.replaceAll(/\s+/g, "")) ?? [];
   return digits !== undefined && digits.length % 4 !== 1;

@@ -1,5 +1,5 @@
 const NEWLINE = 0x0a;
-/** A line that arrives in more pieces is copied: a piece of one byte takes hundreds in memory. */
+/** When a line has this many pieces they are joined, because each takes hundreds of bytes. */
 const MAX_SMALL_PARTS = 1024;
 
 /** Splits a stream of bytes at `\n`, or at another byte. */
@@ -8,7 +8,7 @@ export class LineSplitter {
   readonly #tooLong: (lineNumber: number) => void;
   readonly #delimiter: number | "none";
   #parts: Buffer[] = [];
-  /** How many of the first parts are made of many. */
+  /** How many of the first parts were made by joining smaller pieces. */
   #joined = 0;
   #bytes = 0;
   #isTooLong = false;

@@ -26,7 +26,7 @@ export interface RecordHeader {
 
 export interface BatchRecord {
   readonly key: Uint8Array | undefined;
-  /** Absent: a tombstone. */
+  /** Undefined for a tombstone. */
   readonly value: Uint8Array | undefined;
   readonly headers: readonly RecordHeader[];
 }
@@ -36,7 +36,7 @@ const SECOND_FIELD = 0x12;
 const THIRD_FIELD = 0x1a;
 
 const NO_HEADERS: readonly RecordHeader[] = [];
-/** Shared: a batch may have two million headers without a value. */
+/** One empty array is shared, because a batch may have two million headers without a value. */
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -48,7 +48,7 @@ function headerSize(header: RecordHeader): number {
   return fieldSize(Buffer.byteLength(header.name)) + fieldSize(header.value.length);
 }
 
-/** Bytes of the encoded record; a server accepts at most MAX_RECORD_BYTES. */
+/** Returns the size of the encoded record. A server accepts at most MAX_RECORD_BYTES. */
 export function recordSize(record: BatchRecord): number {
   let size = 0;
   if (record.key !== undefined) size += fieldSize(record.key.length);
@@ -98,9 +98,10 @@ function writeRecord(bytes: Buffer, from: number, record: BatchRecord): number {
 }
 
 /**
- * Decodes a batch; keys and values are views of `batch`, not copies. It accepts all valid protobuf:
- * fields in any order, the last one of two, and unknown fields, which it skips.
- * @throws LogError CORRUPT (or the given code) when the bytes are no batch.
+ * Decodes a batch. Keys and values are views of `batch`, not copies. All valid protobuf is
+ * accepted: fields may come in any order, the last of two equal fields wins, and unknown fields are
+ * skipped.
+ * @throws LogError CORRUPT (or the given code) when the bytes are not a batch.
  */
 export function decodeRecordBatch(
   batch: Uint8Array,
@@ -109,7 +110,7 @@ export function decodeRecordBatch(
   return readBatch(batch, code, readRecord);
 }
 
-/** Walks the records of a batch; `read` returns one, whose bytes end at `end`. */
+/** Calls `read` for each record of a batch, with the position at which the record ends. */
 function readBatch<T>(
   batch: Uint8Array,
   code: MalformedCode,
@@ -216,7 +217,7 @@ function walkHeader(reader: ProtoReader, end: number): void {
 /** A record of an encoded batch, as views of its bytes. */
 export interface EncodedRecord {
   readonly key: Uint8Array | undefined;
-  /** It has no value. */
+  /** True if the record has no value. */
   readonly tombstone: boolean;
   /** The record as it is encoded, without its tag and length. */
   readonly bytes: Uint8Array;
@@ -224,15 +225,15 @@ export interface EncodedRecord {
 
 /**
  * Splits a batch into its records without decoding them.
- * @throws LogError CORRUPT when the bytes are no batch
+ * @throws LogError CORRUPT when the bytes are not a batch
  */
 export function splitBatch(batch: Uint8Array): EncodedRecord[] {
   return readBatch(batch, "CORRUPT", readEncodedRecord);
 }
 
 /**
- * The record after `skip` others, as {@link splitBatch} has it. Those before it are stepped over.
- * @throws LogError CORRUPT when the bytes are no batch of so many records
+ * Skips `skip` records and returns the next one, in the form that {@link splitBatch} returns.
+ * @throws LogError CORRUPT when the bytes are not a batch with enough records
  */
 export function recordOfBatch(batch: Uint8Array, skip: number): EncodedRecord {
   const reader = new ProtoReader(batch, 0, batch.length, "CORRUPT");
@@ -274,5 +275,7 @@ export function joinBatch(records: readonly Pick<EncodedRecord, "bytes">[]): Uin
   return batch;
 }
 
-/** What compaction needs to know of batches; `src/storage` does not import this folder. */
+/**
+ * The batch functions that compaction is given, because `src/storage` may not import this folder.
+ */
 export const batchCodec = { split: splitBatch, join: joinBatch };

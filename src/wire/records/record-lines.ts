@@ -2,12 +2,12 @@ import { isUtf8 } from "node:buffer";
 import type { ProducerStamp } from "../../common/frame.ts";
 import type { BatchRecord } from "./record-batch.ts";
 
-/** Records as lines of text: what the command line and HTTP read and write. */
+/** This file converts records to the lines of text that the command line and HTTP use. */
 
-/** Bytes in JSON: a text if they are UTF-8. */
+/** Bytes in JSON are a string if they are valid UTF-8, and otherwise base64. */
 type JsonBytes = string | { readonly base64: string };
 
-/** A record with what its JSON shows. */
+/** The fields of a record that its JSON form shows. */
 interface PrintedRecord {
   readonly offset: number;
   readonly term: number;
@@ -19,7 +19,7 @@ interface PrintedRecord {
   readonly producer: ProducerStamp | undefined;
 }
 
-/** A record as a JSON object. Its names are stable. */
+/** Returns a record as a JSON object. The names of the fields are stable. */
 export function recordJson(record: PrintedRecord) {
   const { offset, term, index, timestamp, key, value, headers, producer } = record;
   return {
@@ -29,7 +29,7 @@ export function recordJson(record: PrintedRecord) {
     timestamp,
     key: key === null || typeof key === "string" ? key : bytesJson(key),
     value: value === null ? null : bytesJson(value),
-    // Absent in JSON when they are undefined.
+    // JSON leaves out these two fields when they are undefined.
     headers: headers.size === 0 ? undefined : Object.fromEntries(headers),
     producer,
   };

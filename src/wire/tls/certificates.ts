@@ -2,17 +2,17 @@ import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { systemClock } from "../../common/system-ports.ts";
 
-/** Whom a certificate is for: `balsa:node:n1` or `balsa:client:alice` among its names. */
+/** The owner of a certificate, from an alternative name such as `balsa:node:n1`. */
 export interface CertificateName {
   readonly kind: "node" | "client";
   readonly name: string;
 }
 
-/** One entry of the names as Node lists them: it quotes a value that has a comma or a quote. */
+/** Matches one entry of `subjectAltName`. Node quotes a value that has a comma or a quote. */
 const ALTERNATIVE_NAME = /([^:]+):("(?:[^"\\]|\\.)*"|[^",]*)(?:, |$)/gy;
 const BALSA_NAME = /^balsa:(node|client):([A-Za-z0-9][A-Za-z0-9._-]{0,63})$/;
 
-/** The name in `subjectAltName`; undefined when there is none, or more than one. */
+/** Returns the Balsa name in `subjectAltName`, or undefined unless there is exactly one. */
 export function certificateName(subjectAltName = ""): CertificateName | undefined {
   const found = [...subjectAltName.matchAll(ALTERNATIVE_NAME)].flatMap(([, type, value = ""]) => {
     const [, kind, name] = (type === "URI" && BALSA_NAME.exec(value)) || [];
@@ -21,7 +21,7 @@ export function certificateName(subjectAltName = ""): CertificateName | undefine
   return found.length === 1 ? found[0] : undefined;
 }
 
-/** `balsa:node:n1`, for a message. */
+/** Formats the name of a certificate for a message, for example as `balsa:node:n1`. */
 export function nameOf(subjectAltName: string | undefined): string {
   const found = certificateName(subjectAltName);
   return found === undefined ? "no node or client" : `balsa:${found.kind}:${found.name}`;
@@ -31,7 +31,7 @@ export function expiryOf({ validTo }: { readonly validTo: string }): number {
   return Date.parse(validTo);
 }
 
-/** The most certificates of one party that count, its own included. */
+/** The maximum length of a party's certificate chain, including its own certificate. */
 export const MAX_CHAIN = 10;
 
 /**
@@ -40,7 +40,7 @@ export const MAX_CHAIN = 10;
  */
 export function chainOf(socket: TLSSocket): readonly X509Certificate[] {
   const found: X509Certificate[] = [];
-  // It is empty without a certificate, and null once the socket is closed.
+  // The result is empty without a certificate, and null once the socket is closed.
   let next: Partial<DetailedPeerCertificate> | null | undefined = socket.getPeerCertificate(true);
   while (next?.raw !== undefined && found.length < MAX_CHAIN) {
     found.push(new X509Certificate(next.raw));
@@ -85,12 +85,12 @@ export function expired({ validTo }: { readonly validTo: string }): string {
   return `its certificate expired on ${dayOf(Date.parse(validTo))}`;
 }
 
-/** `2027-01-31`. */
+/** Formats a time as a day, such as `2027-01-31`. */
 export function dayOf(timeMs: number): string {
   return new Date(timeMs).toISOString().slice(0, 10);
 }
 
-/** OpenSSL's verdict on a certificate, in words. */
+/** Translates OpenSSL's error code for a certificate into words. */
 export function wordsOf(
   code: string,
   certificate: { readonly validTo: string } | undefined,

@@ -6,7 +6,7 @@ import { NO_TLS } from "../../common/errors.ts";
 import { certificateName, nameOf, wordsOf } from "./certificates.ts";
 import type { TlsCredentials } from "./tls.ts";
 
-/** Whom a server must be: a host, a node, or any node. */
+/** The identity that a server's certificate must have: a host, a certain node, or any node. */
 export type ExpectedServer =
   | { readonly address: string }
   | { readonly address: string; readonly node: string | undefined };
@@ -57,7 +57,7 @@ export function secure(
   });
 }
 
-/** The reason in words; undefined when the server only closed the connection. */
+/** Explains why a handshake failed. Returns undefined if the server just closed the connection. */
 function handshakeFault(
   { code = "", message }: NodeJS.ErrnoException,
   ca: string,

@@ -4,11 +4,11 @@ import { createServer, type SecureContextOptions, type Server, type TLSSocket } 
 import { type CertificateName, certificateName } from "./certificates.ts";
 import type { TlsCredentials } from "./tls.ts";
 
-/** Who is at the other end of a connection with TLS. */
+/** The party at the other end of a TLS connection. */
 export interface Caller {
-  /** The name in its certificate, if that is valid. */
+  /** The name in the caller's certificate, if the certificate is valid. */
   readonly name: CertificateName | undefined;
-  /** Why it has no name. */
+  /** The reason to report if `name` is undefined. */
   readonly fault: string;
 }
 
@@ -34,7 +34,7 @@ export class TlsServer {
     this.#options = options;
   }
 
-  /** Calls `serve` when the handshake is done; a socket without one is closed. */
+  /** Calls `serve` when the handshake is done. If the handshake fails, the socket is closed. */
   accept(socket: Socket, serve: (socket: TLSSocket, caller: Caller) => void): void {
     const key = endsOf(socket);
     this.#waiting.set(key, serve);
@@ -54,15 +54,15 @@ export class TlsServer {
       ...options,
       minVersion: "TLSv1.3",
       ALPNProtocols: [protocol],
-      // A browser asks its user only if it has one of this authority.
+      // A browser asks its user for a certificate only if it has one from this authority.
       requestCert: true,
-      // Its certificate is judged below, so that the reason is known.
+      // `#secured` checks the client's certificate instead, so that the reason is known.
       rejectUnauthorized: false,
       handshakeTimeout: timeoutMs,
       secureOptions: constants.SSL_OP_NO_TICKET,
     });
     this.#server.on("secureConnection", (socket) => this.#secured(socket));
-    // After a timeout the socket would stay open.
+    // Without this, the socket would stay open after a handshake timeout.
     this.#server.on("tlsClientError", (_reason, socket) => socket.destroy());
     return this.#server;
   }
@@ -80,7 +80,7 @@ export class TlsServer {
   }
 }
 
-/** Both addresses of a connection, which no other has at the same time. */
+/** Returns both addresses of a connection, which identify it among all open connections. */
 function endsOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
   return [remoteAddress, remotePort, localAddress, localPort].join(" ");
 }

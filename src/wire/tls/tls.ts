@@ -19,12 +19,12 @@ import {
 export interface TlsFiles {
   /** The authorities whose certificates are accepted. */
   readonly ca: string;
-  /** The own certificate. */
+  /** The certificate of this process. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
 }
 
-/** What the files contained when they were last read and found in order. */
+/** The contents of the files when they were last read and found valid. */
 interface Loaded {
   readonly texts: Texts;
   readonly options: SecureContextOptions;
@@ -35,22 +35,22 @@ interface Loaded {
 /** A party whose certificate was accepted, for as long as its connection is open. */
 interface Accepted {
   readonly certificate: X509Certificate;
-  /** The certificates that it showed above its own. */
+  /** The certificates that the party presented above its own. */
   readonly between: readonly X509Certificate[];
-  /** With which authorities it was last compared; the handshake may have used older ones. */
+  /** The authorities against which it was last checked. The handshake may have used older ones. */
   trustedBy: Loaded | undefined;
-  /** The intermediate authorities through which these trust it. */
+  /** The intermediate authorities between the certificate and `trustedBy`. */
   intermediates: readonly X509Certificate[];
 }
 
 /**
- * The certificate of this process, and the authorities that it trusts. Connections that are open
- * end when the other party's certificate is accepted no more.
+ * The certificate of this process, and the authorities that it trusts. An open connection ends when
+ * the other party's certificate stops being acceptable.
  */
 export class TlsCredentials {
   readonly files: TlsFiles;
   readonly #owner: string | undefined;
-  /** Serial numbers of certificates that count no more. */
+  /** The serial numbers of revoked certificates. */
   revoked: ReadonlySet<string> = new Set();
   #loaded: Loaded;
   readonly #open = new Map<Socket, Accepted>();
@@ -62,19 +62,19 @@ export class TlsCredentials {
   }
 
   /**
-   * `owner`: the name that the own certificate must have, such as `balsa:node:n1`.
+   * @param owner the name that this process's certificate must have, such as `balsa:node:n1`
    * @throws LogError INVALID_ARGUMENT naming the file and what is wrong with it
    */
   static async load(files: TlsFiles, owner?: string): Promise<TlsCredentials> {
     return new TlsCredentials(files, owner, loadedFrom(files, await readAll(files), owner));
   }
 
-  /** For `node:tls`; another object after each change. */
+  /** The options for `node:tls`. This is a new object after each change of the files. */
   get options(): SecureContextOptions {
     return this.#loaded.options;
   }
 
-  /** The own certificate. */
+  /** The certificate of this process. */
   get certificate(): X509Certificate | undefined {
     return this.#loaded.certificate;
   }
@@ -94,7 +94,7 @@ export class TlsCredentials {
     return true;
   }
 
-  /** Why a certificate that was signed correctly counts for nothing; undefined: it counts. */
+  /** Returns why a correctly signed certificate is refused, or undefined if it is acceptable. */
   #faultOf(accepted: Accepted): string | undefined {
     const { certificate, between } = accepted;
     if (expiryOf(certificate) < systemClock.wallMs()) return expired(certificate);
@@ -117,7 +117,9 @@ export class TlsCredentials {
       if (this.#faultOf(accepted) !== undefined) socket.destroy();
   }
 
-  /** Notes the other party of a new connection. Returns its certificate, or why that is refused. */
+  /**
+   * Checks and remembers the other party's certificate. Returns it, or the reason for refusing it.
+   */
   judge(socket: TLSSocket): X509Certificate | string {
     const [certificate, ...between] = chainOf(socket);
     if (certificate === undefined) return "it has no certificate";
@@ -133,7 +135,7 @@ export class TlsCredentials {
 
 type Texts = readonly (string | undefined)[];
 
-/** A pipe keeps its `earlier` content. */
+/** Reads the files. A pipe cannot be read twice, so it keeps its `earlier` content. */
 function readAll({ ca, cert, key }: TlsFiles, earlier?: Texts): Promise<Texts> {
   return Promise.all(
     [ca, cert, key].map(async (path, at) => {
@@ -183,7 +185,7 @@ function certificatesIn(path: string, text: string): readonly X509Certificate[] 
   try {
     if (found.length > 0) return found.map((pem) => new X509Certificate(pem));
   } catch {
-    // The next line says it.
+    // The error is thrown below.
   }
   throw wrong(`${path}: has no valid certificate in PEM format`, MAKE);
 }

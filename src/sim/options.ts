@@ -4,36 +4,44 @@ import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings.ts";
 import { DATA_DIRECTORY } from "./cluster/sim-log.ts";
 
-/** The size of a simulation. Limits are so small that short runs reach them. */
+/**
+ * The size and features of a simulated cluster. The limits are so small that short runs reach them.
+ */
 export interface SimulationOptions {
   readonly nodes: number;
-  /** Default: `n1`, `n2` … */
+  /** The names of the nodes. The default is `n1`, `n2` and so on. */
   readonly nodeIds?: readonly NodeId[];
-  /** The first so many found the cluster; the others join it when they are added. Default: all. */
+  /**
+   * The number of nodes that found the cluster. The others join when they are added. By default all
+   * nodes are founders.
+   */
   readonly founders?: number;
   readonly segmentBytes: number;
   readonly maxInflightMessages: number;
   readonly maxAppendEntriesBytes: number;
   readonly maxUncommittedBytes: number;
-  /** Default: 100. At most half of the shortest election timeout, as configurations may have it. */
+  /**
+   * The default is 100. As in a real configuration, it may be at most half of the shortest election
+   * timeout.
+   */
   readonly heartbeatIntervalMs?: number;
-  /** The speed of the scrubbers; absent: they do not run. */
+  /** The speed of the scrubbers. If omitted, they do not run. */
   readonly scrubBytesPerSecond?: number;
   /** Settings of the log that differ from the defaults. */
   readonly settings?: Partial<LogSettings>;
-  /** Segments are deleted and compacted, and an operator is at work. */
+  /** If true, segments are deleted and compacted, and an operator runs admin commands. */
   readonly maintenance?: boolean | undefined;
-  /** Number of different keys; absent: records have no keys. */
+  /** The number of different keys. If omitted, records have no keys. */
   readonly keys?: number | undefined;
-  /** Nodes compress cold files. */
+  /** If true, nodes compress cold files. */
   readonly compression?: boolean | undefined;
-  /** Nodes encrypt records. */
+  /** If true, nodes encrypt records. */
   readonly encryption?: boolean | undefined;
-  /** Nodes share a remote store, and move old segments there. */
+  /** If true, nodes share a remote store and move old segments there. */
   readonly remoteStorage?: boolean | undefined;
-  /** Programs with names and the members of a group are among the clients. */
+  /** If true, the clients include named producers and consumer groups. */
   readonly names?: boolean | undefined;
-  /** Named logs are created, used and deleted. */
+  /** If true, named logs are created, used and deleted. */
   readonly logs?: boolean | undefined;
   /** A test may replace what a node gets from the simulation. */
   readonly ports?: (nodeId: NodeId, ports: NodePorts) => NodePorts;
@@ -44,13 +52,19 @@ export const ELECTION_TIMEOUT_MS_MAX = 1000;
 export const HEARTBEAT_INTERVAL_MS = 100;
 
 const RESERVE_BYTES = 8192;
-/** Small, so that a segment has several blocks. */
+/** Blocks are small, so that a segment has several of them. */
 const COMPRESSION_BLOCK_BYTES = 512;
 
-/** Longer than any simulation: no tombstone gets so old, unless clocks are wrong by days. */
+/**
+ * This is longer than any simulation, so no tombstone gets this old unless clocks are wrong by
+ * days.
+ */
 export const TOMBSTONES_STAY_MS = 86_400_000;
 
-/** The free space below which a disk counts as low: all accepted, uncommitted entries still fit. */
+/**
+ * Returns the free space below which a disk counts as low. All accepted, uncommitted entries still
+ * fit into it.
+ */
 export function lowBytes({ maxUncommittedBytes }: SimulationOptions): number {
   return 2 * maxUncommittedBytes + (64 << 10);
 }
@@ -60,7 +74,7 @@ function chooser(random: Random) {
     values[randomInteger(random, 0, values.length - 1)] ?? values[0];
 }
 
-/** Draws sizes: each simulation reaches other limits. */
+/** Draws the sizes of a simulation, so that each seed reaches different limits. */
 export function drawSimulationOptions(random: Random, nodes: number): SimulationOptions {
   const oneOf = chooser(random);
   return {
@@ -75,8 +89,8 @@ export function drawSimulationOptions(random: Random, nodes: number): Simulation
 }
 
 /**
- * Draws the settings of log maintenance. Half of the simulations have none, unless `always`, or
- * unless the log must be `compacted`.
+ * Draws the settings of log maintenance. Half of the simulations have no maintenance, unless
+ * `always` or `compacted` is set.
  */
 export function drawMaintenance(
   random: Random,
@@ -129,7 +143,10 @@ export function drawRemoteStorage(random: Random, sizes: SimulationOptions): Sim
   return { ...sizes, maintenance: true, remoteStorage: true, segmentBytes, settings };
 }
 
-/** @param join the members that a node asks for its cluster; absent: it is one of the founders */
+/**
+ * Returns the options of a simulated node.
+ * @param join The members through which the node joins the cluster. Undefined for a founder.
+ */
 export function nodeOptions(
   nodeId: NodeId,
   founders: readonly NodeId[],
@@ -156,7 +173,7 @@ export function nodeOptions(
     maxUncommittedBytes,
     maxInflightBytes: 1 << 20,
     scrubBytesPerSecond: options.scrubBytesPerSecond,
-    // So few that files are closed and opened again all the time.
+    // The limit is so low that files are closed and reopened all the time.
     namedLogFiles: 3,
     compressionType: options.compression === true ? "deflate" : "none",
     compressionBlockBytes: COMPRESSION_BLOCK_BYTES,
@@ -168,13 +185,13 @@ export function nodeOptions(
 /** The options of a run. The same options always give the same trace. */
 export interface RunOptions {
   readonly seed: number;
-  /** 3 or 5 voters. */
+  /** The number of voters, usually 3 or 5. */
   readonly nodes: number;
-  /** Simulated time in which faults are injected. */
+  /** The simulated time during which faults are injected. */
   readonly faultsMs: number;
-  /** A mix of `FAULT_MIXES`, or kinds separated by commas. */
+  /** The name of a mix in `FAULT_MIXES`, or fault kinds separated by commas. */
   readonly faults: string;
-  /** Numbers of injections that are left out. */
+  /** The numbers of the injections that are left out. */
   readonly skip: readonly number[];
 }
 
@@ -190,7 +207,7 @@ export const DEFAULT_RUN: Omit<RunOptions, "seed"> = {
 /** Options that a test sets instead of the drawn ones. */
 export type Planted = Partial<SimulationOptions>;
 
-/** The command line that repeats the run. */
+/** Returns the command line that repeats the run. */
 export function replayLine({ seed, nodes, faultsMs, faults, skip }: RunOptions): string {
   const parts = [`balsa sim run --seed ${seed}`];
   if (nodes !== DEFAULT_RUN.nodes) parts.push(`--nodes ${nodes}`);
@@ -211,7 +228,7 @@ export function skipText(skip: readonly number[]): string {
   return ranges.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(",");
 }
 
-/** All numbers of six digits, once. */
+/** The limit allows every number of up to six digits once. */
 const MAX_SKIPPED = 1_000_000;
 
 /** @throws Error when `text` is not made of numbers and ranges. */

@@ -11,11 +11,11 @@ interface PlannedCall {
   /** Calls at the same time run in the order of planning, so that a seed always gives one run. */
   readonly order: number;
   readonly run: () => void;
-  /** The process that runs the call; absent: the simulation itself. */
+  /** The process that runs the call. Undefined if the simulation itself runs it. */
   readonly process: Process | undefined;
 }
 
-/** Wall time at the beginning of every simulation: the first second of 2026. */
+/** The wall time at which every simulation begins: the first second of 2026. */
 export const EPOCH_MS = 1_767_225_600_000;
 
 /** Simulated time. It jumps from one planned call to the next. */
@@ -28,13 +28,13 @@ export class VirtualTime {
     return this.#nowMs;
   }
 
-  /** The clock of a host whose wall clock differs by `skewMs()`. */
+  /** Returns the clock of a host whose wall clock differs by `skewMs()`. */
   clock(skewMs: () => number): Clock {
     const wallMs = () => Math.floor(EPOCH_MS + skewMs() + this.#nowMs);
     return { nowMs: () => this.#nowMs, wallMs };
   }
 
-  /** The timers of a process. They stop when it ends. */
+  /** Returns the timers of a process. They stop when it ends. */
   schedulerOf(process: Process): Scheduler {
     const after = (delayMs: number, run: () => void): Cancel => {
       let cancelled = false;
@@ -50,13 +50,13 @@ export class VirtualTime {
   }
 
   plan(delayMs: number, run: () => void, process?: Process): void {
-    // Not `Math.max`: one NaN would put the heap out of order.
+    // `Math.max` would let NaN through, and one NaN would put the heap out of order.
     const atMs = this.#nowMs + (delayMs > 0 ? delayMs : 0);
     this.#heap.push({ atMs, order: this.#order++, run, process });
     this.#siftUp(this.#heap.length - 1);
   }
 
-  /** Runs the next planned call; false when there is none. */
+  /** Runs the next planned call. Returns false if there is none. */
   advance(): boolean {
     const next = this.#heap[0];
     const last = this.#heap.pop();
@@ -129,7 +129,7 @@ export function stepByStep(step: () => boolean): Promise<void> {
   });
 }
 
-/** The real one, also after a user's test has installed fake timers. */
+/** Keeps the real `setImmediate`, even if a user's test installs fake timers later. */
 const nextTurn = setImmediate;
 
 /** Lets the machine's event loop run timers, signal handlers and messages of other threads. */

@@ -11,24 +11,24 @@ const APPENDED_MS = 400;
 const SETTLED_MS = 40;
 /** After this time a node that starts has asked for its corrupt entries. */
 const ASKED_MS = 100;
-/** After this time there is a new leader, and it has asked all nodes again. */
+/** After this time a new leader has been elected and has asked all nodes again. */
 const HANDED_OVER_MS = 2600;
 /** The answer takes longer than most elections, but less than its timeout. */
 const ANSWER_MS_MIN = 800;
 const ANSWER_MS_MAX = 980;
-/** Size of an answer in the simulated network. */
+/** The size of an answer in the simulated network. */
 const ANSWER_BYTES = 200;
-/** The newest entry is in the last bytes of the file. */
+/** The newest entry covers at least this many bytes at the end of the file. */
 const TAIL_BYTES = 16;
 
 /** The roles of the five nodes. */
 interface Roles {
   readonly leader: SimHost;
-  /** Has the newest entry, as the leader does, but its copy is corrupt. */
+  /** The follower that has the newest entry, like the leader, but whose copy is corrupt. */
   readonly corrupt: SimHost;
-  /** Answers that it lacks the entry, and receives it from the leader afterwards. */
+  /** The follower that answers that it lacks the entry, and then receives it from the leader. */
   readonly denier: SimHost;
-  /** These two elect the node with the corrupt copy. */
+  /** The two followers that elect the node with the corrupt copy. */
   readonly others: readonly SimHost[];
 }
 
@@ -36,9 +36,10 @@ interface Roles {
 const busy = new WeakSet<Simulation>();
 
 /**
- * Leadership moves from a node that commits an entry to one with a corrupt copy of it. The new
- * leader then receives an answer, sent before the entry arrived there, that a node lacks the entry.
- * With three nodes the one that votes and the one that answers would be the same, so it takes five.
+ * Moves leadership from a node that commits an entry to a node with a corrupt copy of it. The new
+ * leader then receives a stale answer in which a third node says that it lacks the entry, although
+ * it has received it since. This takes five nodes, because with three the voter and the answering
+ * node would be the same.
  */
 export const OLD_DENIAL: FaultKind = { name: "old-denial", weight: 1, inject: handOver };
 
@@ -131,7 +132,10 @@ function slowAnswers(injection: FaultInjection, from: SimHost, to: SimHost): () 
   });
 }
 
-/** Corrupts the newest entry of a node and restarts it; false if the entry must be intact. */
+/**
+ * Corrupts the newest entry of a node and restarts the node. Returns false if the entry must stay
+ * intact.
+ */
 function restartCorrupt(injection: FaultInjection, host: SimHost): boolean {
   const { simulation, random } = injection;
   const path = newestLog(simulation, host);
@@ -144,7 +148,7 @@ function restartCorrupt(injection: FaultInjection, host: SimHost): boolean {
   return true;
 }
 
-/** The file with the newest entry, if it may be corrupt. */
+/** Returns the file with the host's newest entry, if this simulation may corrupt it. */
 function newestLog(simulation: Simulation, host: SimHost): string | undefined {
   const path = host.disk.files().findLast((file) => file.endsWith(".log"));
   if (path === undefined || host.disk.readFile(path).length < TAIL_BYTES) return undefined;

@@ -20,10 +20,10 @@ export type FileCellKind =
   | FileCorruptionKind
   | `${Exclude<ImageKind, "plain">} ${FileCorruptionKind}`;
 
-/** A kind of cases; cases of a kind are numbered. */
+/** A kind of test case. The cases of each kind are numbered. */
 export type CellKind = MatrixVariant | FileCellKind;
 
-/** Some cases of one kind: one message to a worker. */
+/** Some cases of one kind, which are sent to a worker in one message. */
 export interface CellBatch {
   readonly kind: CellKind;
   readonly numbers: readonly number[];
@@ -33,11 +33,11 @@ export type BatchResult =
   | { readonly cells: "matrix"; readonly results: readonly MatrixResult[] }
   | { readonly cells: "files"; readonly results: readonly FileResult[] };
 
-/** Runs cases; makes the images that they start from once. */
+/** Runs cases, and caches the cluster images that they start from. */
 export class CellRunner {
   readonly #images = new Map<ImageKind, ClusterImage>();
 
-  /** The image that cases of `kind` start from. */
+  /** Returns the image that cases of `kind` start from. */
   async image(kind: CellKind): Promise<ClusterImage> {
     const name = imageOf(kind);
     const image = this.#images.get(name) ?? (await prepareImage(name));
@@ -45,7 +45,7 @@ export class CellRunner {
     return image;
   }
 
-  /** @param between is awaited after each case. */
+  /** Runs the cases of a batch, and awaits `between` after each. */
   async run({ kind, numbers }: CellBatch, between: () => Promise<void>): Promise<BatchResult> {
     const image = await this.image(kind);
     if (!isFileKind(kind)) {
@@ -67,7 +67,7 @@ export class CellRunner {
   }
 }
 
-/** The number of cases of a kind; they are numbered from 0. */
+/** Returns the number of cases of a kind. Cases are numbered from 0. */
 export function cellCount(image: ClusterImage, kind: CellKind): number {
   return isFileKind(kind) ? faultsOf(image, CORRUPT_NODE, corruptionOf(kind)).length : PATTERNS;
 }

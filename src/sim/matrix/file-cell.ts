@@ -8,8 +8,8 @@ import { type ReportedFile, statesOf, whyNotWhole } from "./repair-check.ts";
 import { RestartedCluster } from "./restarted-cluster.ts";
 
 /**
- * The allowed results. `reported`: a checkpoint or a part of the compacted log is still corrupt;
- * the node names it, serves nothing of it, and all the rest is whole.
+ * The allowed results. `reported` means that a checkpoint or a part of the compacted log is still
+ * corrupt, that the node names it and serves nothing from it, and that everything else is intact.
  */
 const FILE_OUTCOMES = ["clean", "repaired", "reported", "halt"] as const;
 export type FileOutcome = (typeof FILE_OUTCOMES)[number];
@@ -17,11 +17,11 @@ export type FileOutcome = (typeof FILE_OUTCOMES)[number];
 export interface FileResult {
   readonly fault: InflictedFault;
   readonly outcome: FileOutcome;
-  /** What is wrong; absent when the case passes. */
+  /** A description of what went wrong. Undefined if the case passes. */
   readonly failure: string | undefined;
 }
 
-/** Enough for elections, and for the scrubbers to read everything. */
+/** This time is enough for elections, and for the scrubbers to read everything. */
 const NOTICED_WITHIN_MS = 5_000;
 /** The first round may have begun before a file was repaired; the second reads everything. */
 const SCRUB_ROUNDS = 2;
@@ -54,7 +54,9 @@ export async function runFileCell(
   return { fault, outcome: remains ? "reported" : outcomeOf(cluster, host), failure };
 }
 
-/** Whether the scrubber of every running node has read its whole disk. */
+/**
+ * Returns a condition that holds once the scrubber of every running node has read its whole disk.
+ */
 function everythingWasRead({ simulation }: RestartedCluster): () => boolean {
   const rounds = new Map<SimHost, number>();
   simulation.watchers.push({
@@ -84,7 +86,7 @@ function isNamed({ simulation }: RestartedCluster, { nodeId, file }: ReportedFil
   );
 }
 
-/** What `verify` still finds in the file; absent: nothing. */
+/** Returns what `verify` still finds wrong in the file, or undefined. */
 async function verifies({ disk }: SimHost, file: string): Promise<string | undefined> {
   for await (const finding of verifyDataDirectory(
     new PlainContents(disk).fileSystem,
@@ -116,9 +118,9 @@ export type FileCorruptionKind = InflictedFault["kind"];
 const SNAPSHOTS = `${DATA_DIRECTORY}/${SNAPSHOT_DIRECTORY}/`;
 
 /**
- * All cases of one node's files: every byte flipped, every length cut to, or every file missing. Of
- * the other images only the files that the plain one lacks are flipped and cut: those beside a
- * trimmed or compacted log, and compressed ones.
+ * Returns all cases of one kind for a node's files: each byte flipped, each possible truncation, or
+ * each file missing. In images other than the plain one, only the files that the plain image lacks
+ * are flipped and cut: snapshot files and compressed segments.
  */
 export function faultsOf(
   image: ClusterImage,
@@ -148,7 +150,7 @@ export function inflict(disk: SimDisk, fault: InflictedFault): void {
   else disk.flip(file, fault.position, 1 << (fault.position % 8));
 }
 
-/** `flip data/log/….log:218`, as the command prints and takes it. */
+/** Formats a fault as the command prints and accepts it, such as `flip data/log/….log:218`. */
 export function corruptionText(fault: InflictedFault): string {
   if (fault.kind === "missing") return `missing ${fault.file}`;
   const at = fault.kind === "flip" ? fault.position : fault.length;

@@ -7,15 +7,15 @@ import { isAnswer, type PeerHandler, type PeerMessage } from "../../transport/pe
 import type { SimProcess } from "../cluster/host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
 
-/** Conditions on every link. The shares are between 0 and 1. */
+/** The conditions on every link. The fractions are between 0 and 1. */
 export interface NetworkConditions {
-  /** Share of messages that are lost. */
+  /** The fraction of messages that are lost. */
   readonly loss: number;
   readonly delayMsMin: number;
   readonly delayMsMax: number;
-  /** Share of messages that arrive twice. */
+  /** The fraction of messages that arrive twice. */
   readonly duplication: number;
-  /** Share of messages that later ones may overtake. */
+  /** The fraction of messages that later ones may overtake. */
   readonly reordering: number;
 }
 
@@ -42,13 +42,16 @@ export interface Endpoint {
   alive: boolean;
 }
 
-/** What happened to a message that did not arrive as usual. `held`: its receiver is paused. */
+/**
+ * What happened to a message that did not arrive as usual. `held` means that its receiver is
+ * paused.
+ */
 type Trouble = "held" | "cut" | "overflow";
 
-/** `gone`: its receiver is down. */
+/** What became of a message. `gone` means that its receiver is down. */
 export type Delivery = Trouble | "delivered" | "duplicate" | "overtaken" | "late" | "lost" | "gone";
 
-/** A message at the end of its way, for observers. */
+/** A message that has arrived or was lost, as observers see it. */
 export interface DeliveredMessage {
   readonly from: NodeId;
   readonly to: NodeId;
@@ -62,10 +65,10 @@ export interface DeliveredMessage {
  * breaks when its link does.
  */
 export interface Pipe {
-  /** The node that opened it. */
+  /** The node that opened the stream. */
   readonly leader: NodeId;
   readonly follower: NodeId;
-  /** Absent: a snapshot of the default log. */
+  /** What the stream carries. Undefined for a snapshot of the default log. */
   readonly carries: "named logs" | { readonly snapshotOf: LogId } | undefined;
   broke(): void;
 }
@@ -78,16 +81,21 @@ interface Batch {
   readonly written: () => void;
 }
 
-/** A message that takes longer outlives most election timeouts. */
+/**
+ * A message that takes longer than this counts as late, because it outlasts most election timeouts.
+ */
 const LATE_MS = 1000;
-/** About the size of a message without its frames. */
+/** The approximate size of a message without its frames. */
 export const CALL_BYTES = 200;
 
 export function bytesOf({ frames }: PeerMessage): number {
   return frames.reduce((sum, chunk) => sum + chunk.length, CALL_BYTES);
 }
 
-/** Nodes must not share memory. (`slice` of a Buffer would be a view.) */
+/**
+ * Copies the frames of a message, because nodes must not share memory. `Buffer.slice` would only
+ * make a view.
+ */
 export function copyOf(message: PeerMessage): PeerMessage {
   if (message.frames.length === 0) return message;
   return { ...message, frames: message.frames.map((chunk) => new Uint8Array(chunk)) };
@@ -101,7 +109,7 @@ interface Shipment {
   readonly gone?: () => void;
 }
 
-/** A message or batch that may be lost, overtaken or doubled. */
+/** A message or batch that may be lost, overtaken or duplicated. */
 interface Datagram {
   readonly bytes: number;
   readonly arrived: (delivery: Delivery, receiver: Endpoint, tookMs: number) => void;
@@ -114,17 +122,17 @@ export class SimNetwork {
   readonly links = new Links();
   readonly rate = new MessageRate();
   conditions = GOOD_CONDITIONS;
-  /** Observes every message at the end of its way. */
+  /** Observes every message when it arrives or is lost. */
   onMessage: (message: DeliveredMessage) => void = () => undefined;
   /** Observes calls between nodes that got no answer in time. */
   onTimeout: (from: NodeId, to: NodeId) => void = () => undefined;
   /** Observes snapshot transfers that continue an earlier one. */
   onResume: () => void = () => undefined;
-  /** Whether a message is lost just before it arrives. */
+  /** Decides whether a message is dropped just before it arrives. */
   drops: (message: Omit<DeliveredMessage, "delivery">) => boolean = () => false;
   readonly #random: Random;
   readonly #endpoints = new Map<NodeId, Endpoint>();
-  /** AppendEntries streams, as `leader>follower`. */
+  /** The open AppendEntries streams, each written as `leader>follower`. */
   readonly #streams = new Set<string>();
   readonly #pipes = new Set<Pipe>();
 
@@ -137,7 +145,7 @@ export class SimNetwork {
     this.#endpoints.set(endpoint.nodeId, endpoint);
   }
 
-  /** The process has ended: its streams end, and the other ends notice it. */
+  /** Removes a process that has ended. Its streams close, and its peers notice that. */
   detach(nodeId: NodeId): void {
     const endpoint = this.#endpoints.get(nodeId);
     if (endpoint !== undefined) endpoint.alive = false;
@@ -183,7 +191,10 @@ export class SimNetwork {
     this.#transmit(from, to, { bytes: bytesOf(message), arrived, report });
   }
 
-  /** A batch suffers what a message of the default log does: more than on a real stream. */
+  /**
+   * Sends a batch of named logs. It meets the same faults as a message of the default log, which is
+   * more than a real stream allows.
+   */
   sendBatch(pipe: Pipe, from: Endpoint, to: NodeId, { bytes, received, written }: Batch): void {
     if (!this.#pipes.has(pipe)) return;
     this.rate.sent(from.nodeId, this.time.nowMs);
@@ -230,12 +241,15 @@ export class SimNetwork {
     });
   }
 
-  /** From now on the pipe breaks with its link, when a process ends or the leader steps down. */
+  /**
+   * Registers a pipe. It breaks when its link does, when a process ends, or when the leader steps
+   * down.
+   */
   openPipe(pipe: Pipe): void {
     this.#pipes.add(pipe);
   }
 
-  /** Breaks the pipe, once. */
+  /** Breaks the pipe, unless it is broken already. */
   breakPipe(pipe: Pipe): void {
     if (this.#pipes.delete(pipe)) pipe.broke();
   }
@@ -271,7 +285,7 @@ export class SimNetwork {
       this.#ship(from, to, piece);
   }
 
-  /** Calls into a process after a network delay, if it is still there. */
+  /** Calls into a process after a network delay, if the process is still alive. */
   notify(endpoint: Endpoint | undefined, call: () => void): void {
     this.time.plan(this.#delayMs(), () =>
       endpoint?.process.run(() => {
@@ -361,14 +375,14 @@ const MAX_UNREAD_BYTES = 16 << 10;
 
 /** One direction between two nodes. */
 interface Link {
-  /** Number of faults that cut it now. */
+  /** The number of faults that currently cut the link. */
   cuts: number;
-  /** How fast its receiver reads; absent: at once. */
+  /** The speed at which the receiver reads. Undefined if it reads at once. */
   bytesPerMs: number | undefined;
-  /** What a slow receiver has not read yet, in order. */
+  /** The messages that a slow receiver has not read yet, in order. */
   readonly unread: { readonly bytes: number; readonly take: () => void }[];
   unreadBytes: number;
-  /** When the last message in order arrives: the next one cannot arrive earlier. */
+  /** The arrival time of the last in-order message. The next one cannot arrive earlier. */
   lastArrivalMs: number;
 }
 
@@ -423,7 +437,10 @@ function readNext(time: VirtualTime, link: Link): void {
   });
 }
 
-/** Ten times what the busiest node of thousands of simulations sends in a simulated second. */
+/**
+ * This limit is ten times what the busiest node in thousands of simulations sent in one simulated
+ * second.
+ */
 export const MESSAGES_PER_SECOND_MAX = 10_000;
 
 /** Counts the messages of each node in every simulated second. */

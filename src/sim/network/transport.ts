@@ -24,7 +24,7 @@ import type { SimProcess } from "../cluster/host.ts";
 import { LogPipe } from "./log-pipe.ts";
 import { copyOf, type Endpoint, type Pipe, type SimItem, type SimNetwork } from "./network.ts";
 
-/** So small that logs often wait for their turn. */
+/** These limits are so small that logs often wait for their turn. */
 const SIM_LIMITS: LogStreamLimits = { batchBytes: 4096, waitingBytes: 128 << 10 };
 
 /** The peer transport of one process on the simulated network. */
@@ -160,7 +160,7 @@ export class SimTransport implements PeerTransport {
   }
 }
 
-/** @throws LogError when the log is not open there */
+/** @throws LogError if the log is not open at the endpoint */
 function handlerOf({ handler, logs }: Endpoint, logId: LogId | undefined): LogPeerHandler {
   return logId === undefined ? handler : logs.handlerOf(logId);
 }
@@ -169,7 +169,9 @@ function snapshotLogOf(carries: Pipe["carries"]): LogId | undefined {
   return typeof carries === "object" ? carries.snapshotOf : undefined;
 }
 
-/** So small that small snapshots take several pieces and a slow link holds a whole window. */
+/**
+ * The window is so small that even small snapshots take several chunks, and a slow link fills it.
+ */
 const SIM_WINDOW: TransferWindow = { chunkBytes: 128, windowBytes: 256 };
 
 /** One snapshot transfer: the production code of sender and receiver, and the network between. */
@@ -207,7 +209,10 @@ class SnapshotPipe implements Pipe {
     return sending.finished;
   }
 
-  /** The link broke, a process ended, or the transfer is over. Both ends learn it later. */
+  /**
+   * Called when the link breaks, a process ends or the transfer is over. Both ends learn of it
+   * after a delay.
+   */
   broke(): void {
     const [sending, receiving] = [this.#sending, this.#receiving];
     const lost = new LogError("UNAVAILABLE", `the stream to ${this.follower} broke`);

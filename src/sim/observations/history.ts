@@ -4,35 +4,41 @@ import type { TraceEvent } from "../../common/trace.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
 
 /**
- * Times are milliseconds of one monotonic clock: that of the simulation, or of the driving process.
+ * A client's operation with its times. They are milliseconds on one monotonic clock, which belongs
+ * to the simulation or to the process that drives a real run.
  */
 interface TimedOperation {
   readonly client: string;
   readonly invokedMs: number;
-  /** Absent until the operation is answered. */
+  /** Undefined until the operation is answered. */
   settledMs: number | undefined;
 }
 
 /** One batch that a client appended. Its values are unique in the whole run. */
 export interface AppendOperation extends TimedOperation {
-  /** Values of the batch's records. */
+  /** The values of the batch's records. */
   readonly values: readonly string[];
-  /** Keys of its records; absent: none has one. */
+  /** The keys of the records. Undefined if no record has a key. */
   readonly keys?: readonly (string | undefined)[] | undefined;
-  /** Which of them delete their key; absent: none does. */
+  /** For each record, whether it is a tombstone. Undefined if none is. */
   readonly deletes?: readonly boolean[] | undefined;
-  /** `unknown` until the client gets another answer. */
+  /** The outcome stays `unknown` until the client gets a definite answer. */
   outcome: "acknowledged" | "failed" | "unknown";
-  /** Offset of the first record, when acknowledged. */
+  /** The offset of the first record, once the append is acknowledged. */
   offset: number | undefined;
   /**
-   * Number of the first record in the client's session. The log has the records of a session in
-   * this order. Absent: the session promises no order.
+   * The number of the first record in the client's session. The log must have the records of a
+   * session in this order. Undefined if the session promises no order.
    */
   readonly sequence?: number | undefined;
-  /** The offset that its condition demands; absent: it has none. */
+  /**
+   * The offset at which the append expects to be written. Undefined if it has no such condition.
+   */
   readonly expectedOffset?: number | undefined;
-  /** It expected the newest record of its first key there; `null`: that there is no such key. */
+  /**
+   * The offset at which the append expects the newest record of its first key. `null` means that
+   * the key must not exist.
+   */
   lastKeyOffset?: number | null | undefined;
 }
 
@@ -41,19 +47,21 @@ export interface ReadOperation extends TimedOperation {
   readonly nodeId: NodeId;
   readonly consistency: "linearizable" | "local";
   readonly from: number;
-  /** The client asked for at least what its session has seen. */
+  /** True if the client asked for at least what its session has seen. */
   readonly session?: boolean | undefined;
-  /** Absent when the read failed. */
+  /** Undefined if the read failed. */
   answer:
     | {
         readonly values: readonly string[];
         readonly highWatermark: number;
         readonly logStartOffset: number;
-        /** Offset of each value, as the node gave it. */
+        /** The offset of each value, as the node reported it. */
         readonly offsets?: readonly number[] | undefined;
-        /** Offsets below it may have gaps: they are compacted. */
+        /** Offsets below this one are compacted and may have gaps. */
         readonly compactedTo?: number | undefined;
-        /** Where the next read continues: records before it are deleted. */
+        /**
+         * The offset at which the next read continues. Any unread records before it are deleted.
+         */
         readonly nextOffset?: number | undefined;
       }
     | undefined;
@@ -63,7 +71,7 @@ export interface ReadOperation extends TimedOperation {
 export interface KeyRead extends TimedOperation {
   readonly nodeId: NodeId;
   readonly key: string;
-  /** Absent when the read failed; `null`: the key has no record. */
+  /** Undefined if the read failed, and `null` if the key has no record. */
   answer: { readonly offset: number; readonly value: string } | null | undefined;
 }
 
@@ -84,13 +92,18 @@ export interface TrimSeen {
   readonly nodeId: NodeId;
   readonly timeMs: number;
   readonly logStartOffset: number;
-  /** Bytes of all segments after the one that ends there. */
+  /** The size of all segments after the one that ends at the new log start. */
   readonly bytesKept: number;
-  /** Timestamp of the last entry of the segment that ends there, if it is known. */
+  /**
+   * The timestamp of the last entry in the segment that ends at the new log start, if it is known.
+   */
   readonly newestGone: number | undefined;
-  /** The latest that any node's wall clock showed so far. */
+  /** The latest time that any node's wall clock has shown so far. */
   readonly wallMs: number;
-  /** No node has run all the time, so a clock that jumped looks like time that passed. */
+  /**
+   * True if at some moment no running node knew the time, so that a clock jump looks like elapsed
+   * time.
+   */
   readonly blackout?: boolean | undefined;
   readonly retentionBytes: number | undefined;
   readonly retentionMs: number | undefined;
@@ -102,11 +115,11 @@ export interface StampSeen {
   readonly timeMs: number;
   readonly index: number;
   readonly timestamp: number;
-  /** The present times of all clocks that a majority has agreed with so far. */
+  /** The current times of all clocks that a majority has ever agreed with. */
   readonly shownMs: readonly number[];
 }
 
-/** A nonce that a record was encrypted with before, under the same key. */
+/** A record that was encrypted with a nonce that had been used before with the same key. */
 export interface RepeatedNonce {
   readonly nodeId: NodeId;
   readonly offset: number;
@@ -119,7 +132,7 @@ export interface KnownNames {
   readonly names: readonly {
     readonly kind: "producer" | "group";
     readonly name: string;
-    /** Of a producer: its next sequence. Of a group: the offset of its next record. */
+    /** The next sequence of a producer, or the offset of a group's next record. */
     readonly next: number;
   }[];
 }
@@ -129,10 +142,12 @@ export interface LogSize {
   readonly nodeId: NodeId;
   readonly timeMs: number;
   readonly bytes: number;
-  /** Bytes up to the end of the oldest segment with records; 0 if that is the active one. */
+  /**
+   * The bytes up to the end of the oldest segment with records, or 0 if that is the active segment.
+   */
   readonly oldestBytes: number;
   readonly retentionBytes: number | undefined;
-  /** Sealed segments that should be compacted and are not. */
+  /** The number of sealed segments that should be compacted but are not. */
   readonly waiting: number;
 }
 
@@ -140,9 +155,9 @@ export interface LogSize {
 export interface ReadLog {
   readonly nodeId: NodeId;
   readonly entries: readonly ReadEntry[];
-  /** The log start; absent: 0. */
+  /** The log start offset. Undefined means 0. */
   readonly snapshotEnd?: number | undefined;
-  /** Offsets below it may have gaps: they are compacted. Absent: none are. */
+  /** Offsets below this one are compacted and may have gaps. Undefined if nothing is compacted. */
   readonly compactedTo?: number | undefined;
 }
 
@@ -162,7 +177,7 @@ export interface SealedFile {
   readonly sha256: string;
 }
 
-/** From one node to another, one way. */
+/** One direction of the connection between two nodes. */
 export interface Link {
   readonly from: NodeId;
   readonly to: NodeId;
@@ -170,50 +185,59 @@ export interface Link {
 
 /** A fault, and what it may cause. */
 export interface Fault {
-  /** The name of its kind: `power-loss`, `one-way-in`. */
+  /** The name of the fault's kind, such as `power-loss` or `one-way-in`. */
   readonly kind: string;
   readonly atMs: number;
-  /** Absent: until the end of the run. */
+  /** Undefined if the fault lasts until the end of the run. */
   readonly untilMs?: number | undefined;
-  /** Processes that were down or paused meanwhile. */
+  /** The nodes whose processes were down or paused during the fault. */
   readonly stopped?: readonly NodeId[] | undefined;
-  /** Links over which nothing passed meanwhile. */
+  /** The links that were cut during the fault. */
   readonly cut?: readonly Link[] | undefined;
-  /** Nodes whose process may halt because of it. */
+  /** The nodes that may halt because of the fault. */
   readonly mayHalt?: readonly NodeId[] | undefined;
-  /** Nodes whose disk lost its data: they are not voters any more. */
+  /** The nodes whose disks lost their data, so that they cannot vote any more. */
   readonly wiped?: readonly NodeId[] | undefined;
-  /** A disk lost one named log, or without an id all. Once that is noticed, it votes in no log. */
+  /**
+   * A node that lost one named log, or all of them if `logId` is omitted. Once that is noticed, the
+   * node votes in no log.
+   */
   readonly wipedLog?: { readonly nodeId: NodeId; readonly logId?: LogId } | undefined;
-  /** Nodes that got an older copy of their disk: once that is noticed, they do not vote. */
+  /** The nodes that got an older copy of their disk. Once that is noticed, they do not vote. */
   readonly wentBack?: readonly NodeId[] | undefined;
   /** Nodes whose disk did not answer during a lasting fault. */
   readonly stuck?: readonly NodeId[] | undefined;
-  /** If a majority is not affected, it must make progress. */
+  /** True for a lasting fault, during which an unaffected majority must make progress. */
   readonly lasting?: boolean | undefined;
-  /** The cluster may make no progress meanwhile: message loss, long delays, slow or full disks. */
+  /**
+   * True if the fault may stop the cluster's progress, as message loss, long delays and slow or
+   * full disks do.
+   */
   readonly hinders?: boolean | undefined;
-  /** Delayed messages may arrive until so long after `untilMs`. */
+  /** Delayed messages may still arrive for this long after `untilMs`. */
   readonly lingersMs?: number | undefined;
-  /** No node is affected, so it excuses nothing that nodes do. */
+  /** True if the fault affects only clients, so that it excuses no behaviour of a node. */
   readonly clientsOnly?: boolean | undefined;
 }
 
-/** How the cluster recovered after the last fault. A time is absent if that did not happen. */
+/**
+ * The times at which the cluster recovered after the last fault. A time is undefined if that step
+ * never happened.
+ */
 export interface Recovery {
-  /** The end of all faults. */
+  /** The time at which all faults ended. */
   readonly healedMs: number;
-  /** The limit for each of the following steps. */
+  /** The time limit for each of the following steps. */
   readonly limitMs: number;
-  /** A node led and accepted appends. */
+  /** The time at which a node led and accepted appends. */
   readonly leaderMs: number | undefined;
-  /** An append that began after `healedMs` was acknowledged. */
+  /** The time at which an append that began after `healedMs` was acknowledged. */
   readonly acknowledgedMs: number | undefined;
-  /** All nodes had committed the same entries. */
+  /** The time at which all nodes had committed the same entries. */
   readonly equalMs: number | undefined;
   /** Requests that a running node received and never answered. */
   readonly unanswered?: readonly string[] | undefined;
-  /** Checkpoints and compacted files that were not repaired: `n1: <file>`. */
+  /** The checkpoints and compacted files that were not repaired, each as `n1: <file>`. */
   readonly unrepaired?: readonly string[] | undefined;
   /** Nodes whose log cannot be read, and why. */
   readonly unread?: readonly string[] | undefined;
@@ -227,26 +251,26 @@ export interface Refusal {
   /** What the node reports as lost, or that the faults have left no majority. */
   readonly cause: "none" | "lost records" | "stopped log" | "no majority";
   readonly healthy: boolean;
-  /** `ok`, the code of an error, or what else happened. */
+  /** The result of an append: `ok`, an error code, or a description of what else happened. */
   readonly append: string;
   readonly read: string;
 }
 
-/** How long things take when nothing is wrong: the median of several measurements. */
+/** How long operations take without faults. Each value is the median of several measurements. */
 export interface Delays {
-  /** Whatever waits for a heartbeat takes half of this time on average. */
+  /** An operation that waits for a heartbeat takes half of this interval on average. */
   readonly heartbeatIntervalMs: number;
   readonly appendMs: number;
-  /** A linearizable read, at any node. */
+  /** The duration of a linearizable read at a random node. */
   readonly readMs: number;
-  /** From the acknowledgement of an append until all nodes have committed it. */
+  /** The time from the acknowledgement of an append until all nodes have committed it. */
   readonly commitMs: number;
 }
 
-/** Quantities with a limit. */
+/** The quantities for which a node has a limit. */
 export type Bounded = "uncommittedBytes" | "inflightMessages" | "messagesPerSecond";
 
-/** Quantities of one node at one moment. */
+/** The limited quantities of one node at one moment. */
 export interface BoundsSample {
   readonly nodeId: NodeId;
   readonly timeMs: number;
@@ -256,9 +280,9 @@ export interface BoundsSample {
 /** What happened to the named logs of a run. */
 export interface NamedLogsRecord {
   readonly changes: readonly CatalogueChange[];
-  /** Those that are deleted, too. */
+  /** All named logs of the run, including deleted ones. */
   readonly logs: readonly NamedLogRecord[];
-  /** What each member has in the end; absent: the cluster did not have to recover. */
+  /** The logs that each member has at the end. Undefined if the cluster did not have to recover. */
   readonly held: readonly HeldLogs[] | undefined;
 }
 
@@ -266,58 +290,58 @@ export interface NamedLogsRecord {
 export interface CatalogueChange {
   readonly kind: "create" | "delete";
   readonly name: string;
-  /** Of a creation: absent until it is acknowledged. */
+  /** The id of the log. For a creation it is undefined until the request is acknowledged. */
   id: LogId | undefined;
   readonly invokedMs: number;
   outcome: AppendOperation["outcome"];
 }
 
 export interface NamedLogRecord extends NamedLog {
-  /** When the first node deleted it. */
+  /** The time at which the first node deleted the log. */
   readonly deletedMs: number | undefined;
-  /** The run as if this log were the only one. */
+  /** The record of the run as if this log were the only one. */
   readonly record: RunRecord;
 }
 
 /** The named logs on one member after the run. */
 export interface HeldLogs {
   readonly nodeId: NodeId;
-  /** Those of its catalogue. */
+  /** The logs that the node's catalogue lists. */
   readonly listed: readonly LogId[];
-  /** Those with a directory; absent: not known. */
+  /** The logs that have a directory on the node. Undefined if that is not known. */
   readonly stored: readonly LogId[] | undefined;
-  /** Of the default log. */
+  /** The members of the default log. */
   readonly members: KnownMembers;
   readonly open: readonly { readonly id: LogId; readonly members: KnownMembers }[];
 }
 
 /** The members of a log, as one node knows them. */
 export interface KnownMembers {
-  /** A text that is equal if the same nodes have the same roles. */
+  /** The roles of the members as text. Equal roles give equal text. */
   readonly roles: string;
   /** Whether this node votes with its present disk. */
   readonly votes: boolean;
 }
 
 /**
- * Everything that the checkers judge, from a simulated or a real run. If something is absent,
- * `judge` returns the checks that were not possible (docs/internals/testing.md).
+ * Everything that the checks need from a simulated or a real run. If a part is missing, `judge`
+ * reports the checks that it had to skip (docs/internals/testing.md).
  */
 export interface RunRecord {
-  /** The voters that founded the cluster. The trace shows those after them. */
+  /** The voters that founded the cluster. The trace shows later members. */
   readonly nodes: readonly NodeId[];
   readonly appends: readonly AppendOperation[];
   readonly reads: readonly ReadOperation[];
-  /** Absent: not recorded. */
+  /** Undefined if reads by key were not recorded. */
   readonly keyReads?: readonly KeyRead[] | undefined;
-  /** Absent: not recorded. */
+  /** Undefined if the run did not record what programs saw. */
   readonly programs?: ProgramsRecord | undefined;
   readonly backlog?: Backlog | undefined;
-  /** Absent: no other cluster could answer. */
+  /** Undefined if no other cluster could answer in this run. */
   readonly misdirected?: readonly MisdirectedCall[] | undefined;
   readonly logs: readonly ReadLog[];
   readonly sealed: readonly SealedFile[];
-  /** The events of all nodes by time. Empty if the nodes have no common clock. */
+  /** The events of all nodes, sorted by time. Empty if the nodes have no common clock. */
   readonly trace: readonly TraceEvent[];
   readonly faults?: readonly Fault[] | undefined;
   readonly refusals?: readonly Refusal[] | undefined;
@@ -329,7 +353,7 @@ export interface RunRecord {
         readonly samples: readonly BoundsSample[];
       }
     | undefined;
-  /** Trims and log sizes; absent: not recorded. */
+  /** The trims and log sizes, if the run recorded them. */
   readonly retention?:
     | {
         readonly orders: readonly TrimOrder[];
@@ -337,11 +361,11 @@ export interface RunRecord {
         readonly sizes: readonly LogSize[];
         /** Objects of the remote store that were deleted while the log still named them. */
         readonly early?: readonly EarlyDeletion[] | undefined;
-        /** No deletion gets old enough to be compacted away. */
+        /** True if no tombstone gets old enough to be compacted away. */
         readonly deletionsStay?: boolean | undefined;
       }
     | undefined;
-  /** Timestamps of the leaders; absent: not recorded. */
+  /** The timestamps that leaders gave to entries, if the run recorded them. */
   readonly clocks?:
     | {
         readonly stamps: readonly StampSeen[];
@@ -349,19 +373,21 @@ export interface RunRecord {
         readonly apartMs?: number | undefined;
       }
     | undefined;
-  /** Absent: not recorded. */
+  /** The named producers and groups on each node, if the run recorded them. */
   readonly names?: readonly KnownNames[] | undefined;
-  /** Absent: not recorded. */
+  /** Undefined if the run did not record nonces. */
   readonly repeatedNonces?: readonly RepeatedNonce[] | undefined;
-  /** All other fields are about the default log. Absent: not recorded. */
+  /** The named logs, if the run recorded them. All other fields describe the default log. */
   readonly namedLogs?: NamedLogsRecord | undefined;
-  /** No append needs to be acknowledged; absent: one at least. */
+  /** If true, the run is valid even without an acknowledged append. */
   readonly mayBeEmpty?: boolean | undefined;
   readonly timing?:
     | {
         /** The largest of a node's random election timeouts. */
         readonly electionTimeoutMs: number;
-        /** Elections that a fault may cause; absent: not checked. */
+        /**
+         * The number of elections that one fault may cause. If omitted, elections are not counted.
+         */
         readonly electionsPerFault?: number | undefined;
       }
     | undefined;

@@ -4,14 +4,14 @@ import type { Membership } from "../../common/membership.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Fault, HeldLogs } from "./history.ts";
 
-/** Whether the node has created and deleted all that its catalogue says. */
+/** Returns true if the node runs and stores exactly the logs that its catalogue lists. */
 export function hasFollowedCatalogue({ listed, open, stored = listed }: HeldLogs): boolean {
   const areListed = (ids: readonly LogId[]) =>
     ids.length === listed.length && ids.every((id) => listed.includes(id));
   return areListed(stored) && areListed(open.map(({ id }) => id));
 }
 
-/** `voters n1 n2, learners n4` */
+/** Formats the roles of the members, such as `voters n1 n2, learners n4`. */
 export function rolesText({ learners = [], outgoing = [], voters }: Membership): string {
   return Object.entries({ voters, outgoing, learners })
     .filter(([, nodes]) => nodes.length > 0)
@@ -19,7 +19,10 @@ export function rolesText({ learners = [], outgoing = [], voters }: Membership):
     .join(", ");
 }
 
-/** What the events of a node mean for each of its logs. The default log's checks judge a halt. */
+/**
+ * Maps the events of a node to what they mean for each named log. A halt counts as a stop, because
+ * the checks of the default log judge it.
+ */
 const NODE_EVENTS: Partial<Record<TraceEventName, TraceEventName>> = {
   "node.started": "node.started",
   "node.stopped": "node.stopped",
@@ -28,7 +31,10 @@ const NODE_EVENTS: Partial<Record<TraceEventName, TraceEventName>> = {
   "disk.recovered": "disk.recovered",
 };
 
-/** The events of one named log, and those of the nodes with the terms of that log. */
+/**
+ * Returns the events of one named log, together with node events that are given the terms of that
+ * log.
+ */
 export function traceOfLog(events: readonly TraceEvent[], id: LogId): readonly TraceEvent[] {
   const terms = new Map<NodeId, TraceEvent["term"]>();
   return events.flatMap((traced) => {
@@ -40,7 +46,7 @@ export function traceOfLog(events: readonly TraceEvent[], id: LogId): readonly T
   });
 }
 
-/** The faults as they concern one log: where only its own data was lost, the disk is wiped. */
+/** Adapts the faults to one named log. If that log's data was lost, the disk counts as wiped. */
 export function faultsOfLog(faults: readonly Fault[], id: LogId): readonly Fault[] {
   return faults.map((fault) => {
     const { wipedLog } = fault;

@@ -2,7 +2,9 @@
 export interface ProgramsRecord {
   readonly deliveries: Delivery[];
   readonly imports: ImportInput[];
-  /** Offsets of the records that have left the processes of the group that prints. */
+  /**
+   * The offsets of the records that the members of the printing group have written to their output.
+   */
   readonly printed: number[];
   readonly surprises: Surprise[];
 }
@@ -12,7 +14,10 @@ export interface Delivery {
   readonly client: string;
   readonly from: number;
   readonly records: { readonly offset: number; readonly value: string }[];
-  /** What the tail reported as skipped with the last record; absent: the log may be compacted. */
+  /**
+   * The number of records that the tail had reported as skipped at its last record. Undefined if
+   * the log may be compacted.
+   */
   skipped: number | undefined;
 }
 

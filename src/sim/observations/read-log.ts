@@ -8,7 +8,7 @@ import type { ReadResponse } from "../../wire/messages/log-messages.ts";
 import { type BatchRecord, decodeRecordBatch } from "../../wire/records/record-batch.ts";
 import type { ReadEntry, ReadLog, ReadOperation } from "./history.ts";
 
-/** A log is read again if its beginning moves meanwhile. */
+/** A log is read up to this many times if its start moves during the read. */
 const MAX_ATTEMPTS = 5;
 
 /** The answer to one read of a log. */
@@ -16,9 +16,9 @@ export interface LogPage {
   readonly entries: readonly ReadEntry[];
   readonly highWatermark: number;
   readonly logStartOffset: number;
-  /** Offsets below it may have gaps. */
+  /** Offsets below this one are compacted and may have gaps. */
   readonly compactedTo?: number | undefined;
-  /** Where the next read continues, after a gap. */
+  /** The offset at which the next read continues after a gap. */
   readonly nextOffset?: number | undefined;
 }
 
@@ -26,7 +26,7 @@ export interface LogPage {
 interface LogSource {
   readonly nodeId: NodeId;
   logStartOffset(): Promise<number>;
-  /** `undefined`: the log now begins after `from`. */
+  /** Reads one page. Resolves with undefined if the log now begins after `from`. */
   read(from: number): Promise<LogPage | undefined>;
 }
 
@@ -39,7 +39,10 @@ export function readLog(node: LogApi): Promise<ReadLog> {
   });
 }
 
-/** @throws Error when retention or compaction changes the beginning each time before the end */
+/**
+ * Reads a log from its start to its high watermark.
+ * @throws Error if retention or compaction changes the start of the log during every attempt
+ */
 export async function readWholeLog(source: LogSource): Promise<ReadLog> {
   for (let attempt = 1; ; attempt++) {
     const log = await readOnce(source);
@@ -96,14 +99,14 @@ function pageOf({ run, ...ends }: ReadAnswer): LogPage {
   return { ...ends, entries: [...entriesOf(run.chunks)] };
 }
 
-/** The answer to a call of `Read` with raw frames. */
+/** Converts the answer to a `Read` call with raw frames into a page. */
 export function pageOfResponse(response: ReadResponse): LogPage {
   const { frames, highWatermark, logStartOffset, compactedTo, nextOffset } = response;
   const entries = [...entriesOf([frames])];
   return { entries, highWatermark, logStartOffset, compactedTo, nextOffset };
 }
 
-/** The records of a page from offset `from` on, as a history holds them. */
+/** Returns the records of a page from offset `from` on, in the form that the history stores. */
 export function answerOf({ entries, ...ends }: LogPage, from: number): ReadOperation["answer"] {
   const values: string[] = [];
   const offsets: number[] = [];
@@ -116,7 +119,7 @@ export function answerOf({ entries, ...ends }: LogPage, from: number): ReadOpera
   return { values, offsets, ...ends };
 }
 
-/** The records of frames, with their offsets. */
+/** Returns the records in these frames, with their offsets. */
 export function recordsOf(
   chunks: readonly Uint8Array[],
 ): readonly { readonly offset: number; readonly value: string }[] {
@@ -125,7 +128,10 @@ export function recordsOf(
   );
 }
 
-/** The name of a record: `c1-17-0`, with `@` and its key, and `!` if it has no value. */
+/**
+ * Returns the name of a record, such as `c1-17-0`. A key follows after `@`, and a tombstone ends
+ * with `!`.
+ */
 export function nameOfRecord({ key, value, headers }: BatchRecord): string {
   const text = Buffer.from(value ?? headers[0]?.value ?? new Uint8Array(0)).toString();
   const name = text.slice(0, text.indexOf("|"));
@@ -133,7 +139,7 @@ export function nameOfRecord({ key, value, headers }: BatchRecord): string {
   return `${name}@${Buffer.from(key).toString()}${value === undefined ? "!" : ""}`;
 }
 
-/** The key in the name of a record. */
+/** Returns the key that the name of a record contains, if any. */
 export function keyOf(name: string): string | undefined {
   const at = name.indexOf("@");
   return at < 0 ? undefined : name.slice(at + 1).replace("!", "");

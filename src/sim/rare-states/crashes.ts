@@ -5,7 +5,7 @@ import type { SimHost } from "../cluster/host.ts";
 import type { Ending, Watcher, Simulation } from "../cluster/simulation.ts";
 import type { CountRareState, RareState } from "./list.ts";
 
-/** Rare states by the disk operation at which a process ends. */
+/** Maps the disk operation at which a process ends to a rare state. */
 const PLACES: readonly (readonly [RegExp, RareState])[] = [
   [/^write .*\.index/, "crash.whileWritingRows"],
   [/^sync .*\.index/, "crash.whileSyncingRows"],
@@ -44,7 +44,7 @@ function isFooter({ disk }: SimHost, label: string): boolean {
   return newest !== undefined && !label.includes(newest);
 }
 
-/** The same policy; every fate of an unsynced write is counted. */
+/** Wraps a crash policy so that it counts what happens to each unsynced operation. */
 export function countingPolicy(policy: CrashPolicy, count: CountRareState): CrashPolicy {
   return {
     write: (operation) => {
@@ -72,7 +72,7 @@ function nameOf(fate: Fate): RareState {
   return fate.filling === "garbage" ? "disk.tornWithGarbage" : "disk.tornWithOld";
 }
 
-/** Rare states by the note that a node traces when it has opened its log. */
+/** Maps the note that a node traces when it has opened its log to a rare state. */
 const NOTES: readonly (readonly [RegExp, RareState])[] = [
   [/never acknowledged/, "boot.tornTailCut"],
   [/unfinished footer/, "boot.unfinishedFooterCut"],

@@ -1,6 +1,6 @@
 /**
- * States that a run may reach, with their meaning. A search counts them and reports those that it
- * never reached, because they were not tested.
+ * The rare states that a run may reach, with their meaning. A search counts them and reports those
+ * that it never reached, since they are untested.
  */
 const RARE_STATES = {
   "election.lost": "a candidate's term ended without it winning",
@@ -222,7 +222,9 @@ export type RareState = keyof typeof RARE_STATES;
 
 type AfterClient<Name> = Name extends `client.${infer Event}` ? Event : never;
 
-/** What happens to clients: the states that begin with `client.`, without that word. */
+/**
+ * The events of clients. They are the rare states that begin with `client.`, without that prefix.
+ */
 export type ClientEvent = AfterClient<RareState>;
 
 export const RARE_STATE_NAMES = Object.keys(RARE_STATES) as readonly RareState[];

@@ -2,18 +2,18 @@ import type { Cancel } from "../../common/ports.ts";
 import type { NodePorts } from "../../runtime/context.ts";
 
 interface Timer {
-  /** By the clock of the process. */
+  /** The due time on the clock of the process. */
   readonly dueMs: number;
   readonly run: () => void;
   cancel: Cancel;
 }
 
 /**
- * The monotonic clock of one process, which can jump ahead. So a person can end a node's election
- * timeout, and the node needs no code for it.
+ * The monotonic clock of one process, which can jump ahead. It lets the user trigger a node's
+ * election timeout without special code in the node.
  */
 export class JumpingClock {
-  /** How far it is ahead of the simulation. */
+  /** How far this clock is ahead of the simulation. */
   aheadMs = 0;
   /** The ports of the node, with this clock. */
   readonly ports: NodePorts;
@@ -30,7 +30,10 @@ export class JumpingClock {
     };
   }
 
-  /** Sets the clock to `timeMs`, unless it is there already. Timers that are due then run. */
+  /**
+   * Moves the clock forward to `timeMs`, unless it is there already. Timers that become due then
+   * run.
+   */
   jumpTo(timeMs: number): void {
     this.aheadMs += Math.max(0, timeMs - this.#nowMs);
     for (const timer of this.#timers) {

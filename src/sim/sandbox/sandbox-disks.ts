@@ -1,11 +1,11 @@
-// What a person can do to a disk of the sandbox.
+// This file has the actions that the user can apply to a disk of the sandbox.
 import { ALL_LOST } from "../disk/index.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 
 const SLOW_SYNC_MS = 120;
 
-/** The newest sealed file with this ending, or the only one. */
+/** Returns the newest sealed file with this ending, or the only such file. */
 function newestSealed({ disk }: SimHost, ending: string): string | undefined {
   const files = disk.files().filter((path) => path.endsWith(ending));
   return files.at(-2) ?? files.at(-1);
@@ -21,7 +21,10 @@ export function flipBit(simulation: Simulation, host: SimHost): void {
   simulation.record("bit flipped", host, { file, byte });
 }
 
-/** Kills the node first: the next start is to miss the file. */
+/**
+ * Deletes the newest sealed index file. The node is killed first, so that its next start finds the
+ * file missing.
+ */
 export function deleteIndex(simulation: Simulation, host: SimHost): void {
   const file = newestSealed(host, ".index");
   if (file === undefined) return;
@@ -30,7 +33,10 @@ export function deleteIndex(simulation: Simulation, host: SimHost): void {
   simulation.record("index deleted", host, { file });
 }
 
-/** The power fails during the node's next write to a segment, of which the first half arrives. */
+/**
+ * Cuts the power during the node's next write to a segment, so that only the first half of the
+ * write arrives.
+ */
 export async function tearNextWrite(simulation: Simulation, host: SimHost): Promise<void> {
   const write = /^write (\S+\.log) (\d+)\+(\d+)$/;
   const { label } = await host.disk.stopAtOperation(write, "after");

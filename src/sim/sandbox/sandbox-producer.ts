@@ -11,7 +11,7 @@ import { ClientProcess } from "../calls/client-process.ts";
 import type { AppendScene } from "./sandbox-clients.ts";
 
 const APPEND_EVERY_MS_MAX = 60;
-/** Appends without an outcome at a time. */
+/** The number of appends that may wait for their outcome at a time. */
 const WINDOW = 3;
 const RECONNECT_MS = 60;
 
@@ -19,10 +19,10 @@ const RECONNECT_MS = 60;
 interface OpenAppend {
   readonly number: number;
   readonly sentMs: number;
-  /** Absent until it is sent for the first time. */
+  /** Undefined until the append is sent for the first time. */
   sequence?: number;
   to: string;
-  /** `sent`: on the current stream, without an answer. */
+  /** `sent` means that the append is on the current stream and has no answer yet. */
   state: "queued" | "sent" | "answered" | "unknown";
   resolved?: AppendRecord["resolved"];
 }
@@ -30,14 +30,14 @@ interface OpenAppend {
 type Outcome = Pick<AppendRecord, "outcome" | "index" | "offset" | "code" | "resolved">;
 
 /**
- * A program with the production producer. The producer tells its program only the last outcome of
- * an append; the scene also shows what happened before, and learns that from the messages.
+ * A program that uses the production producer. The producer reports only the final outcome of an
+ * append, so this class watches the messages to show the earlier steps in the scene.
  */
 export class ObservedProducer {
   readonly #scene: AppendScene;
   readonly #random: Random;
   readonly #program: ClientProcess;
-  /** Oldest first. */
+  /** The unsettled appends, oldest first. */
   readonly #open = new Set<OpenAppend>();
 
   constructor(scene: AppendScene) {
@@ -81,13 +81,13 @@ export class ObservedProducer {
     const append: OpenAppend = { number, sentMs, to: "", state: "queued" };
     this.#open.add(append);
     try {
-      // A learner may leave the nodes down for any time.
+      // The user may leave the nodes down for any length of time.
       const patiently = { timeoutMs: Number.MAX_SAFE_INTEGER };
       const { index, offset } = await producer.append({ value }, patiently);
       // Without an answer, the producer can know the offset only from the log.
       const resolved = append.state === "unknown" ? "found" : append.resolved;
       this.#tell(append, { outcome: "acknowledged", index, offset, resolved });
-      // So an append is on its way whenever a learner kills the leader.
+      // This keeps an append in flight, whenever the user decides to kill the leader.
       if (this.#open.size === 1) void this.#append(producer);
     } catch (thrown) {
       const { outcome, code } = LogError.from(thrown);
@@ -97,7 +97,8 @@ export class ObservedProducer {
   }
 
   #sent(address: string, { open, appends }: AppendStreamRequest): void {
-    // The producer has left the stream before this one, even if its node never ended it.
+    // Opening a stream means that the producer has left the previous one, even if its node never
+    // ended it.
     if (open !== null) this.#streamEnded(undefined);
     for (const { sequence } of appends) {
       const append = this.#withSequence(sequence) ?? this.#withSequence(undefined);

@@ -2,7 +2,7 @@ import type { LogSettings } from "../../statemachine/settings.ts";
 import type { SimulationOptions } from "../options.ts";
 import type { Scenario, Variant } from "./scenario.ts";
 
-/** So small that segments fill and go within seconds. */
+/** Segments are so small that they fill up and are deleted within seconds. */
 const SEGMENT_BYTES = 1800;
 const RETAINED_SEGMENTS = 5;
 
@@ -24,11 +24,11 @@ const DIFFERENCES: Readonly<Record<Variant, Partial<SimulationOptions>>> = {
     settings: { remoteStorageEnable: true, localRetentionBytes: 2 * SEGMENT_BYTES },
   },
   encrypted: { encryption: true },
-  // One entry in each message, so that old entries arrive although the newest one is lost.
+  // Each message carries one entry, so that old entries arrive although the newest one is lost.
   figure8: { maxAppendEntriesBytes: 1, settings: {} },
 };
 
-/** The nodes of a sandbox. */
+/** Returns the simulation options for a scenario. */
 export function sandboxOptions({ nodes, variant }: Scenario): SimulationOptions {
   const { settings = KEEP_LITTLE, ...differences } = variant ? DIFFERENCES[variant] : {};
   return {

@@ -1,4 +1,4 @@
-/** What a person can do in a sandbox. */
+/** The actions that the user can take in a sandbox. */
 export const SANDBOX_VERBS = [
   "append",
   "kill",
@@ -24,19 +24,19 @@ export const SANDBOX_VERBS = [
 ] as const;
 export type SandboxVerb = (typeof SANDBOX_VERBS)[number];
 
-/** How the client and the log differ from the usual ones, where a client appends all the time. */
+/** The variants of the sandbox. Without a variant, a client appends all the time. */
 export const VARIANTS = [
   // The log keeps all its records, so a node that is away for long needs no snapshot.
   "kept",
-  // Nobody appends but the person.
+  // Only the user appends.
   "quiet",
-  // As `quiet`, but each record has a key, and the log keeps the newest record of each key.
+  // Like `quiet`, but each record has a key, and the log keeps the newest record of each key.
   "compact",
   // The client finds out what became of each append, and sends it again if it is not in the log.
   "retry",
-  // As `quiet`, but the log begins with several segments of batches, and keeps them.
+  // Like `quiet`, but the log begins with several segments of batches, and keeps them.
   "batches",
-  // As `batches`, and the nodes verify their sealed segments all the time.
+  // Like `batches`, but the nodes verify their sealed segments all the time.
   "scrubbed",
   "compressed",
   // Old segments move to the remote storage.
@@ -55,25 +55,31 @@ export function messageName(message: { from: string; type: string; sentMs: numbe
   return `${message.from}:${message.type}:${Math.round(message.sentMs * 1000)}`;
 }
 
-/** One thing that is done at a moment. The same actions always give the same run. */
+/** One action at one moment. The same actions always give the same run. */
 export interface SandboxAction {
-  /** Simulated time. */
+  /** The simulated time of the action. */
   readonly atMs: number;
   readonly verb: SandboxVerb;
-  /** Absent: it concerns all nodes. `leader`: whoever leads then. */
+  /**
+   * The node that the action applies to, or `leader` for the node that leads at that time. If
+   * omitted, it applies to all nodes.
+   */
   readonly node?: string | undefined;
-  /** Of `cut`: the link from `node` to this one is cut, and not the way back. */
+  /** For `cut`, the receiver of the link. Only the direction from `node` to this node is cut. */
   readonly to?: string | undefined;
   /**
-   * Of `find`: an offset, or `@` and a time. Of `set`: `segmentBytes:900`. Of `drop`: the name of
-   * a message to `node`; absent: the next one with entries.
+   * The argument of the action:
+   * - For `find`, an offset, or `@` and a time.
+   * - For `set`, a setting such as `segmentBytes:900`.
+   * - For `drop`, the name of a message to `node`. If omitted, the next message with entries is
+   *   dropped.
    */
   readonly value?: string | undefined;
 }
 
 export interface Scenario {
   readonly seed: number;
-  /** 3 or 5. */
+  /** The number of nodes, 3 or 5. */
   readonly nodes: number;
   readonly actions: readonly SandboxAction[];
   readonly variant?: Variant | undefined;

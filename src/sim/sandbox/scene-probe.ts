@@ -1,4 +1,4 @@
-// Looks into a simulation that has stopped at the moment that the page shows.
+// These functions inspect a simulation that has stopped at the moment that the page shows.
 import type { Query, StructurePicture, Subject, Tables } from "../../common/scene.ts";
 import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";
 import { inspectSubject } from "../../storage/hexdump/structures.ts";
@@ -6,7 +6,7 @@ import { askTable } from "../../wire/answers/scene-calls.ts";
 import { withChannel } from "./sandbox-operator.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 
-/** Longer than a call may take. */
+/** This is longer than any call may take. */
 const ANSWERED_MS = 5000;
 
 /** Reads a copy of the disk, so the simulation stays as it is. */

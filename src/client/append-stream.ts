@@ -1,6 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel, Clock } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
+import { Scope } from "../common/scope.ts";
 import {
   type Channel,
   type ClientListener,
@@ -22,7 +23,6 @@ import {
 } from "./append-buffer.ts";
 import { type ClientContext, worthRetrying } from "./calls.ts";
 import { wireCondition } from "./conditions.ts";
-import { Scope } from "./scope.ts";
 
 /** Number, tags and lengths of one append in a message; generous. */
 const APPEND_ENVELOPE_BYTES = 32;

@@ -2,9 +2,9 @@ import { ADVERTISE_HINT, isRefused, notReachable } from "../common/address.ts";
 import { LogError, type LogErrorDetails } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
+import { Scope } from "../common/scope.ts";
 import { type CallNetwork, type Channel, clusterMismatch } from "../wire/call-network.ts";
 import type { Endpoints } from "./endpoints.ts";
-import { Scope } from "./scope.ts";
 
 /** A node that does not name its cluster within this is given up: it may be paused. */
 const CHECK_TIMEOUT_MS = 3000;

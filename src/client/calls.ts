@@ -1,7 +1,9 @@
+import { DoublingDelay } from "../common/doubling-delay.ts";
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
+import { Scope, sleep } from "../common/scope.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../wire/call-network.ts";
 import type { OffsetsRequest } from "../wire/messages/log-messages.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
@@ -10,7 +12,6 @@ import type { Endpoints } from "./endpoints.ts";
 import type { LogBinding } from "./log-binding.ts";
 import { refuseDryRun, refuseOtherLog } from "./log-option.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
-import { Scope, sleep } from "./scope.ts";
 
 /** All that a client gets from the world: from the machine, or from a simulation. */
 export interface ClientPorts {
@@ -198,25 +199,22 @@ export function retryPolicy(options: RetryOptions | false | undefined): RetryPol
 
 /** Delays of one series of attempts. They are random, so that clients do not return all at once. */
 export class Backoff {
-  readonly #policy: RetryPolicy;
+  readonly #ceiling: DoublingDelay;
   readonly #random: Random;
-  #attempt = 0;
 
   constructor(policy: RetryPolicy, random: Random) {
-    this.#policy = policy;
+    this.#ceiling = new DoublingDelay(policy.initialMs, policy.maxMs);
     this.#random = random;
   }
 
   /** Milliseconds to wait before the next attempt, always below `mostMs`. */
   next(mostMs = Number.POSITIVE_INFINITY): number {
-    const { initialMs, maxMs } = this.#policy;
-    const ceiling = Math.min(maxMs, mostMs, initialMs * 2 ** Math.min(this.#attempt++, 30));
-    return Math.floor(this.#random.next() * ceiling);
+    return Math.floor(this.#random.next() * Math.min(mostMs, this.#ceiling.next()));
   }
 
   /** Starts a new series, after a success. */
   reset(): void {
-    this.#attempt = 0;
+    this.#ceiling.reset();
   }
 }
 

@@ -1,10 +1,10 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
+import { Scope } from "../common/scope.ts";
 import type { ClientStream } from "../wire/call-network.ts";
 import type { GetRequest, GetResponse } from "../wire/messages/log-messages.ts";
 import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
-import { Scope } from "./scope.ts";
 
 /**
  * A stream ends when nothing has happened for a whole period: it is idle, and would keep

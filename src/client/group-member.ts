@@ -1,11 +1,11 @@
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../common/limits.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
+import { Scope, sleep, within } from "../common/scope.ts";
 import type { GroupOpened } from "../wire/messages/log-messages.ts";
 import { LeaderLivenessCheck } from "./append-stream.ts";
 import { Backoff, type ClientContext, logIdOf } from "./calls.ts";
 import { MemberStream } from "./member-stream.ts";
-import { Scope, sleep, within } from "./scope.ts";
 import { type From, startOffset } from "./read-options.ts";
 
 /** A stream that lasted for so long was accepted: the next failure is a new one. */

@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
+import type { Scope } from "../common/scope.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import type { LogRecord } from "./record.ts";
-import type { Scope } from "./scope.ts";
 import type { TailIterator } from "./tail.ts";
 
 /** What a loop has got: a record, or an array of `batches()` or a part of it. */

@@ -4,6 +4,7 @@ import { MAX_BATCH_RECORDS } from "../common/limits.ts";
 import { errorAbout, namingLog } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
 import { Sequencer } from "../common/promises.ts";
+import { Scope, sleep, within } from "../common/scope.ts";
 import type { GroupOpened } from "../wire/messages/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import { changed } from "./binding.ts";
@@ -39,7 +40,6 @@ import {
   type LogRecord,
   plainValues,
 } from "./record.ts";
-import { Scope, sleep, within } from "./scope.ts";
 import { TailIterator } from "./tail.ts";
 import {
   type BatchesOptions,

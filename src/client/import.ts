@@ -1,10 +1,10 @@
 import { LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
+import { Scope, sleep, within } from "../common/scope.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import type { Log } from "./log.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
-import { Scope, sleep, within } from "./scope.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 /** Records that are written together or not at all. */

@@ -4,10 +4,10 @@ import { deletedLog } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
+import { Scope } from "../common/scope.ts";
 import type { Channel } from "../wire/call-network.ts";
 import type { WireConsistency } from "../wire/messages/log-messages.ts";
 import { changed, type ClusterBinding } from "./binding.ts";
-import { Scope } from "./scope.ts";
 
 /** A node that does not resolve a name within this is given up: it may be paused. */
 const RESOLVE_TIMEOUT_MS = 3000;

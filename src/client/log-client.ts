@@ -4,6 +4,7 @@ import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
+import { Scope, sleep } from "../common/scope.ts";
 import { ClusterBinding } from "./binding.ts";
 import {
   Backoff,
@@ -20,7 +21,6 @@ import { type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./log-binding.ts";
 import { createLogs, idIn, type LogOptions, type Logs } from "./logs.ts";
 import type { Names, Signatures } from "./mistakes.ts";
-import { Scope, sleep } from "./scope.ts";
 
 /** How a client behaves, whatever carries its calls. */
 export interface ClientSettings {

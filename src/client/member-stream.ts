@@ -1,6 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
+import { Scope } from "../common/scope.ts";
 import type { Channel, ClientListener, ClientStream } from "../wire/call-network.ts";
 import type {
   GroupOpened,
@@ -11,7 +12,6 @@ import type {
 import type { AppendAck } from "./append-buffer.ts";
 import type { ClientContext } from "./calls.ts";
 import { type AppendExpectation, wireCondition } from "./conditions.ts";
-import { Scope } from "./scope.ts";
 
 /** Often, so that nearly all of the lease is left when a pause of the process begins. */
 const HEARTBEAT_MS = 250;

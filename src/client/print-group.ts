@@ -1,8 +1,8 @@
 import { LogError } from "../common/errors.ts";
+import { within } from "../common/scope.ts";
 import type { GroupConsumer, GroupOptions } from "./group.ts";
 import type { Log } from "./log.ts";
 import type { LogRecord } from "./record.ts";
-import { within } from "./scope.ts";
 
 /** Where the records of a group are printed. */
 export interface RecordOutput {

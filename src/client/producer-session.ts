@@ -2,13 +2,13 @@ import { LogError } from "../common/errors.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { FrameHeader } from "../common/frame.ts";
 import { afterCongestion, type Random, randomInteger } from "../common/ports.ts";
+import { Scope, sleep } from "../common/scope.ts";
 import type { Channel } from "../wire/call-network.ts";
 import { iterateFrames } from "../wire/records/frame-records.ts";
 import type { FoundAppend, OpenProducer, ProducerOpened } from "../wire/messages/log-messages.ts";
 import { type AppendBuffer, markWritten } from "./append-buffer.ts";
 import { AppendStream, type BatchSender, isFinal, LeaderLivenessCheck } from "./append-stream.ts";
 import { Backoff, type ClientContext } from "./calls.ts";
-import { Scope, sleep } from "./scope.ts";
 
 /** A node that does not open the name or the stream within this is given up: it may be paused. */
 const OPEN_TIMEOUT_MS = 3000;

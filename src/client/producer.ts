@@ -2,6 +2,7 @@ import { countHolding } from "../common/binary-search.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
+import { abortError, within } from "../common/scope.ts";
 import { checkAppendOptions, kindOf } from "./append-arguments.ts";
 import {
   type AppendAck,
@@ -31,7 +32,6 @@ import { refuseOtherLog } from "./log-option.ts";
 import type { Names } from "./mistakes.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type Appendable, type Codec, encodeInputs, plainValues } from "./record.ts";
-import { abortError, within } from "./scope.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 export interface AppendOptions extends CallOptions, ConditionOptions {

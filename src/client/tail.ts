@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
+import { Scope, sleep } from "../common/scope.ts";
 import { iterateFrames } from "../wire/records/frame-records.ts";
 import type {
   OffsetsResponse,
@@ -28,7 +29,6 @@ import {
   type TailOptions,
 } from "./read-options.ts";
 import { addRecords, type Codec, codecs, decode, type LogRecord } from "./record.ts";
-import { Scope, sleep } from "./scope.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 /** The options that only views and groups give their tails. */

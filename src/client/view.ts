@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
+import { Scope } from "../common/scope.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import type { GetResponse, TailResponse } from "../wire/messages/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
@@ -17,7 +18,6 @@ import { LinearizableGets } from "./get-stream.ts";
 import type { Names } from "./mistakes.ts";
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
-import { Scope } from "./scope.ts";
 import { type InnerTailOptions, TailIterator } from "./tail.ts";
 import { refuseOtherLog } from "./log-option.ts";
 import { CONSISTENCIES, READ_OPTIONS, type ReadOptions, type TailOptions } from "./read-options.ts";

@@ -1,5 +1,6 @@
 import { FatalError } from "../common/errors.ts";
 import type { Scheduler } from "../common/ports.ts";
+import { sleep } from "../common/scope.ts";
 import {
   type BadLine,
   type Body,
@@ -76,7 +77,9 @@ export class MaelstromNode {
   async end(): Promise<void> {
     const answered = Promise.all(this.#unanswered);
     const alone = this.#membership === undefined || this.#isAlone;
-    await (alone ? answered : Promise.race([answered, this.#after(END_WITHIN_MS)]));
+    await (alone
+      ? answered
+      : Promise.race([answered, sleep(this.#ports.scheduler, END_WITHIN_MS)]));
     const running = await this.#started?.catch(() => undefined);
     await running?.close();
   }
@@ -231,10 +234,6 @@ export class MaelstromNode {
     const src = this.#membership?.nodeId ?? to.dest;
     const body = { type, in_reply_to: to.msgId, ...fields, msg_id: this.#replies++ };
     this.#ports.write(JSON.stringify({ src, dest: to.src, body }));
-  }
-
-  #after(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.#ports.scheduler.after(delayMs, resolve));
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import { type ChannelOptions, Client, connectivityState, type Metadata } from "@grpc/grpc-js";
 import type { NodeId } from "../common/brand.ts";
+import { DoublingDelay } from "../common/doubling-delay.ts";
 import { reasonOf } from "../common/error-reasons.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
@@ -174,28 +175,20 @@ export class PeerConnection {
   }
 }
 
-/** Waits that double, with jitter in their upper half, so that peers do not retry in step. */
-export class Backoff {
+/**
+ * The delay before a peer connects again. It is drawn from the upper half of a doubling delay, so
+ * that peers do not retry at the same moment.
+ */
+export class ReconnectDelay extends DoublingDelay {
   readonly #random: Random;
-  #nextMs = MIN_BACKOFF_MS;
 
   constructor(random: Random) {
+    super(MIN_BACKOFF_MS, MAX_BACKOFF_MS);
     this.#random = random;
   }
 
-  /** How long to wait now; the next wait is twice as long, up to the longest. */
-  nextMs(): number {
-    const topMs = this.#nextMs;
-    this.#nextMs = Math.min(2 * topMs, MAX_BACKOFF_MS);
+  override next(): number {
+    const topMs = super.next();
     return randomInteger(this.#random, Math.max(MIN_BACKOFF_MS, Math.floor(topMs / 2)), topMs);
-  }
-
-  /** Goes on with the longest wait, after a failure that will not pass soon. */
-  exhaust(): void {
-    this.#nextMs = MAX_BACKOFF_MS;
-  }
-
-  reset(): void {
-    this.#nextMs = MIN_BACKOFF_MS;
   }
 }

@@ -9,7 +9,7 @@ import {
   type Scheduler,
 } from "../common/ports.ts";
 import type { Method } from "../wire/method.ts";
-import { Backoff, type PeerConnection } from "./grpc-connection.ts";
+import { type PeerConnection, ReconnectDelay } from "./grpc-connection.ts";
 
 /** A stream that has not opened within this time is tried again over a new connection. */
 export const OPEN_TIMEOUT_MS = 2000;
@@ -82,7 +82,7 @@ export class PeerStream<Response> {
   readonly #user: StreamUser<Response>;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
-  readonly #backoff: Backoff;
+  readonly #backoff: ReconnectDelay;
   #state: State = { tag: "idle" };
   #unsentBytes = 0;
   #unsentMessages = 0;
@@ -98,7 +98,7 @@ export class PeerStream<Response> {
     this.#user = user;
     this.#clock = clock;
     this.#scheduler = scheduler;
-    this.#backoff = new Backoff(random);
+    this.#backoff = new ReconnectDelay(random);
   }
 
   get state(): State["tag"] {
@@ -218,7 +218,7 @@ export class PeerStream<Response> {
     if (!("call" in state) || state.call !== call) return;
     const openMs = state.tag === "open" ? this.#clock.nowMs() - state.sinceMs : 0;
     if (openMs >= GOOD_STREAM_MS) this.#backoff.reset();
-    const cancelTimer = this.#scheduler.after(this.#backoff.nextMs(), () => {
+    const cancelTimer = this.#scheduler.after(this.#backoff.next(), () => {
       if (this.#state.tag === "backoff") this.#setState({ tag: "idle" });
     });
     this.#setState({ tag: "backoff", cancelTimer });

@@ -4,6 +4,7 @@ import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import { afterCongestion, type Scheduler } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
+import { sleep } from "../common/scope.ts";
 import type { AppendEntries, Message } from "../raft/messages.ts";
 import type { Method } from "../wire/method.ts";
 import { raftService } from "../wire/protos.ts";
@@ -214,7 +215,7 @@ export class GrpcPeer {
       const answered = this.#logs.answeredLogs(nodeId);
       const follows = (!leads || this.#isAnswered) && led.every((id) => answered.includes(id));
       if (follows || this.#closed) return;
-      await new Promise<void>((resolve) => this.#scheduler.after(RENEWAL_STEP_MS, resolve));
+      await sleep(this.#scheduler, RENEWAL_STEP_MS);
     }
   }
 

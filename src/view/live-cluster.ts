@@ -1,6 +1,7 @@
 import type { NodePicture, PeerPicture, ProcessState, SceneRecord } from "../common/scene.ts";
 import { type PictureChanges, segmentPictureOf } from "../common/scene-changes.ts";
 import { LogError } from "../common/errors.ts";
+import { sleep } from "../common/scope.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import type { Channel } from "../wire/call-network.ts";
 import type { TraceFacts } from "../common/trace.ts";
@@ -170,7 +171,7 @@ class WatchedNode {
           // Its supervisor will know in a moment what has become of the process.
           if (this.#known === undefined) this.#enter("unreachable", LogError.from(thrown).message);
         }
-      await new Promise<void>((resolve) => void systemScheduler.after(LOOK_EVERY_MS, resolve));
+      await sleep(systemScheduler, LOOK_EVERY_MS);
     }
   }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { within } from "../../src/client/scope.ts";
+import { within } from "../../src/common/scope.ts";
 import { connect } from "../../src/index.ts";
 import { ClientConnections } from "../../src/wire/grpc/client-connections.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";

@@ -1,4 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
+import { DoublingDelay } from "../../common/doubling-delay.ts";
 import type { Cancel } from "../../common/ports.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
@@ -29,7 +30,7 @@ interface PeerSchedule {
   /** A hint came: ask again as soon as the present question is answered. */
   again: boolean;
   askedMs: number;
-  retryMs: number;
+  readonly retryDelay: DoublingDelay;
   /** Questions in a row that this member has not answered. */
   misses: number;
 }
@@ -72,7 +73,7 @@ export class Handshakes {
         isAsking: false,
         again: false,
         askedMs: Number.NEGATIVE_INFINITY,
-        retryMs: RETRY_MS_MIN,
+        retryDelay: new DoublingDelay(RETRY_MS_MIN, RETRY_MS_MAX),
         misses: 0,
       };
       this.#peers.set(peer, schedule);
@@ -89,7 +90,7 @@ export class Handshakes {
   soon(peer: NodeId): void {
     const schedule = this.#peers.get(peer);
     if (schedule === undefined || !this.#running) return;
-    schedule.retryMs = RETRY_MS_MIN;
+    schedule.retryDelay.reset();
     if (schedule.isAsking) schedule.again = true;
     else {
       const sinceMs = this.#context.clock.nowMs() - schedule.askedMs;
@@ -144,8 +145,6 @@ export class Handshakes {
     if (!this.#running) return HANDSHAKE_EVERY_MS;
     if (hasNews) return HINT_MS;
     if (this.#marks.isSettled(peer)) return HANDSHAKE_EVERY_MS;
-    const delayMs = schedule.retryMs;
-    schedule.retryMs = Math.min(2 * delayMs, RETRY_MS_MAX);
-    return delayMs;
+    return schedule.retryDelay.next();
   }
 }

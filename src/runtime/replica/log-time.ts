@@ -1,4 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
+import { DoublingDelay } from "../../common/doubling-delay.ts";
 import { listed } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import type { NodeContext } from "../context.ts";
@@ -46,7 +47,7 @@ export class LogTime {
   #earlierOriginMs: number | undefined;
   /** The origin that a majority shows instead, and since when. */
   #other: { readonly originMs: number; readonly sinceMs: number } | undefined;
-  #waitMs = FIRST_WAIT_MS;
+  readonly #wait = new DoublingDelay(FIRST_WAIT_MS, MAX_WAIT_MS);
   /** Since when a majority confirms the log's time; absent while it does not. */
   #confirmedSinceMs: number | undefined;
   #askedMs = Number.NEGATIVE_INFINITY;
@@ -119,7 +120,9 @@ export class LogTime {
   isOutdated(lastMs: number): boolean {
     this.#compare(lastMs);
     const other = this.#other;
-    return other !== undefined && this.#context.clock.nowMs() - other.sinceMs >= this.#waitMs;
+    return (
+      other !== undefined && this.#context.clock.nowMs() - other.sinceMs >= this.#wait.currentMs
+    );
   }
 
   /** Names the wall clocks that are wrong, as far as a leader knows them. */
@@ -141,7 +144,7 @@ export class LogTime {
   startPeriod(): number {
     this.follow();
     this.#other = undefined;
-    this.#waitMs = Math.min(2 * this.#waitMs, MAX_WAIT_MS);
+    this.#wait.next();
     return Math.max(0, Math.round(this.#context.clock.nowMs() + (this.#originMs ?? 0)));
   }
 

@@ -1,6 +1,7 @@
 import type { CallOptions, ClientPorts } from "../../client/calls.ts";
 import { type Client, type ClientSettings, openClient } from "../../client/log-client.ts";
 import type { Clock, Random } from "../../common/ports.ts";
+import { sleep } from "../../common/scope.ts";
 import type { CallNetwork } from "../../wire/call-network.ts";
 import { type SimHost, SimProcess } from "../cluster/host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
@@ -95,8 +96,6 @@ export class ClientProcess {
 
   /** Waits for `ms` milliseconds. The promise never resolves if the process ends meanwhile. */
   sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.process.scheduler.after(ms, resolve);
-    });
+    return sleep(this.process.scheduler, ms);
   }
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Scope } from "../../../src/client/scope.ts";
+import { Scope } from "../../../src/common/scope.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
 import { ALL_LOST } from "../../../src/sim/disk/index.ts";
 import { Simulation } from "../../../src/sim/cluster/simulation.ts";

@@ -8,6 +8,7 @@ import {
   isDataAt,
   viewOf,
 } from "../../../common/frame.ts";
+import { sleep } from "../../../common/scope.ts";
 import { compacts } from "../../../statemachine/settings.ts";
 import type { FrameRun } from "../../../storage/types.ts";
 import { splitBatch } from "../../../wire/records/record-batch.ts";
@@ -183,7 +184,7 @@ export class KeyIndex implements KeyIndexApi {
         if (!(thrown instanceof LogError)) return fail(thrown);
         if (this.#isStopped) return;
         this.#lost = thrown.code === "CORRUPT" ? thrown : undefined;
-        await new Promise<void>((resolve) => void scheduler.after(RETRY_MS, resolve));
+        await sleep(scheduler, RETRY_MS);
       }
     }
     this.#isReading = false;

@@ -1,6 +1,8 @@
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
+import { DoublingDelay } from "../../../common/doubling-delay.ts";
 import { LogError } from "../../../common/errors.ts";
 import { deferred } from "../../../common/promises.ts";
+import { sleep } from "../../../common/scope.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import { newestInLog } from "../../../storage/recovery/recover-log.ts";
 import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
@@ -80,12 +82,14 @@ export class FileRepair {
   }
 
   async #run(): Promise<void> {
-    for (let waitMs = RETRY_MS; !this.#stopped && this.#isNeeded(); ) {
+    const delay = new DoublingDelay(RETRY_MS, RETRY_MS_MAX);
+    while (!this.#stopped && this.#isNeeded()) {
       const repaired = await this.#askPeers();
       if (this.#stopped) return;
-      if (repaired) this.#cleaner.wake();
-      else await this.#pause(waitMs);
-      waitMs = repaired ? RETRY_MS : Math.min(2 * waitMs, RETRY_MS_MAX);
+      if (repaired) {
+        this.#cleaner.wake();
+        delay.reset();
+      } else await this.#pause(delay.next());
     }
     this.#noteRefusals(false);
     await this.#compactedRepair.end();
@@ -165,8 +169,7 @@ export async function fetchStartCheckpoint(
   for (let round = 1; round <= START_ROUNDS; round++) {
     for (const peer of members.peers)
       if (await fetchCheckpoint(context, log, checkpoints, peer, index)) return;
-    if (round < START_ROUNDS)
-      await new Promise<void>((resolve) => void scheduler.after(START_PAUSE_MS, () => resolve()));
+    if (round < START_ROUNDS) await sleep(scheduler, START_PAUSE_MS);
   }
 }
 

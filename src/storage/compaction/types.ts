@@ -9,83 +9,101 @@ import { nameOf } from "../disk/layout.ts";
 import type { PayloadCipher } from "../encryption/payload-cipher.ts";
 import type { FrameRun } from "../types.ts";
 
-/** The settings that decide which records stay. Ages count from an order's `snapshotTimestamp`. */
+/**
+ * The settings that decide which records are kept. Ages are measured at an order's
+ * `snapshotTimestamp`.
+ */
 export interface CompactionRules {
   readonly strategy: CompactionStrategy;
   readonly deleteRetentionMs: number;
   readonly minCompactionLagMs: number;
   readonly minCleanableDirtyRatio: number;
-  /** Compacted files end near this size (`segment.bytes`); files below half of it are small. */
+  /**
+   * Compacted files end near this size (`segment.bytes`). Files below half of it count as small.
+   */
   readonly segmentBytes: number;
-  /** Length of a window of the strategy `time-window`. */
+  /** The length of a window of the `time-window` strategy. */
   readonly windowMs: number;
 }
 
 /** An order to compact the log up to one snapshot. */
 export interface CompactionOrder {
-  /** Last index of a sealed segment. */
+  /** The entry up to which the log is compacted. It is the last entry of a sealed segment. */
   readonly index: LogIndex;
-  /** Timestamp of the `control: snapshot` entry that ordered it. */
+  /** The timestamp of the `control: snapshot` entry that ordered the compaction. */
   readonly snapshotTimestamp: number;
-  /** The time period of this entry; absent: the first one. */
+  /** The time period of the `control: snapshot` entry. Undefined for the first period. */
   readonly period?: TimePeriod | undefined;
-  /** The known starts of time periods: no compacted file spans two periods. */
+  /** The known starts of time periods. No compacted file spans two periods. */
   readonly periodStarts?: readonly LogIndex[] | undefined;
   readonly logStartOffset: Offset;
   readonly rules: CompactionRules;
-  /** Id of the key that encrypts what is written; absent: it stays plain. */
+  /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */
   readonly keyId?: string | undefined;
-  /** The id of a named log, on which its encryption depends: workers serve all logs. */
+  /** The id of a named log. Encryption depends on it, and the workers serve all logs. */
   readonly logId?: string | undefined;
 }
 
 /** A record with its encoding inside a batch, which compaction copies unchanged. */
 export interface KeyedRecord {
   readonly key: Uint8Array | undefined;
-  /** The record has no value: it deletes its key. */
+  /** True if the record has no value, and so deletes its key. */
   readonly tombstone: boolean;
   readonly bytes: Uint8Array;
 }
 
-/** Splits and joins record batches. The storage does not know their format (wire/record-batch). */
+/** Splits and joins record batches, whose format (wire/record-batch) the storage does not know. */
 export interface BatchCodec {
-  /** Views of `payload`. @throws LogError CORRUPT */
+  /**
+   * Returns the records as views of `payload`.
+   * @throws LogError CORRUPT
+   */
   split(payload: Uint8Array): readonly KeyedRecord[];
   join(records: readonly KeyedRecord[]): Uint8Array;
 }
 
-/** Frames read from the compacted log. Their offsets have holes. */
+/** Frames read from the compacted log. Their offsets have gaps. */
 export interface CompactedRun {
-  /** Raw frames with flag 1; `first` and `last` are entries of the log, several frames each. */
+  /**
+   * The raw frames, which have the compacted flag. `first` and `last` name entries of the log, each
+   * of which may have several frames.
+   */
   readonly run: FrameRun;
-  /** Where the next read continues: after the last frame and the holes that follow it. */
+  /** The offset at which the next read continues, after the last frame and any gap that follows. */
   readonly nextOffset: Offset;
-  /** The files that were read may lack tombstones below it. Absent: they lack none. */
+  /**
+   * The files that were read may lack tombstones below this offset. Undefined if they lack none.
+   */
   readonly deletionsDroppedTo?: Offset;
 }
 
-/** Sums over all compactions since the node started, for status and metrics. */
+/** The totals of all compactions since the node started, for status and metrics. */
 export interface CompactionCounters {
-  /** Orders carried out. */
+  /** The number of orders that were carried out. */
   readonly runs: number;
-  /** Orders that found too little to clean. */
+  /** The number of orders that were skipped because there was too little to clean. */
   readonly skipped: number;
   readonly bytesRead: number;
   readonly bytesWritten: number;
-  /** Bytes of the merged sealed segments. Write amplification is `bytesWritten` over it. */
+  /**
+   * The size of the merged sealed segments. Write amplification is `bytesWritten` divided by it.
+   */
   readonly bytesMerged: number;
   readonly recordsDropped: number;
 }
 
-/** The result of an order. `skipped`: below `minCleanableDirtyRatio`; the segments stay. */
+/**
+ * The result of an order. `skipped` means that the dirty ratio was below `minCleanableDirtyRatio`,
+ * so the segments stay.
+ */
 export type CompactionOutcome =
   | { readonly kind: "done"; readonly index: LogIndex }
   | { readonly kind: "skipped"; readonly dirtyRatio: number };
 
-/** Corruption that a start, a read, a run or the scrubber found in the compacted log. */
+/** Corruption in the compacted log, found at startup or by a read, a compaction or the scrubber. */
 export interface CompactedCorruption {
   readonly file: string;
-  /** The first corrupt byte, or the start of the frame or index entry with it. */
+  /** The first corrupt byte, or the start of the frame or index entry that holds it. */
   readonly position: number;
   readonly what: string;
 }
@@ -94,42 +112,49 @@ export interface CompactedCorruption {
 export interface ExportedFile {
   readonly name: string;
   readonly bytes: number;
-  /** SHA-256 of the whole file. */
+  /** The SHA-256 of the whole file. */
   readonly sha256: Uint8Array;
-  /** As `File.read`. */
+  /** Reads from the file in the same way as `File.read`. */
   readonly read: File["read"];
 }
 
-/** The compacted log at one moment: the manifest, then its files, which stay until the release. */
+/**
+ * The compacted log at one moment. `files` holds the manifest and then its files, which are not
+ * deleted before `release` is called.
+ */
 export interface CompactedExport {
   readonly index: LogIndex;
   readonly files: readonly ExportedFile[];
-  /** Lets the files be deleted. A second call does nothing. */
+  /** Allows the files to be deleted. A second call does nothing. */
   release(): Promise<void>;
 }
 
-/** A received file in `snapshots/`: complete, verified against its SHA-256, synced. */
+/** A received file in `snapshots/` that is complete, verified against its SHA-256, and synced. */
 export interface StagedFile {
-  /** Its name on the sender. */
+  /** The file's name on the sender. */
   readonly name: string;
-  /** Where it is until it gets its name here. */
+  /** The temporary path of the file, until it gets its local name. */
   readonly path: string;
 }
 
-/** A received compacted log whose files and manifest are durable, but not yet the hard state. */
+/**
+ * A received compacted log whose files and manifest are durable, but which the hard state does not
+ * name yet.
+ */
 export interface PreparedInstall {
   readonly index: LogIndex;
   readonly nextOffset: Offset;
   /**
-   * Lets readers see it, together with the log after it. Its entries are committed, so readers need
-   * not wait for the hard state. The older files stay for a start that finds the old hard state.
+   * Makes the received log visible to readers, together with the log after it. Its entries are
+   * committed, so readers need not wait for the hard state. The older files stay in case a restart
+   * finds the old hard state.
    */
   show(): void;
-  /** Deletes the older files. To be called once the hard state says `compactedTo: index`. */
+  /** Deletes the older files. Call this once the hard state says `compactedTo: index`. */
   adopt(): Promise<void>;
 }
 
-/** Thrown inside the storage where the bytes of a segment or compacted file are corrupt. */
+/** The error that the storage throws internally if a segment or a compacted file is corrupt. */
 export class FileCorruption extends Error {
   override readonly name = "FileCorruption";
   readonly path: string;
@@ -148,29 +173,29 @@ export class FileCorruption extends Error {
   }
 }
 
-/** The error for a reader, or for the caller of a run. */
+/** Returns the error that reports corruption to a reader, or to the caller of a compaction. */
 export function corruptionError({ file, position, what }: CompactedCorruption): LogError {
   return new LogError("CORRUPT", `${file}: byte ${position}: ${what}`, {
     hint: "read from another node; this one is repaired from what the others have",
   });
 }
 
-/** What a run on a worker thread, or in the simulator, gets from outside. */
+/** The ports that a compaction needs, whether it runs on a worker thread or in the simulator. */
 export interface RunPorts {
   readonly fileSystem: FileSystem;
   readonly codec: BatchCodec;
-  /** Resolves `delayMs` later. Absent: runs have no rate limit. */
+  /** Resolves after `delayMs`. If this is undefined, compactions have no rate limit. */
   readonly pause: ((delayMs: number) => Promise<void>) | undefined;
-  /** Absent: the node has no keys. */
+  /** Undefined if the node has no encryption keys. */
   readonly encryption?: { readonly cipher: PayloadCipher; readonly random: Random } | undefined;
 }
 
-/** The error of a run that needs a key on a node without any. */
+/** Returns the error for a compaction that needs an encryption key on a node that has none. */
 export function missingKey(keyId: string): LogError {
   return new LogError("UNAVAILABLE", `the key ${keyId} is missing here`);
 }
 
-/** A small file in memory, as one to send. */
+/** Wraps a small file in memory as a file that can be sent. */
 export function fileInMemory(name: string, bytes: Uint8Array): ExportedFile {
   return {
     name,

@@ -37,9 +37,9 @@ import {
 } from "./finding.ts";
 
 /**
- * Checks every byte of a compacted file: frames and chain, index entries against frames, and the
- * footer byte by byte against the one that these frames give.
- * @param listed what the manifest says of the file; absent: only the footer describes it.
+ * Checks every byte of a compacted file. It verifies the frames and their chain, and compares the
+ * index entries and the footer with those that follow from the frames.
+ * @param listed What the manifest says about the file. If omitted, only the footer describes it.
  */
 export function checkCompacted(
   fileSystem: FileSystem,
@@ -50,7 +50,7 @@ export function checkCompacted(
   return withFile(fileSystem, path, "read", (file) => new CompactedCheck(file, listed).run(counts));
 }
 
-/** What the footer, or the manifest, says of the rest of the file. */
+/** What the footer or the manifest says about the rest of the file. */
 type Facts = Pick<
   CompactedFooter,
   "baseOffset" | "nextOffset" | "lastIndex" | "frameBytes" | "rows"
@@ -60,7 +60,7 @@ class CompactedCheck {
   readonly #file: File;
   readonly #listed: CompactedFile | undefined;
   readonly #findings: VerifyFinding[] = [];
-  /** The index entries that belong to the frames, as long as no frame is corrupt. */
+  /** The index entries that the frames imply. They are valid only if no frame is corrupt. */
   readonly #expected: CompactedIndexEntry[] = [];
   #first: FrameHeader | undefined;
   #last: FrameHeader | undefined;
@@ -111,7 +111,8 @@ class CompactedCheck {
     const [first, last] = [this.#first, this.#last];
     if (this.#findings.length === 0 && first !== undefined && last !== undefined)
       await this.#checkFooter(facts, footer, at, first, last);
-    // Only all frames together say what the footer must be; its own checksum needs none of them.
+    // The expected footer can be computed only if all frames are intact, but the footer's own
+    // checksum can always be checked.
     else if (footer === "corrupt") this.#corrupt(at, "the footer does not match its checksum");
   }
 
@@ -196,7 +197,7 @@ class CompactedCheck {
       this.#corrupt(0, "its SHA-256 is not the one in its manifest");
   }
 
-  /** `header`: of the frame concerned, where it is intact. */
+  /** @param header The header of the affected frame, if that header is intact. */
   #corrupt(byte: number, what: string, header?: FrameHeader): void {
     const index = header?.index;
     this.#findings.push(corruptCompacted({ file: this.#file.path, byte, index, what }));
@@ -218,8 +219,8 @@ function isSame(
 }
 
 /**
- * The frames of a compacted file: the chain runs from 0 through the file, and indexes and offsets
- * ascend with holes.
+ * Walks the frames of a compacted file. The chain starts at 0 and runs through the file. Indexes
+ * and offsets ascend, but may have gaps.
  */
 export class CompactedWalk extends FrameWalk {
   /** Several frames may come from one entry. */

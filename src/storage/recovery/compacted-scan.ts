@@ -27,26 +27,29 @@ import {
   type VerifyFinding,
 } from "./finding.ts";
 
-/** What is found of the compacted log at one moment. */
+/** The result of one scan of the compacted log. */
 interface Look {
-  /** Last entry that the manifest covers; 0: the log is not compacted. */
+  /** The last entry that the manifest covers, or 0 if the log is not compacted. */
   readonly index: LogIndex;
   readonly findings: VerifyFinding[];
   readonly counts: VerifyCounts;
-  /** Names of the manifest and of the files that it lists. */
+  /** The names of the manifest and of the files that it lists. */
   readonly needed: Set<string>;
-  /** Empty where there is no manifest. */
+  /** The contents of the manifest file. Empty if there is no manifest. */
   manifestBytes: Uint8Array;
 }
 
-/** A running node replaces its compacted log now and then, but more slowly than it can be read. */
+/**
+ * The most scans of one compacted log. A running node sometimes replaces its compacted log, but
+ * more slowly than a scan reads it.
+ */
 const MAX_LOOKS = 10;
 
 /**
- * Checks the manifest in force and every byte of the files that it lists. Reports the other files
- * among `names` too: those of work that is under way or was interrupted are no corruption.
- * @param compactedTo what the hard state says now. 0: there is no compacted log. Absent: nothing
- *   says it, and the newest manifest is in force.
+ * Checks the current manifest and every byte of the files that it lists. It also reports the other
+ * files among `names`. Files of active or interrupted work do not count as corruption.
+ * @param compactedTo Reads `compactedTo` from the hard state. 0 means that there is no compacted
+ *   log. Undefined means that the value is unknown, so the newest manifest counts as current.
  */
 export async function* checkCompactedLog(
   fileSystem: FileSystem,
@@ -76,7 +79,9 @@ export async function* checkCompactedLog(
   if (staged[0] !== undefined) yield stagedSnapshot(join(directory, staged[0]), staged);
 }
 
-/** Checks the manifest of entry `index` and the files that it lists, in force or not. */
+/**
+ * Checks the manifest of entry `index` and the files that it lists, whether it is current or not.
+ */
 export async function* checkManifest(
   fileSystem: FileSystem,
   directory: string,
@@ -166,7 +171,9 @@ function faultIn(bytes: Uint8Array): Fault {
   return { byte: bytes.length - SUM_BYTES, what: "its SHA-256 does not match its bytes" };
 }
 
-/** Why the numbers of an intact manifest contradict each other; absent: they do not. */
+/**
+ * Returns how the numbers of an intact manifest contradict each other, or undefined if they agree.
+ */
 function faultOf(manifest: Manifest, index: LogIndex): Fault | undefined {
   if (manifest.index !== index)
     return { byte: BODY_AT, what: `it is the manifest of entry ${manifest.index}` };

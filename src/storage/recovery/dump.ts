@@ -30,29 +30,29 @@ import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 import { CompactedWalk } from "./compacted-file-scan.ts";
 import { summarizeLog, type SegmentSummary, startOf } from "./segment-scan.ts";
 
-/** One frame as it lies in a file, or bytes that should be one. */
+/** One frame as stored in a file, or corrupt bytes where a frame should be. */
 export interface DumpedFrame {
   readonly file: string;
-  /** First byte in the file. */
+  /** The position of the frame's first byte in the file. */
   readonly position: number;
-  /** Header and payload; absent where the header is corrupt. */
+  /** The length of header and payload together. Undefined if the header is corrupt. */
   readonly length: number | undefined;
-  /** What the header says; absent where it is corrupt. */
+  /** Undefined if the header is corrupt. */
   readonly header: FrameHeader | undefined;
-  /** Absent where it does not match its checksum. */
+  /** Undefined if the payload does not match its checksum. */
   readonly payload: Uint8Array | undefined;
-  /** Header and payload; absent where one does not match its checksum. */
+  /** The bytes of header and payload. Omitted if either does not match its checksum. */
   readonly bytes?: Uint8Array;
-  /** Why it is not the frame that should lie there; absent when it is. */
+  /** What is wrong with the frame. Undefined if it is intact and in the right place. */
   readonly fault: string | undefined;
 }
 
 /**
- * Every frame of a data directory, of its `log/`, or of one segment file, oldest first, from the
- * bytes alone and without the lock. After a corrupt frame it goes on at the next one it can find.
- * Of a data directory the entries follow that only the journal has.
- * @param after leaves out the sealed segments without an entry after this index
- * @throws FatalError("io") where the path cannot be read, FatalError("config") where no segment is.
+ * Yields every frame of a data directory, of its `log/`, or of one segment file, oldest first. It
+ * only reads the files and does not take the lock. After a corrupt frame it continues at the next
+ * frame that it can find. For a data directory, it ends with the entries that only the journal has.
+ * @param after Sealed segments without an entry after this index are skipped.
+ * @throws FatalError("io") if the path cannot be read, FatalError("config") if it has no segment
  */
 export async function* dumpFrames(
   fileSystem: FileSystem,
@@ -72,8 +72,8 @@ export async function* dumpFrames(
 }
 
 /**
- * The intact entries after entry `after` that are not data. The footers of sealed segments list
- * them, so little else is read. `path` as for {@link dumpFrames}.
+ * Yields the intact entries after entry `after` that are not data entries. The footers of sealed
+ * segments list them, so little else is read. `path` is the same as for {@link dumpFrames}.
  */
 export async function* nonDataFrames(
   fileSystem: FileSystem,
@@ -118,7 +118,7 @@ export async function* dumpSegment(
   }
 }
 
-/** The frames of the {@link journaledEntries}. */
+/** Yields the frames of the {@link journaledEntries}. */
 export async function* dumpJournal(
   fileSystem: FileSystem,
   path: string,
@@ -133,9 +133,10 @@ export async function* dumpJournal(
 }
 
 /**
- * The entries that follow those in the segments, and that only the journal has: the next start (or
- * the running node) moves them into the last segment. None where `path` is no data directory.
- * @param last the last entry in the segments.
+ * Returns the entries that follow those in the segments and that only the journal has. The running
+ * node or its next start moves them into the last segment. The result is empty if `path` is not a
+ * data directory.
+ * @param last The last entry in the segments.
  */
 export async function journaledEntries(
   fileSystem: FileSystem,
@@ -170,19 +171,19 @@ async function* framesOf(file: string, walk: FrameWalk): AsyncIterable<DumpedFra
   }
 }
 
-/** Whether `path` is named like a compacted file. */
+/** Returns whether `path` is named like a compacted file. */
 export function isCompactedPath(path: string): boolean {
   return isCompactedName(nameOf(path));
 }
 
-/** Whether `path` is named like a checkpoint, a manifest or a compacted file. */
+/** Returns whether `path` is named like a checkpoint, a manifest or a compacted file. */
 export function isSnapshotPath(path: string): boolean {
   const name = nameOf(path);
   const isNumbered = parseCheckpointName(name) !== undefined || manifestIndex(name) !== undefined;
   return isNumbered || isCompactedPath(path);
 }
 
-/** Every frame of the compacted files of a data directory, by offset, or of the one named. */
+/** Yields the frames of one compacted file, or of all those of a data directory in offset order. */
 export async function* dumpCompacted(
   fileSystem: FileSystem,
   path: string,
@@ -202,7 +203,7 @@ async function* framesIn(opened: File): AsyncIterable<DumpedFrame> {
   const size = await opened.size();
   const footer = await readCompactedFooter(opened, size);
   const broken = typeof footer === "string";
-  // Only the footer says where the frames end: without it they are shown up to the first fault.
+  // Only the footer says where the frames end. Without it, frames are shown up to the first fault.
   const end = broken ? size : footer.frameBytes;
   for await (const frame of framesOf(file, new CompactedWalk(opened, end))) {
     if (frame.fault !== undefined && broken) break;
@@ -215,7 +216,10 @@ async function* framesIn(opened: File): AsyncIterable<DumpedFrame> {
   yield { file, position, length, header: undefined, payload: undefined, fault };
 }
 
-/** The file that `path` is, or those of a data directory; none where it holds only segments. */
+/**
+ * Returns `path` itself if it is a compacted file, or else the compacted files of that data
+ * directory. The result is empty if `path` holds only segments.
+ */
 async function compactedFilesIn(fileSystem: FileSystem, path: string): Promise<readonly string[]> {
   if (isCompactedPath(path)) {
     if (!(await exists(fileSystem, path))) throw ioError("read", path, "ENOENT");
@@ -227,15 +231,15 @@ async function compactedFilesIn(fileSystem: FileSystem, path: string): Promise<r
   return names.filter(isCompactedName).map((name) => join(directory, name));
 }
 
-/** Whether `path` is a data directory with checkpoints or anything compacted. */
+/** Returns whether `path` is a data directory with a folder for checkpoints and compacted files. */
 export async function holdsSnapshots(fileSystem: FileSystem, path: string): Promise<boolean> {
   if (isSnapshotPath(path) || parseSegmentFileName(nameOf(path)) !== undefined) return false;
   return (await fileSystem.list(path))?.includes(SNAPSHOT_DIRECTORY) === true;
 }
 
 /**
- * The segments that `path` means: a data directory's, those of a folder of segments, or one file.
- * @throws FatalError("io") where it cannot be read, FatalError("config") where no segment is.
+ * Summarizes the segments at `path`, which is a data directory, a folder of segments, or one file.
+ * @throws FatalError("io") if the path cannot be read, FatalError("config") if it has no segment
  */
 export async function summarizeSegments(
   fileSystem: FileSystem,

@@ -3,42 +3,47 @@ import type { HeadFault } from "../compression/compressed-file.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 
 /**
- * - `damaged`: bytes are not what was written, and they were durable once.
- * - `absent`: a file that must exist does not.
- * - `torn`: a write was interrupted, or is under way. Nothing that was acknowledged is lost; the
- *   next start repairs it.
- * - `foreign`: Balsa did not write it, or another version did.
+ * The kinds of problem that `verify` reports.
+ *
+ * - `damaged`: Bytes that were once durable are not what was written.
+ * - `absent`: A file that must exist does not.
+ * - `torn`: A write was interrupted or is in progress. Nothing that was acknowledged is lost, and
+ *   the next start repairs it.
+ * - `foreign`: Balsa did not write the file, or another version did.
  */
 export type FindingKind = "damaged" | "absent" | "torn" | "foreign";
 
-/** One thing that `verify` found wrong. */
+/** One problem that `verify` found. */
 export interface VerifyFinding {
   readonly kind: FindingKind;
   readonly file: string;
-  /** First byte concerned; absent where the whole file is. */
+  /** The first affected byte. Undefined if the whole file is affected. */
   readonly byte: number | undefined;
   readonly index: LogIndex | undefined;
-  /** What was seen. */
+  /** What `verify` found. */
   readonly what: string;
-  /** What it means for the node. */
+  /** What the problem means for the node. */
   readonly means: string;
-  /** What to do. */
+  /** What the operator should do. */
   readonly next: string;
 }
 
-/** Whether the exit code must report it: a torn end or a foreign file is no corruption. */
+/**
+ * Returns whether the exit code must report the finding. A torn write or a foreign file is not
+ * corruption.
+ */
 export function isCorruption(finding: VerifyFinding): boolean {
   return finding.kind === "damaged" || finding.kind === "absent";
 }
 
-/** What was checked so far; grows while findings are read. */
+/** Counts what has been checked so far. The numbers grow while the caller reads the findings. */
 export interface VerifyCounts {
   files: number;
   segments: number;
   sealedSegments: number;
   frames: number;
   records: number;
-  /** Of the log's segments and of compacted files. */
+  /** The number of index entries in segments and compacted files. */
   rows: number;
   checkpoints: number;
   manifests: number;
@@ -71,7 +76,7 @@ export function addCounts(sum: VerifyCounts, more: VerifyCounts): void {
   for (const name of Object.keys(more) as (keyof VerifyCounts)[]) sum[name] += more[name];
 }
 
-/** What to do where neither this disk nor the other nodes can repair it. */
+/** The advice for a problem that neither this disk nor the other nodes can repair in place. */
 const START_EMPTY =
   "stop the node, keep this directory, start it with an empty one: the others bring it up to date";
 const AT_START = "nothing: the next start repairs it";
@@ -86,7 +91,7 @@ const OBJECT_AGAIN =
   "from a copy (more in docs/guide/retention.md)";
 const NOTHING_LOST = "nothing is lost: the entries themselves are in the .log file";
 
-/** Where something was seen, and what. */
+/** The location and description of a problem. */
 export interface Seen {
   readonly file: string;
   readonly byte?: number | undefined;
@@ -103,13 +108,13 @@ function finding(
   return { kind, file, byte, index, what, means, next };
 }
 
-/** A frame that was durable once and is corrupt; the node knows which entry it was. */
+/** Reports a frame that was once durable and is corrupt. The node knows which entry it was. */
 export function corruptFrames(seen: Seen, proof: string): VerifyFinding {
   const means = `${proof}, so this is not a torn end: the node will not serve the entry`;
   return finding("damaged", seen, means, FROM_PEERS);
 }
 
-/** A frame that was durable once, of an unknown entry. */
+/** Reports a frame that was once durable and is corrupt, and whose entry cannot be identified. */
 export function lostEntry(seen: Seen, proof: string): VerifyFinding {
   const means = `${proof}; its index entry is corrupt too: the node halts when it reads the entry`;
   return finding("damaged", seen, means, START_EMPTY);
@@ -121,7 +126,7 @@ export function corruptFooter(seen: Seen): VerifyFinding {
   return finding("damaged", seen, means, REWRITTEN);
 }
 
-/** Index entries that were durable once; the frames say the same. */
+/** Reports corrupt index entries that were once durable. The frames hold the same information. */
 export function corruptIndexEntries(seen: Seen): VerifyFinding {
   return finding("damaged", seen, NOTHING_LOST, REWRITTEN);
 }
@@ -150,20 +155,23 @@ export function tornEnd(seen: Seen): VerifyFinding {
   return finding("torn", seen, means, AT_START);
 }
 
-/** `what`: why a start halts at the journal. */
+/** Reports a journal that makes the start fail. `seen.what` gives the reason. */
 export function unusableJournal(seen: Seen): VerifyFinding {
   const means = "entries that were acknowledged may be in it only: the node does not start";
   return finding(seen.byte === undefined ? "absent" : "damaged", seen, means, START_EMPTY);
 }
 
-/** Corruption looks like a write that was cut short: both leave the other copy. */
+/**
+ * Reports one bad copy in the journal. Corruption and a torn write look alike here, and both leave
+ * the other copy intact.
+ */
 export function brokenJournalCopy(file: string, byte: number): VerifyFinding {
   const what = "one of the two copies of a group of entries is not intact";
   const means = "the other copy is, so nothing is lost";
   return finding("torn", { file, byte, what }, means, AT_START);
 }
 
-/** Frames whose index entries were not written yet. */
+/** Reports frames whose index entries have not been written yet. */
 export function unwrittenIndexEntries(seen: Seen): VerifyFinding {
   const means = "the node stopped before it wrote the index entries, or is writing them";
   return finding("torn", seen, means, AT_START);
@@ -174,21 +182,24 @@ export function leftover(file: string): VerifyFinding {
   return finding("torn", { file, what }, "a roll or a cut was interrupted", AT_START);
 }
 
-/** Older than the oldest segment that the hard state names. */
+/** Reports a segment that is older than the oldest one that the hard state names. */
 export function droppedSegment(file: string): VerifyFinding {
   const what = "a segment before the start of the log";
   const means = "the log begins after it; its removal was interrupted";
   return finding("torn", { file, what }, means, AT_START);
 }
 
-/** The files in `log/` count for nothing. */
+/** Reports an unfinished reset of the log, during which the files in `log/` are ignored. */
 export function unfinishedReset(directory: string, index: LogIndex): VerifyFinding {
   const what = `being reset to start after entry ${index}`;
   const means = "a snapshot is being installed, or was";
   return finding("torn", { file: directory, what }, means, AT_START);
 }
 
-/** One file of a pair. `lost`: what it means for the node when the other one is no better. */
+/**
+ * Reports an absent or corrupt file of a pair.
+ * @param lost The consequence for the node if the other file is unusable too, or else undefined.
+ */
 export function unusableRecord(
   kind: "absent" | "damaged",
   seen: Seen,
@@ -199,14 +210,14 @@ export function unusableRecord(
   return finding(kind, seen, means, "nothing: the next start repairs it");
 }
 
-/** One file of a pair that is intact, yet not from the same time as the other. */
+/** Reports a file of a pair that is intact but was not written at the same time as the other. */
 export function oldRecord(file: string, what: string): VerifyFinding {
   const means = "the files are never written so: one of them is an old copy";
   const next = "nothing: the next start repairs it; find out who put it there";
   return finding("damaged", { file, byte: 16, what }, means, next);
 }
 
-/** The next step for a corrupt checkpoint, by what the node can start from instead. */
+/** The advice for a corrupt checkpoint, depending on what the node can start from instead. */
 const WITHOUT_CHECKPOINT = {
   another: "nothing: the node starts from another one, and rewrites this one when it can",
   log: "nothing: the node starts from the first entry, and rewrites this one when it can",
@@ -261,7 +272,7 @@ export function unfinishedLog(file: string, state: "creating" | "deleting"): Ver
   return finding("torn", { file, what }, "that is under way, or was interrupted", AT_START);
 }
 
-/** The directory of a log that is not the one which its place says. */
+/** Reports a directory that holds a different log than its location says. */
 export function misplacedDirectory(file: string, what: string): VerifyFinding {
   const next = "move it out of the data directory, and put the right one back if there is one";
   return finding("damaged", { file, what: `it ${what}` }, "the node does not start", next);
@@ -293,7 +304,7 @@ export function corruptCompacted(seen: Seen): VerifyFinding {
   return finding("damaged", seen, means, FILE_FROM_PEERS);
 }
 
-/** A file with a compaction's name that no manifest in force names. */
+/** Reports a file that is named like a compaction's output but is not in the current manifest. */
 export function leftCompacted(file: string): VerifyFinding {
   const what = /\.(?:tmp|deflate)$/.test(file)
     ? "a file of a compaction that did not end"
@@ -313,7 +324,7 @@ export function strangeSnapshot(file: string): VerifyFinding {
   return finding("foreign", { file, what }, "the node ignores it", "move it away");
 }
 
-/** `isHere`: the directory has the segment, too. */
+/** @param isHere True if the data directory also has the segment. */
 export function unusableObject(
   kind: "absent" | "damaged",
   seen: Seen,
@@ -325,7 +336,7 @@ export function unusableObject(
   return finding(kind, seen, means, OBJECT_AGAIN);
 }
 
-/** Records that are neither on the disk nor in the remote store. */
+/** Reports records that are neither on the disk nor in remote storage. */
 export function missingRecords(file: string, what: string): VerifyFinding {
   const next = "verify the other nodes; if they lack them, too, restore a backup";
   return finding("absent", { file, what }, "this node cannot serve them", next);
@@ -333,7 +344,7 @@ export function missingRecords(file: string, what: string): VerifyFinding {
 
 const OTHER_HEAD = "nothing is lost: the other head of the compressed file is intact";
 
-/** One of the two heads of a compressed file. */
+/** Reports corruption in one of the two heads of a compressed file. */
 export function corruptHead(file: string, { byte, what }: HeadFault): VerifyFinding {
   const next = "nothing: the node writes a segment again; offline: balsa repair --apply";
   return finding("damaged", { file, byte, what }, OTHER_HEAD, next);
@@ -344,30 +355,31 @@ export function isCorruptHead({ means }: VerifyFinding): boolean {
 }
 
 /**
- * What can repair a finding:
- * - `mend`: this repair, from other files on the disk.
- * - `start`: the next start of the node; nothing is lost meanwhile.
- * - `peers`: the other nodes, from which the node fetches the entry or file.
- * - `stuck`: nothing; the node does not start, or not as a voter.
- * - `unused`: it needs no repair; the node leaves it alone.
+ * Says what can repair a finding.
+ *
+ * - `mend`: The offline repair fixes it from other files on the disk.
+ * - `start`: The node's next start fixes it, and nothing is lost meanwhile.
+ * - `peers`: The node fetches the entry or file from the other nodes.
+ * - `stuck`: Nothing can repair it. The node does not start, or not as a voter.
+ * - `unused`: It needs no repair, because the node ignores it.
  */
 export type RepairKind = "mend" | "start" | "peers" | "stuck" | "unused";
 
-/** One thing that is wrong, and what can repair it. */
+/** One problem, and what can repair it. */
 export interface RepairFinding {
   readonly kind: RepairKind;
   readonly file: string;
-  /** First byte concerned; absent where the whole file is. */
+  /** The first affected byte. Undefined if the whole file is affected. */
   readonly byte: number | undefined;
   readonly index: LogIndex | undefined;
   readonly term: Term | undefined;
   readonly what: string;
 }
 
-/** An offline repair: what it works on, and what it has found. */
+/** The state of an offline repair, with its file system and its findings so far. */
 export class OfflineRepair {
   readonly fileSystem: FileSystem;
-  /** False: nothing is written. */
+  /** If false, the repair only reports and writes nothing. */
   readonly apply: boolean;
   readonly found: RepairFinding[] = [];
 

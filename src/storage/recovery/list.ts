@@ -29,10 +29,11 @@ import { holdsSnapshots, isCompactedPath, journaledEntries, summarizeSegments } 
 import { type SegmentSummary, startOf } from "./segment-scan.ts";
 
 /**
- * The segments of a data directory (or of its `log/`, or one file), oldest first, from the bytes
- * alone and without the lock: sealed ones by their footers, others by their frames. The last one of
- * a data directory has the entries that are in the journal only, as it has for the node.
- * @throws FatalError("io") where the path cannot be read, FatalError("config") where no segment is.
+ * Lists the segments of a data directory, of its `log/`, or of one file, oldest first. It only
+ * reads the files and does not take the lock. Sealed segments are described by their footers, and
+ * others by their frames. The last segment of a data directory includes the entries that only the
+ * journal has, as it does for the node.
+ * @throws FatalError("io") if the path cannot be read, FatalError("config") if it has no segment
  */
 export async function listSegments(
   fileSystem: FileSystem,
@@ -54,7 +55,10 @@ function sealedStatus(summary: SegmentSummary): SegmentStatus | undefined {
   return new SealedSegment(stem, footer, logBytes, storedBytes).status();
 }
 
-/** Reads the frames up to the first that is not whole. `path`: where the journal may be. */
+/**
+ * Describes an unsealed segment by reading its frames up to the first that is not intact. `path` is
+ * the directory that may hold the journal.
+ */
 async function openStatus(
   fileSystem: FileSystem,
   summary: SegmentSummary,
@@ -99,8 +103,8 @@ interface CompactedStatus extends SegmentStatus {
 }
 
 /**
- * The compacted log of a data directory by its newest manifest, oldest first; empty where there
- * is none, or where `path` is no data directory.
+ * Lists the compacted files in the newest manifest of a data directory, oldest first. The list is
+ * empty if there is no manifest, or if `path` is not a data directory.
  * @throws FatalError("corruption") naming a manifest that is corrupt
  */
 export async function listCompacted(
@@ -129,20 +133,21 @@ export async function listCompacted(
 export interface SnapshotFile {
   readonly path: string;
   readonly kind: "checkpoint" | "manifest" | "compacted" | "unfinished";
-  /** Last entry that it covers; of an unfinished file absent. */
+  /** The last entry that the file covers. Undefined for an unfinished file. */
   readonly index: LogIndex | undefined;
   readonly bytes: number;
-  /** Why it cannot be used; absent while it is intact as far as was looked. */
+  /** Why the file cannot be used. Undefined if the checks that were made found nothing wrong. */
   readonly damage: string | undefined;
   readonly checkpoint?: Checkpoint | undefined;
   readonly manifest?: Manifest | undefined;
 }
 
 /**
- * The checkpoints, manifests and compacted files that `path` means: a data directory's, those of
- * its `snapshots/`, or one file. From the bytes alone, without the lock, checkpoints first.
- * `deep`: compacted files are read and compared with their manifest.
- * @throws FatalError("io") where it cannot be read, FatalError("config") where nothing of it is one
+ * Lists the checkpoints, manifests and compacted files at `path`, with the checkpoints first.
+ * `path` is a data directory, its `snapshots/`, or one file. This only reads the files and does not
+ * take the lock.
+ * @param deep If true, compacted files are read and compared with their manifest.
+ * @throws FatalError("io") if the path cannot be read, FatalError("config") if it has no such files
  */
 export async function snapshotFiles(
   fileSystem: FileSystem,
@@ -174,7 +179,10 @@ export async function snapshotFiles(
   return [...checkpoints, ...others];
 }
 
-/** The checkpoints and manifests among the {@link snapshotFiles}; none where `path` is another. */
+/**
+ * Returns the checkpoints and manifests among the {@link snapshotFiles}. The result is empty if
+ * `path` is a compacted file.
+ */
 export async function describedFiles(
   fileSystem: FileSystem,
   path: string,
@@ -187,7 +195,7 @@ function isSnapshotName(name: string): boolean {
   return parseCheckpointName(name) !== undefined || manifestIndex(name) !== undefined;
 }
 
-/** Absent where a data directory has no snapshots yet. */
+/** Returns the folder of the snapshots, or undefined if the data directory has none yet. */
 async function directoryIn(fileSystem: FileSystem, path: string): Promise<string | undefined> {
   const names = await fileSystem.list(path);
   if (names === undefined) throw ioError("read", path, "ENOENT");
@@ -215,7 +223,7 @@ async function describeCheckpoint(
   return { path, kind: "checkpoint", index, bytes: bytes.length, damage, checkpoint };
 }
 
-/** A manifest, and the files that it lists. */
+/** Describes a manifest and the files that it lists. */
 async function describeManifest(
   fileSystem: FileSystem,
   manifest: string,
@@ -238,7 +246,9 @@ async function describeManifest(
   return [{ ...of, damage, manifest: decoded }, ...(await Promise.all(files))];
 }
 
-/** Why a compacted file is not the one that its manifest lists; absent: no difference was found. */
+/**
+ * Returns how a compacted file differs from its manifest, or undefined if no difference is found.
+ */
 async function corruptionOf(
   fileSystem: FileSystem,
   path: string,

@@ -28,13 +28,13 @@ import {
   summarizeSegment,
 } from "./segment-scan.ts";
 
-/** What is known of a log from outside it; each absent where nothing says it. */
+/** What other files say about a log. Each field is omitted if no file gives it. */
 interface LogFacts extends Partial<LogManifest> {
-  /** Where entry 1 begins: the chain seed of the cluster. */
+  /** The start of entry 1, which holds the cluster's chain seed. */
   readonly origin?: SegmentStart | undefined;
-  /** Where the intact checkpoints stand. */
+  /** The positions of the intact checkpoints. */
   readonly starts?: readonly LogStart[];
-  /** What the hard state says by now: the node may be running. */
+  /** Reads the hard state again, because a running node may have changed it. */
   readonly manifestNow?: () => Promise<LogManifest | undefined>;
 }
 
@@ -71,7 +71,7 @@ export class LogCheck {
     const { activeSegment, manifestNow } = this.#facts;
     for (const summary of segments.slice(end)) {
       const found = this.#checkLeftover(summary);
-      // A running node may have named it meanwhile, and filled it.
+      // A running node may have named the segment in its hard state and filled it meanwhile.
       const now = await manifestNow?.();
       if (now?.activeSegment?.firstIndex === activeSegment?.firstIndex) yield* found;
     }
@@ -90,7 +90,10 @@ export class LogCheck {
     }
   }
 
-  /** The segments from the first to the active one; what a snapshot covers may lie before them. */
+  /**
+   * Finds the range from the first to the active segment. Segments that a snapshot covers may lie
+   * before it.
+   */
   #namedAmong(segments: readonly SegmentSummary[]): {
     readonly first: number;
     readonly end: number;
@@ -127,14 +130,17 @@ export class LogCheck {
     }
   }
 
-  /** Whether a running node has deleted segments since the first look, maybe the missing files. */
+  /**
+   * Returns whether a running node has deleted old segments since the check began, which would
+   * explain missing files.
+   */
   async #prefixWasDeleted(): Promise<boolean> {
     const { firstSegment, manifestNow } = this.#facts;
     const now = await manifestNow?.();
     return now !== undefined && now.firstSegment?.firstIndex !== firstSegment?.firstIndex;
   }
 
-  /** Where the oldest segment must begin: with the cluster, or behind a checkpoint. */
+  /** Returns where the oldest segment must begin, which is at entry 1 or after a checkpoint. */
   #startOfFirst(first: SegmentSummary | undefined): SegmentStart | undefined {
     const { origin, firstSegment, starts = [] } = this.#facts;
     const firstIndex = firstSegment?.firstIndex ?? (first && startOf(first)?.firstIndex);
@@ -165,9 +171,9 @@ export class LogCheck {
   }
 
   /**
-   * A running node may cut, roll or seal the segment between two reads. What such a moment shows
-   * is not there at a second look; corruption is.
-   * @returns absent where there is no `.log` file, or not any more.
+   * Checks one segment. A running node may truncate, roll or seal it between two reads, so an
+   * unsealed segment with findings is checked again. Only real corruption appears both times.
+   * @returns Undefined if the `.log` file does not exist or has been deleted.
    */
   async #checkSegment(
     summary: SegmentSummary,
@@ -194,7 +200,10 @@ export class LogCheck {
     counts.bytes += report.bytes;
   }
 
-  /** Checks a segment newer than the active one, which an interrupted roll or cut leaves empty. */
+  /**
+   * Checks a segment newer than the active one. An interrupted roll or truncation leaves such a
+   * segment empty.
+   */
   #checkLeftover(summary: SegmentSummary): readonly VerifyFinding[] {
     const { logPath, indexPath, logBytes, indexBytes } = summary;
     const findings: VerifyFinding[] = [];

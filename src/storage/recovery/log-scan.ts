@@ -19,7 +19,7 @@ import type { LogStart, SegmentRef } from "../types.ts";
 import { continues, isNamedAs, type LogManifest, positionOf } from "./segment-rules.ts";
 import { scanSegment, type SegmentScan, startAfter } from "./segment-scan.ts";
 
-/** One segment's names as found in the directory. */
+/** One segment, and which of its two files are in the directory. */
 interface FoundSegment {
   readonly stem: string;
   readonly name: SegmentFileName;
@@ -27,22 +27,27 @@ interface FoundSegment {
   index: boolean;
 }
 
-/** The files of `log/`, sorted by what the hard state says. */
+/** The files of `log/`, classified by what the hard state says. */
 export interface Inventory {
-  /** From the first to the active segment, oldest first; their `.log` files exist. */
+  /** The segments from the first to the active one, oldest first. Their `.log` files exist. */
   readonly named: readonly FoundSegment[];
-  /** Older than the first: the log begins after them, and their files are still to be deleted. */
+  /**
+   * The segments before the first one. The log begins after them, and they are still to be deleted.
+   */
   readonly dropped: readonly FoundSegment[];
-  /** Newer than the active segment: begun and never named, or emptied and no longer named. */
+  /**
+   * The segments after the active one. Each was either created but never named in the hard state,
+   * or emptied and then removed from it.
+   */
   readonly leftovers: readonly FoundSegment[];
-  /** Files that were being written again and never took their place. */
+  /** The files of unfinished rewrites, which never replaced their originals. */
   readonly repairs: readonly string[];
 }
 
 /**
- * Sorts what lies in `log/` by what the manifest names. Touches nothing.
- * @throws FatalError("config") for a file that no log writes, FatalError("corruption") for a file
- *   that is named and absent, or older than what is named.
+ * Classifies the files in `log/` by what the manifest names, without changing any.
+ * @throws FatalError("config") for a file that no log writes, FatalError("corruption") for a named
+ *   file that is absent or a file older than the named ones
  */
 export function takeInventory(
   directory: string,
@@ -61,7 +66,7 @@ export function takeInventory(
   const active = findNamed(directory, found, activeSegment, "active");
   const dropped = found.slice(0, first);
   const [stray] = dropped;
-  // What the manifest left behind it was covered by a snapshot, whatever is in it.
+  // Older segments may exist only if a snapshot covers them. Their contents then do not matter.
   if (stray !== undefined && firstSegment.firstIndex > (manifest.snapshot?.index ?? 0) + 1)
     throw corruptionAt(
       { file: join(directory, `${stray.stem}.log`), byte: 0 },
@@ -107,24 +112,24 @@ function findNamed(
   );
 }
 
-/** Footers read at the same time: a long log has thousands. */
+/** The number of footers that are read concurrently. A long log has thousands. */
 const FOOTERS_AT_ONCE = 16;
 
-/** A sealed segment, known by its footer. */
+/** A sealed segment, of which only the footer was read. */
 export interface SealedPart {
   readonly kind: "sealed";
   readonly segment: SealedSegment;
   readonly footer: Footer;
-  /** Whether its `.index` file is there. */
+  /** Whether the segment's `.index` file exists. */
   readonly index: boolean;
 }
 
-/** A segment without an intact footer, known by all that is in it. */
+/** A segment without an intact footer, which was therefore read completely. */
 export interface OpenPart {
   readonly kind: "open";
   readonly scan: SegmentScan;
   readonly log: File;
-  /** Absent where there is no `.index` file. */
+  /** Undefined if there is no `.index` file. */
   readonly index: File | undefined;
 }
 
@@ -136,17 +141,17 @@ export interface LookOptions {
   /** The segments that must be there. */
   readonly manifest: LogManifest;
   readonly chainSeed: number;
-  /** What comes before the oldest segment, as its checkpoint says; absent: nothing does. */
+  /** The state before the oldest segment, from its checkpoint. Omitted if nothing precedes it. */
   readonly origin?: LogStart | undefined;
   readonly disk: SegmentFiles;
 }
 
 /**
- * Looks at every segment that the manifest names, and touches nothing. Only those without an
- * intact footer are read whole; `opened` gets the files that stay open for them.
- * @throws FatalError("corruption") where they are not one continuous log.
+ * Scans every segment that the manifest names, without changing any. Only segments without an
+ * intact footer are read completely. Their files stay open and are added to `opened`.
+ * @throws FatalError("corruption") if the segments are not one continuous log
  */
-export async function lookAtParts(
+export async function scanSegments(
   options: LookOptions,
   named: readonly FoundSegment[],
   opened: File[],
@@ -164,13 +169,16 @@ export async function lookAtParts(
   return parts;
 }
 
-/** Where the oldest segment must begin; absent where it is unknown: no checkpoint says it. */
+/** Returns where the oldest segment must begin, or undefined if no checkpoint says so. */
 function originOf({ manifest, chainSeed, origin }: LookOptions): SegmentStart | undefined {
   if (manifest.firstSegment?.firstIndex === 1) return startBehind(logOrigin(chainSeed));
   return origin && startBehind(origin);
 }
 
-/** The active segment has no footer, whatever its last bytes look like. */
+/**
+ * Reads the footers of all segments but the active one, which has no footer whatever its last bytes
+ * look like.
+ */
 async function readFooters(
   { fileSystem, directory }: LookOptions,
   named: readonly FoundSegment[],
@@ -185,7 +193,7 @@ async function readFooters(
   return found;
 }
 
-/** A segment by its footer; absent where there is none that is intact. */
+/** Reads a segment's footer. Returns undefined if the segment has no intact footer. */
 function readSegmentEnd(
   fileSystem: FileSystem,
   directory: string,
@@ -201,7 +209,7 @@ function readSegmentEnd(
   });
 }
 
-/** A segment among those that the manifest names. */
+/** The position of one segment among those that the manifest names. */
 interface Position {
   readonly named: readonly FoundSegment[];
   readonly sealed: readonly (SealedPart | undefined)[];
@@ -231,7 +239,7 @@ async function lookInto(options: LookOptions, position: Position, opened: File[]
   return { kind: "open", scan, log, index };
 }
 
-/** The next segment's first entry, by its footer, the manifest, or its index header. */
+/** Returns the next segment's first index, from its footer, the manifest, or its index header. */
 async function firstIndexAfter(
   { fileSystem, manifest, disk }: LookOptions,
   { named, sealed, at }: Position,
@@ -246,7 +254,7 @@ async function firstIndexAfter(
   return header?.firstIndex ?? next.name.firstIndex;
 }
 
-/** Both ends of a segment, sealed or not. */
+/** The start and the end of a segment, whether it is sealed or not. */
 interface Extent extends SegmentStart {
   readonly stem: string;
   readonly lastIndex: LogIndex;
@@ -256,8 +264,9 @@ interface Extent extends SegmentStart {
 }
 
 /**
- * Every segment begins where the one before ends (index, offset, term, chain), under the name that
- * goes with it; the first one belongs to this cluster and continues the checkpoint before it.
+ * Checks that every segment begins where the previous one ends (index, offset, term and chain) and
+ * has the matching name. The first segment must belong to this cluster and continue the checkpoint
+ * before it.
  */
 function checkContinuity(options: LookOptions, extents: readonly Extent[]): void {
   const { directory, manifest } = options;
@@ -277,7 +286,7 @@ function checkContinuity(options: LookOptions, extents: readonly Extent[]): void
   }
 }
 
-/** A name with the same base offset may be that of another segment. */
+/** Compares the first index too, because two segments may have the same base offset. */
 function checkNamed(
   directory: string,
   extent: Extent | undefined,

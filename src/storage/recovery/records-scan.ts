@@ -32,7 +32,10 @@ import {
 import type { LogManifest } from "./segment-rules.ts";
 import { summarizeLog, type SegmentSummary } from "./segment-scan.ts";
 
-/** `lost`: what it means for the node when neither file is valid. */
+/**
+ * Checks both files of a record.
+ * @param lost The consequence for the node if neither file is valid.
+ */
 export function checkPair<T>(pair: RecordPair<T>, lost: string): readonly VerifyFinding[] {
   const winner = winnerOf(pair);
   const findings = pair.files.flatMap((file, i) => {
@@ -45,19 +48,19 @@ export function checkPair<T>(pair: RecordPair<T>, lost: string): readonly Verify
   const ahead = first.generation - second.generation;
   if (ahead === 0 && !isSame(pair.format, first.value, second.value))
     return [oldRecord(pair.paths[1], "it differs from the other file of the same generation")];
-  // One ahead is an update that a crash cut short, or one that is under way.
+  // The first file is one generation ahead during an update, or after a crash interrupted one.
   if (ahead === 0 || ahead === 1) return findings;
   const stale = pair.paths[ahead < 0 ? 0 : 1];
   return [oldRecord(stale, `it is ${Math.abs(ahead)} generations behind the other file`)];
 }
 
-/** One file of a record, without the other. */
+/** Checks one file of a record without the other. */
 export function checkFile<T>(file: RecordFile<T>, path: string): readonly VerifyFinding[] {
   const finding = describe(file, path, undefined);
   return finding === undefined ? [] : [finding];
 }
 
-/** The journal that a running node uses, or that a killed one left. */
+/** Checks the journal that a running node uses, or that a killed node left behind. */
 export async function checkJournal(
   fileSystem: FileSystem,
   file: string,
@@ -67,7 +70,7 @@ export async function checkJournal(
     if (!("groups" in found)) return [unusableJournal({ file, ...found })];
     return found.brokenCopies.map((byte) => brokenJournalCopy(file, byte));
   };
-  // A write that is under way is over at a second look.
+  // A running node may be in the middle of a write, so a finding is confirmed by reading again.
   return (await look()).length === 0 ? [] : look();
 }
 
@@ -93,9 +96,9 @@ function isSame<T>(format: RecordFormat<T>, a: T, b: T): boolean {
 }
 
 /**
- * Checks every byte of the checkpoints among `names`; files that are none are left to others.
- * @param firstIndex the entry with which the log begins, if that is known.
- * @returns where the intact ones stand.
+ * Checks every byte of the checkpoints among `names`, and ignores all other files.
+ * @param firstIndex The entry with which the log begins, if that is known.
+ * @returns The positions of the intact checkpoints.
  */
 export async function* checkCheckpoints(
   fileSystem: FileSystem,
@@ -105,7 +108,8 @@ export async function* checkCheckpoints(
   firstIndex?: number,
 ): AsyncGenerator<VerifyFinding, readonly LogStart[]> {
   const intact: LogStart[] = [];
-  // What follows from a corrupt checkpoint depends on all the others.
+  // Findings are collected first, because the advice for a corrupt checkpoint depends on the
+  // others.
   const faults: (VerifyFinding | Seen)[] = [];
   for (const name of names) {
     const file = join(directory, name);
@@ -133,13 +137,14 @@ export async function* checkCheckpoints(
 }
 
 /**
- * Finds out from the files what a lost hard state said: the log reaches from the oldest segment to
- * the newest one that has both its files and an intact index header. Newer files were never named,
- * and the chain shows missing segments. If the log does not begin with entry 1, its prefix was
- * deleted or lost: only a checkpoint at its beginning proves the first.
- * @param snapshots the folder of the checkpoints.
- * @returns absent where there is no segment.
- * @throws FatalError("corruption") where no checkpoint proves that the prefix was deleted.
+ * Reconstructs from the files which segments a lost hard state named. The log reaches from the
+ * oldest segment to the newest one that has both its files and an intact index header. Newer files
+ * were never named, and the chain reveals missing segments. If the log does not begin with entry 1,
+ * its prefix was either deleted or lost. Only a checkpoint at its beginning proves that it was
+ * deleted.
+ * @param snapshots The folder of the checkpoints.
+ * @returns Undefined if there is no segment.
+ * @throws FatalError("corruption") if no checkpoint proves that the prefix was deleted
  */
 export async function manifestOfFiles(
   fileSystem: FileSystem,

@@ -22,7 +22,7 @@ import type { HardStateStore } from "../disk/hard-state.ts";
 import type { Checkpoint, FaultyEntry, HardStateRecord, LogListener, LogStart } from "../types.ts";
 import {
   type Inventory,
-  lookAtParts,
+  scanSegments,
   type LookOptions,
   type OpenPart,
   type Part,
@@ -33,15 +33,15 @@ import { missingIndexEntries } from "./segment-rules.ts";
 import { indexBytes, type SegmentScan } from "./segment-scan.ts";
 
 interface RecoveryOptions extends LookOptions {
-  /** What was repaired, one sentence each. */
+  /** Receives one sentence for each repair. */
   readonly notes: string[];
   readonly cacheBytes: number;
 }
 
 /**
- * Brings the log from whatever a crash left to a state in which everything is durable. First it
- * looks at everything, and halts where it cannot go on without having changed a byte; then it
- * repairs. Entries that are corrupt and have kept their identity stay, as faulty ones.
+ * Brings the log from whatever a crash left to a state in which everything is durable. It first
+ * scans all segments, and halts without changing a byte if it cannot continue. Then it repairs.
+ * Corrupt entries whose index, term and chain are still known stay in the log, marked as faulty.
  */
 async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
   const { fileSystem, directory, manifest, notes } = options;
@@ -49,7 +49,7 @@ async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
   const inventory = takeInventory(directory, names, manifest);
   const opened: File[] = [];
   try {
-    const parts = await lookAtParts(options, inventory.named, opened);
+    const parts = await scanSegments(options, inventory.named, opened);
     await removeLeftovers(fileSystem, directory, inventory, notes);
     const lastSealed = parts.findLast((part) => part.kind === "sealed");
     if (lastSealed !== undefined) await writeFooterAgain(options, lastSealed);
@@ -100,8 +100,8 @@ async function repairOpen(
 }
 
 /**
- * The newest footer may have reached the page cache only. A later one must not become durable
- * before it, so it is written again, the same bytes in the same place, and synced.
+ * Rewrites the newest footer with the same bytes and syncs it. That footer may have reached only
+ * the page cache, and a later footer must not become durable before it.
  */
 async function writeFooterAgain(
   { fileSystem, disk }: RecoveryOptions,
@@ -114,7 +114,7 @@ async function writeFooterAgain(
   });
 }
 
-/** A roll whose first frame was lost did not happen: the segment before it is active again. */
+/** Undoes a roll whose first frame was lost, so that the previous segment is active again. */
 async function dropEmptyActive(
   { disk, directory, notes }: RecoveryOptions,
   segments: Segment[],
@@ -129,7 +129,7 @@ async function dropEmptyActive(
   notes.push(`removed ${join(directory, `${active.stem}.log`)}: its first entry was never written`);
 }
 
-/** The entry before the first; its time is in its checkpoint only. */
+/** Returns the state before the first entry. Only the checkpoint has its timestamp. */
 function startOf({ chainSeed, origin }: RecoveryOptions, segments: readonly Segment[]): LogStart {
   const [first] = segments;
   if (first === undefined || first.firstIndex === 1) return logOrigin(chainSeed);
@@ -152,9 +152,10 @@ function termsOf(start: LogStart, parts: readonly Part[]): TermRuns {
 }
 
 /**
- * Makes the files of a segment without footer what the scan says they should be: cuts what was
- * never acknowledged, writes what is only in the page cache, adds missing index entries. Every step
- * may be interrupted: the next start finds less to do. Corrupt frames stay as they are.
+ * Makes the files of a segment without a footer match the scan. It cuts off what was never
+ * acknowledged, rewrites what may be only in the page cache, and adds missing index entries.
+ * Corrupt frames stay as they are. A crash may interrupt any step, and the next start then finishes
+ * the work.
  */
 async function repairSegment(
   scan: SegmentScan,
@@ -166,7 +167,7 @@ async function repairSegment(
   const { frameBytes, count } = segment.indexEntries;
   const proven = Math.min(indexEntries.proven, count);
   if (indexEntries.fileBytes > indexBytes(proven)) await files.index.truncate(indexBytes(proven));
-  // What is seen here (index entries, and cuts too) may have reached the page cache only.
+  // The index entries and truncations that the scan saw may have reached only the page cache.
   await files.index.sync();
   if (logBytes > frameBytes) await files.log.truncate(frameBytes);
   await files.log.sync();
@@ -174,13 +175,13 @@ async function repairSegment(
     const what = active ? "never acknowledged" : "an unfinished footer";
     notes.push(`cut ${logBytes - frameBytes} bytes (${what}) off ${files.log.path}`);
   }
-  // Where index entries were corrupt, frames that had been acknowledged lack theirs, too: a crash
-  // while such a frame is written again could lose it. An index entry too many costs less: its
-  // entry would be faulty.
+  // If the index header was corrupt, acknowledged frames may also lack index entries, and a crash
+  // while such a frame is rewritten could lose it. So they are not rewritten then. An index entry
+  // too many costs less, because its entry would only be marked as faulty.
   if (active && proven < count && indexEntries.headerFault === undefined) {
     const first = (segment.firstIndex + proven) as LogIndex;
     const from = segment.indexEntries.indexEntry(first).position;
-    // Only the page cache may hold them: the same bytes in the same place, then synced.
+    // These frames may be only in the page cache, so the same bytes are written again and synced.
     await copyBytes(files.log, files.log, from, Math.min(logBytes, frameBytes));
     await files.log.sync();
     notes.push(
@@ -199,8 +200,8 @@ async function repairSegment(
 }
 
 /**
- * Index entries, and then the header, so that a file with an intact header never lacks index
- * entries because of corruption. All frames are durable.
+ * Writes the missing index entries first and the header last, so that a file with an intact header
+ * never lacks index entries because of corruption. All frames must already be durable.
  */
 export async function repairIndexEntries(
   scan: SegmentScan,
@@ -245,8 +246,9 @@ async function addIndexEntries(
 }
 
 /**
- * Removes pairs newer than the active segment: a roll that did not get to its manifest, or a cut
- * that did. Both leave them empty, so one that is not holds entries that the manifest has lost.
+ * Removes leftover files, such as segments newer than the active one. A roll leaves such a segment
+ * if it stops before it updates the manifest, and a truncation if it stops afterwards. Both leave
+ * it empty, so a segment that is not empty holds entries that the manifest has lost.
  */
 export async function removeLeftovers(
   fileSystem: FileSystem,
@@ -266,11 +268,13 @@ export async function removeLeftovers(
     await fileSystem.unlink(join(directory, name));
     notes.push(`removed ${join(directory, name)}: a repair or compression that was interrupted`);
   }
-  // Also names that a process removed just before it was killed may still be on the disk.
+  // The sync also covers files that an earlier process removed just before it was killed.
   await fileSystem.syncDirectory(directory);
 }
 
-/** Files of segments before the beginning of the log, in the order in which they are deleted. */
+/**
+ * Returns the files of the segments before the log start, in the order in which they are deleted.
+ */
 export function droppedFiles(directory: string, { dropped }: Inventory): readonly string[] {
   return dropped.flatMap(({ stem, log, index }) => [
     ...(log ? [join(directory, `${stem}.log`)] : []),
@@ -278,7 +282,10 @@ export function droppedFiles(directory: string, { dropped }: Inventory): readonl
   ]);
 }
 
-/** @throws FatalError("corruption") when one of them is not empty. */
+/**
+ * Returns the files of the segments that are newer than the active one.
+ * @throws FatalError("corruption") if one of them is not empty
+ */
 export async function emptyLeftovers(
   fileSystem: FileSystem,
   directory: string,
@@ -299,23 +306,29 @@ export async function emptyLeftovers(
 
 interface SegmentedLogOptions {
   readonly fileSystem: FileSystem;
-  /** The folder of the segments; created when it is absent. */
+  /** The folder of the segments. It is created if it is absent. */
   readonly directory: string;
-  /** Term, vote and manifest; the log reads and updates only the manifest in it. */
+  /** Holds the term, the vote and the manifest. The log reads and updates only the manifest. */
   readonly hardState: HardStateStore;
-  /** Chain value before the first entry: `initialChain(cluster)`. */
+  /** The chain value before the first entry, which is `initialChain(cluster)`. */
   readonly chainSeed: number;
   readonly listener: LogListener;
-  /** One at the end of a deleted prefix says where the log begins. Absent: none is kept. */
+  /**
+   * The checkpoint at the end of a deleted prefix says where the log begins. If this is omitted,
+   * the log keeps no checkpoints.
+   */
   readonly checkpoints?: CheckpointStore;
-  /** What recovery repaired, one sentence each, is added here. */
+  /** Recovery adds one sentence here for each repair. */
   readonly notes: string[];
   readonly journalPath: string;
-  /** Newest frames that are kept in memory. Default: {@link MAX_TAIL_CACHE_BYTES}. */
+  /** The size of the cache of the newest frames. The default is {@link MAX_TAIL_CACHE_BYTES}. */
   readonly cacheBytes?: number | undefined;
-  /** Absent: every group goes into its segment at once, and a journal is only emptied. */
+  /**
+   * If omitted, every group goes straight into its segment, and an existing journal is only
+   * emptied.
+   */
   readonly journaling?: JournalingOptions | undefined;
-  /** Absent: the log shares nothing with others. */
+  /** If omitted, this log shares no caches or open files with other logs. */
   readonly budgets?: StorageBudgets | undefined;
 }
 
@@ -350,7 +363,7 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
   let recovered = await recover();
   if (hardState.current.journal) {
     const { all: faulty } = recovered.faults;
-    // What the journal adds to the last segment is recovered like every frame without index entry.
+    // Frames from the journal are recovered like any other frames that lack index entries.
     if (await emptyJournal(options, recovered)) recovered = await recover();
     for (const entry of faulty) recovered.faults.add(entry);
     await hardState.update({ journal: false });
@@ -361,8 +374,8 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
 
 /**
  * Adds the entries that only the journal has to the last segment.
- * @returns whether there were any; then all files of the log are closed.
- * @throws FatalError("corruption") where acknowledged entries are lost.
+ * @returns Whether there were any. If so, all files of the log have been closed.
+ * @throws FatalError("corruption") if acknowledged entries are lost
  */
 async function emptyJournal(
   { fileSystem, journalPath, notes }: SegmentedLogOptions,
@@ -404,7 +417,10 @@ async function startJournaling(options: SegmentedLogOptions): Promise<Journaling
   return journaling;
 }
 
-/** Where the oldest segment begins, as the checkpoint before it says; absent where none does. */
+/**
+ * Reads the log start from the checkpoint before the oldest segment. Returns undefined if there is
+ * no such checkpoint.
+ */
 async function startOfLog(
   { firstSegment }: HardStateRecord,
   checkpoints: CheckpointStore | undefined,
@@ -420,9 +436,9 @@ async function startOfLog(
 }
 
 /**
- * The newest intact checkpoint of `log`, which a node starts from. A received one may be newer
- * than the log, or belong to other entries, if a crash came before the log was replaced; it is
- * skipped.
+ * Returns the newest intact checkpoint that matches `log`, from which the node starts. A received
+ * checkpoint is skipped if it is newer than the log or belongs to other entries. That happens if
+ * the node crashed before it replaced the log.
  */
 export async function newestInLog(
   checkpoints: CheckpointStore,

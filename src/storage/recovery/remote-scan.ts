@@ -10,19 +10,19 @@ import { missingRecords, unusableObject, type VerifyFinding } from "./finding.ts
 import { continues } from "./segment-rules.ts";
 import { startAfter } from "./segment-scan.ts";
 
-/** What a data directory says of the remote store. */
+/** What a data directory says about remote storage. */
 export interface RemoteReferences {
-  /** Oldest first, each the continuation of the one before. */
+  /** The remote segments, oldest first. Each continues the one before it. */
   readonly segments: readonly RemoteSegment[];
-  /** Records below it are deleted. */
+  /** Records below this offset are deleted. */
   readonly logStartOffset: Offset;
-  /** Nodes may have deleted their copies up to here. */
+  /** Nodes may have deleted their local copies of the entries up to this index. */
   readonly snapshotIndex: LogIndex;
-  /** Where the directory's own segments begin; absent: it has none. */
+  /** The start of the directory's own segments. Undefined if it has none. */
   readonly local: SegmentStart | undefined;
 }
 
-/** The segments that the directory does not have. */
+/** Returns the remote segments that the directory does not have. */
 export function onlyRemote({ segments, local }: RemoteReferences): readonly RemoteSegment[] {
   return segments.filter((one) => !isHere(one, local));
 }
@@ -32,8 +32,8 @@ function isHere({ firstIndex }: RemoteSegment, local: SegmentStart | undefined):
 }
 
 /**
- * Records between the remote segments and those of the directory. A node that lags does not know
- * yet which segments are remote: that is no gap.
+ * Reports records that are missing between the remote segments and the local ones. A lagging node
+ * does not know yet which segments are remote, which does not count as a gap.
  */
 export function findGap(directory: string, found: RemoteReferences): readonly VerifyFinding[] {
   const { local, logStartOffset, segments, snapshotIndex } = found;
@@ -45,7 +45,7 @@ export function findGap(directory: string, found: RemoteReferences): readonly Ve
   return [missingRecords(directory, `${range} are neither here nor in the remote storage`)];
 }
 
-/** What is wrong with an object; or its footer. */
+/** The footer of an intact object, or what is wrong with the object. */
 type ObjectReport =
   | { readonly kind: "intact"; readonly footer: Footer }
   | { readonly kind: "absent" | "damaged"; readonly byte?: number; readonly what: string };
@@ -60,8 +60,9 @@ export class RemoteScan {
   }
 
   /**
-   * Checks every byte of the objects, and that each continues the one before, up to the segments of
-   * the directory. @throws LogError when the store does not answer
+   * Checks every byte of the objects. Each object must continue the previous one, and the local
+   * segments must continue the objects.
+   * @throws LogError if the store does not answer
    */
   async *run({ segments, local }: RemoteReferences): AsyncIterable<VerifyFinding> {
     let previous: Footer | undefined;

@@ -13,7 +13,7 @@ import type { LogStart } from "../types.ts";
 import type { OfflineRepair } from "./finding.ts";
 import {
   type Inventory,
-  lookAtParts,
+  scanSegments,
   type OpenPart,
   type SealedPart,
   takeInventory,
@@ -30,8 +30,8 @@ import { indexBytes } from "./segment-scan.ts";
 /**
  * Repairs the segments in `directory` as far as this disk alone allows, and reports where a start
  * would halt.
- * @param findManifest what the hard state says, or what the files say where it is lost.
- * @param checkpoints where each intact checkpoint stands.
+ * @param findManifest Reads the manifest from the hard state, or from the files if that is lost.
+ * @param checkpoints The positions of the intact checkpoints.
  */
 export async function repairLog(
   repair: OfflineRepair,
@@ -53,7 +53,7 @@ export async function repairLog(
     const before = (manifest.firstSegment?.firstIndex ?? 1) - 1;
     const origin = checkpoints.find(({ last }) => last.index === before);
     const options = { fileSystem, directory, manifest, chainSeed, origin, disk };
-    const parts = await lookAtParts(options, inventory.named, opened);
+    const parts = await scanSegments(options, inventory.named, opened);
     if (before > 0 && checkpoints.length === 0) {
       const what = `the log begins with entry ${before + 1}, and no intact checkpoint is there`;
       repair.report("stuck", directory, what);
@@ -87,7 +87,10 @@ async function repairLeftovers(
   if (apply && removable.length > 0) await removeLeftovers(fileSystem, directory, inventory, []);
 }
 
-/** Reports what a start will repair: it must write frames again before their index entries. */
+/**
+ * Only reports problems of the active segment. The next start repairs them, because frames must be
+ * rewritten before their index entries.
+ */
 function reportActive(repair: OfflineRepair, part: OpenPart): void {
   reportFaulty(repair, part);
   const { log, scan } = part;
@@ -100,8 +103,8 @@ function reportActive(repair: OfflineRepair, part: OpenPart): void {
 }
 
 /**
- * Repairs index entries and footer of a segment that has a later one. Frames stay as they are.
- * @param laterSealed a later segment has a footer, so this one had one too.
+ * Repairs the index entries and the footer of a closed segment. Its frames stay as they are.
+ * @param laterSealed True if a later segment has a footer, which means that this one had one too.
  */
 async function repairClosed(
   repair: OfflineRepair,
@@ -146,7 +149,7 @@ async function repairIndex(disk: SegmentFiles, { scan, log, index }: OpenPart): 
   await disk.syncNames();
 }
 
-/** The footer is a function of the frames, all of which are intact. */
+/** Computes the footer from the frames, all of which must be intact, and writes it. */
 async function repairFooter(repair: OfflineRepair, { scan, log }: OpenPart): Promise<void> {
   const { segment, indexEntries } = scan;
   const { frameBytes } = segment.indexEntries;
@@ -163,7 +166,7 @@ async function repairFooter(repair: OfflineRepair, { scan, log }: OpenPart): Pro
   await log.sync();
 }
 
-/** Reads every byte of a sealed segment, and writes its index again where that is corrupt. */
+/** Reads every byte of a sealed segment, and rebuilds its index if that is corrupt. */
 async function repairSealed(
   repair: OfflineRepair,
   disk: SegmentFiles,
@@ -219,7 +222,7 @@ async function readFrames(
   return statistics;
 }
 
-/** Writes compressed files again, plain, of which one head is corrupt. */
+/** Rewrites each compressed file that has a corrupt head as an uncompressed file. */
 export async function repairCompressed(
   repair: OfflineRepair,
   directory: string,

@@ -24,12 +24,14 @@ import { storedLogs, type StoredLogs, WITHOUT_LOG_LIST } from "./stored-logs.ts"
 export type { RepairFinding, RepairKind } from "./finding.ts";
 
 /**
- * Repairs a data directory of a stopped node as far as its own bytes allow: record pairs from each
- * other, index entries and footers from frames, files that interrupted work left. It never cuts off
- * what was acknowledged or is corrupt. Without `apply` it writes nothing and says what it would do.
- * `only` is the directory of the one log to repair, which may be `path`; absent: all logs.
- * @returns what is not as it should be, and who can put it right; nothing where all is well.
- * @throws FatalError("io") where the path cannot be read, or with `apply` while a node runs on it.
+ * Repairs the data directory of a stopped node as far as its own bytes allow. It restores one file
+ * of a pair from the other, rebuilds index entries and footers from frames, and removes files that
+ * interrupted work left behind. It never cuts off anything that was acknowledged or is corrupt.
+ *
+ * Without `apply` it writes nothing and reports what it would do. `only` is the directory of the
+ * one log to repair, which may be `path`. If it is omitted, all logs are repaired.
+ * @returns Each problem and what can repair it. The list is empty if nothing is wrong.
+ * @throws FatalError("io") if the path cannot be read, or if `apply` is set while a node uses it
  */
 export async function repairDataDirectory(
   fileSystem: FileSystem,
@@ -50,7 +52,7 @@ export async function repairDataDirectory(
   }
 }
 
-/** What repairs a finding on the directory of a named log. */
+/** Maps each kind of finding about a named log's directory to what can repair it. */
 const REPAIRED_BY = {
   absent: "peers",
   damaged: "stuck",
@@ -79,7 +81,7 @@ async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
   if (disks.files.some((file) => file.kind !== "absent"))
     await repairRecord(repair, disks, WITHOUT_KNOWN_DISKS);
   if (stored?.record.journal === true) await reportJournal(repair, join(path, JOURNAL_FILE));
-  // A node that has not met its cluster has no log.
+  // A node that has not joined a cluster yet has no log.
   if (identity.cluster === undefined) return;
   const directory = join(path, LOG_DIRECTORY);
   const snapshots = join(path, SNAPSHOT_DIRECTORY);
@@ -103,7 +105,10 @@ async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
   await repairLog(repair, directory, findManifest, chainSeed, checkpoints);
 }
 
-/** The next start moves the entries of the journal into the log, and begins a new one. */
+/**
+ * Only reports problems of the journal. The next start moves its entries into the log and begins a
+ * new journal.
+ */
 async function reportJournal(repair: OfflineRepair, path: string): Promise<void> {
   for (const found of await checkJournal(repair.fileSystem, path)) {
     const { file, byte, what, next } = found;
@@ -114,9 +119,9 @@ async function reportJournal(repair: OfflineRepair, path: string): Promise<void>
 
 /**
  * Checks the compacted log, and removes the files that an interrupted compaction left unfinished.
- * Corrupt files stay: only other nodes can repair them. The next start removes files that no
- * manifest names, once it knows which manifest counts.
- * @param compactedTo what the hard state says; absent where it is lost.
+ * Corrupt files stay, because only other nodes can repair them. The next start removes files that
+ * no manifest names, once it knows which manifest is current.
+ * @param compactedTo The value in the hard state, or undefined if the hard state is lost.
  */
 async function repairCompactedLog(
   repair: OfflineRepair,
@@ -143,16 +148,16 @@ function reportCompacted(
   const place = { byte, index };
   if (kind === "torn")
     repair.report("start", file, `${what}; the next start takes care of it`, place);
-  // The node starts, serves nothing of it, and fetches it: docs/internals/repair.md.
+  // The node starts, does not serve the file, and fetches it again (docs/internals/repair.md).
   else if (kind !== "foreign") repair.report("peers", file, `${what}; next: ${next}`, place);
   // A file that Balsa does not write needs no repair.
   else if (byte !== undefined) repair.report("stuck", file, `${what}; next: ${next}`, place);
 }
 
 /**
- * Checks every checkpoint, and removes unfinished ones. A corrupt one stays: nothing on this disk
- * says what was in it.
- * @returns where the intact ones stand.
+ * Checks every checkpoint, and removes unfinished ones. A corrupt checkpoint stays, because nothing
+ * on this disk says what was in it.
+ * @returns The positions of the intact checkpoints.
  */
 async function repairCheckpoints(
   repair: OfflineRepair,
@@ -191,8 +196,8 @@ async function remove(
 
 /**
  * Repairs the two files of a record from each other.
- * @param lost what it means when neither is valid.
- * @returns the value that counts; absent when it is lost.
+ * @param lost The consequence for the node if neither file is valid.
+ * @returns The record's value, or undefined if it is lost.
  */
 async function repairRecord<T>(
   repair: OfflineRepair,

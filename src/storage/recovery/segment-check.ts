@@ -29,22 +29,27 @@ import {
 } from "./segment-rules.ts";
 import { indexBytes, startAfter, type SegmentSummary, startOf } from "./segment-scan.ts";
 
-/** What the segments around one say about it. */
+/** What the neighbouring segments say about a segment. */
 export interface Neighbours extends Pick<SegmentEvidence, "nextFirstIndex" | "previousIsSealed"> {
-  /** Where it must begin, as the segment before (or the cluster) says; absent: not known. */
+  /**
+   * Where the segment must begin, according to the previous segment or the cluster's identity.
+   * Undefined if that is unknown.
+   */
   readonly expectedStart: SegmentStart | undefined;
-  /** A later segment has a footer, and footers are written oldest first. */
+  /**
+   * True if a later segment has a footer. Footers are written oldest first, so this one had one.
+   */
   readonly laterSealed: boolean;
 }
 
 export interface SegmentReport {
   readonly findings: readonly VerifyFinding[];
   readonly statistics: SegmentStatistics;
-  /** Index entries that are intact and agree with their frames. */
+  /** The number of index entries that are intact and agree with their frames. */
   readonly indexEntries: number;
-  /** Of both files. */
+  /** The total size of the segment's two files. */
   readonly bytes: number;
-  /** Where the next segment must begin; absent where corruption hides it. */
+  /** Where the next segment must begin. Undefined if corruption hides it. */
   readonly nextStart: SegmentStart | undefined;
 }
 
@@ -57,7 +62,8 @@ export async function checkSegment(
   const { indexPath, logPath, header } = summary;
   const start = startOf(summary) ?? neighbours.expectedStart;
   const scan = (file?: File) => start && scanIndexEntries(indexPath, file, start);
-  // A running node writes index entries after their frames: those read first have frames.
+  // The index is read first. A running node writes index entries after their frames, so every index
+  // entry read here has its frame.
   const indexEntries =
     header === "absent" || header === "version"
       ? await scan()
@@ -114,7 +120,7 @@ class SegmentCheck {
     }
   }
 
-  /** @returns whether the end of the frames was seen: corruption may hide it. */
+  /** @returns Whether the walk reached the end of the frames, which corruption may prevent. */
   async #checkFrames(walk: SegmentWalk, end: number): Promise<boolean> {
     for (let found = await walk.examine(); found !== undefined; found = await walk.examine()) {
       if (found.kind === "frames") {
@@ -130,7 +136,7 @@ class SegmentCheck {
         this.#findings.push(fault === "version" ? otherVersion(seen) : lostEntry(seen, proof));
         if (!(await walk.skip(found.fault))) return false;
       } else if (byte <= end) this.#findings.push(corruptFrames(seen, proof));
-      // Of a file that ends too early the first entry that is not there is enough.
+      // If the file ends too early, only the first missing entry is reported.
     }
     return true;
   }
@@ -151,7 +157,7 @@ class SegmentCheck {
     this.#statistics.add(position, frames);
   }
 
-  /** @param found what the index must say of an intact frame. */
+  /** @param found The index entry that an intact frame implies. */
   #checkIndexEntry(found: IndexEntry): void {
     const indexEntries = this.#indexEntries;
     const { index } = found;
@@ -167,7 +173,7 @@ class SegmentCheck {
     this.#findings.push(corruptIndexEntries({ file, byte, index, what }));
   }
 
-  /** What lies behind the last frame. */
+  /** Checks the bytes after the last frame. */
   async #checkEnd(log: File, fileBytes: number, { torn, position }: SegmentWalk): Promise<void> {
     const { nextFirstIndex, laterSealed } = this.#neighbours;
     if (nextFirstIndex !== undefined || this.#footer !== undefined) {
@@ -183,7 +189,7 @@ class SegmentCheck {
     }
   }
 
-  /** Entries without an intact index entry, and what lies behind the last one. */
+  /** Reports entries without an intact index entry, and any bytes after the last index entry. */
   #checkIndexEntries({ index: next }: SegmentWalk): void {
     const { header } = this.#summary;
     const indexEntries = this.#indexEntries;
@@ -208,9 +214,8 @@ class SegmentCheck {
 }
 
 /**
- * Compares what follows the frames, from `position`, with the footer that these frames give. Only
- * the end of a write that a crash cut short is shorter than that; and not where a later segment is
- * sealed.
+ * Compares the bytes after the frames, starting at `position`, with the footer that the frames
+ * imply. A shorter footer is a torn write, unless a later segment is sealed.
  */
 function checkFooter(
   file: string,
@@ -225,7 +230,7 @@ function checkFooter(
   const seen = { file, byte: position + (differs < 0 ? footer.length : differs) };
   if (found.length < footer.length) {
     if (laterSealed) return [corruptFooter({ ...seen, what: "the footer is cut off" })];
-    // A start cuts it off from its first byte.
+    // The next start cuts off the whole unfinished footer.
     return [tornEnd({ file, byte: position, what: "the footer is not complete" })];
   }
   const more = `${found.length - footer.length} bytes after the footer`;
@@ -233,7 +238,10 @@ function checkFooter(
   return [corruptFooter({ ...seen, what })];
 }
 
-/** Why no leader stamps this entry behind `previous`; absent when one may. */
+/**
+ * Returns why no leader could have written this entry after `previous`, or undefined if it is
+ * valid.
+ */
 function whyNotAfter(header: FrameHeader, previous: FrameHeader | undefined): string | undefined {
   if ((header.type === "data") !== header.recordCount > 0)
     return `a ${header.type} entry says that it has ${header.recordCount} records`;

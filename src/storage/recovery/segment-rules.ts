@@ -9,22 +9,27 @@ import type { Footer } from "../log/sealed-segment.ts";
 import { parseSegmentFileName, type SegmentFileName } from "../log/segment-files.ts";
 import type { HardStateRecord, SegmentRef } from "../types.ts";
 
-/** What the hard state says of the log. */
+/** The part of the hard state that says which segments the log has. */
 export type LogManifest = Pick<HardStateRecord, "firstSegment" | "activeSegment" | "snapshot">;
 
-/** What is known of a segment besides its frames. */
+/** What is known about a segment besides its frames. */
 export interface SegmentEvidence {
-  /** Absent where nothing says where the segment begins, so that they cannot be read. */
+  /** Undefined if the segment's start is unknown, so that its index entries cannot be read. */
   readonly indexEntries: IndexEntryScan | undefined;
-  /** Absent: it is not sealed. */
+  /** Undefined if the segment is not sealed. */
   readonly footer?: Footer | undefined;
-  /** First entry of the next segment; absent in the active one. */
+  /** The first index of the next segment. Undefined for the active segment. */
   readonly nextFirstIndex: LogIndex | undefined;
-  /** A segment is sealed only after an entry behind it was committed. */
+  /**
+   * True if the previous segment is sealed, which happens only after a later entry is committed.
+   */
   readonly previousIsSealed: boolean;
 }
 
-/** Reads the frames of a segment up to byte `end`, and judges those that are corrupt. */
+/**
+ * Reads the frames of a segment up to byte `end`, and decides whether a bad frame is torn or
+ * corrupt.
+ */
 export function walkSegment(log: File, end: number, evidence: SegmentEvidence): SegmentWalk {
   const { indexEntries, footer } = evidence;
   const start = footer ?? indexEntries?.start;
@@ -38,9 +43,10 @@ export function walkSegment(log: File, end: number, evidence: SegmentEvidence): 
 }
 
 /**
- * Torn or corrupt? Why the frame of entry `index`, which should lie at `position` and does not, was
- * durable once: then it is corrupt. Absent: nothing proves it. Then the write of the frame was cut
- * short and never acknowledged, and it may be cut off.
+ * Decides whether a bad frame is torn or corrupt. The frame of entry `index` should lie at
+ * `position` but does not.
+ * @returns The proof that the frame was once durable, which means that it is corrupt. Undefined if
+ *   there is no proof. Then the write was torn and never acknowledged, and may be cut off.
  */
 export async function proofOf(
   log: File,
@@ -57,7 +63,7 @@ export async function proofOf(
     knownCommit: indexEntries?.knownCommit ?? -1,
   });
   if (proof !== undefined || footer !== undefined || nextFirstIndex !== undefined) return proof;
-  // The index file of the newest segment may itself be lost or behind.
+  // The index file of the newest segment may itself be lost or out of date.
   const rest = end - position;
   if (indexEntries === undefined) return rest > 0 ? "it may have been synced" : undefined;
   const { firstIndex } = indexEntries.start;
@@ -71,7 +77,7 @@ export async function proofOf(
   return later && `the frame at byte ${later.position} was written only after it was synced`;
 }
 
-/** Whether an index entry says what the frame of its entry says. */
+/** Returns whether two index entries describe the same frame. */
 export function isSameEntry(one: IndexEntry, other: IndexEntry): boolean {
   return (
     one.position === other.position &&
@@ -83,7 +89,10 @@ export function isSameEntry(one: IndexEntry, other: IndexEntry): boolean {
   );
 }
 
-/** Incomplete? Entries first..last, of `count`, that have no intact index entry. */
+/**
+ * Returns the ranges `[first, last]` of the segment's `count` entries that lack an intact index
+ * entry.
+ */
 export function missingIndexEntries(
   indexEntries: IndexEntryScan,
   count: number,
@@ -100,7 +109,7 @@ export function missingIndexEntries(
 }
 
 /**
- * Missing? The position of the segment that the hard state names; -1 where its files are not there.
+ * Returns the position of the segment that the hard state names, or -1 if its files are missing.
  */
 export function positionOf(
   segments: readonly { readonly name: SegmentFileName }[],
@@ -112,7 +121,7 @@ export function positionOf(
   return exact >= 0 ? exact : named(undefined);
 }
 
-/** Continuous? Whether a segment begins with the entry, offset, term and chain that it must. */
+/** Returns whether a segment begins with the expected index, offset, term and chain. */
 export function continues(start: SegmentStart, expected: SegmentStart): boolean {
   return (
     start.firstIndex === expected.firstIndex &&
@@ -123,8 +132,9 @@ export function continues(start: SegmentStart, expected: SegmentStart): boolean 
 }
 
 /**
- * Whether a segment's name fits its first entry. Segments without records share a base offset; the
- * later ones, and only they, have the index of their first entry in the name.
+ * Returns whether a segment's name fits its first entry. A segment without records has the same
+ * base offset as the next one. In that case only, the later segment has its first index in its
+ * name.
  */
 export function isNamedAs(stem: string, start: SegmentStart, previous?: SegmentStart): boolean {
   const name = parseSegmentFileName(`${stem}.log`);

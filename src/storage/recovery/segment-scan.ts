@@ -26,12 +26,12 @@ import { OpenSegment } from "../log/segment.ts";
 import type { FaultyEntry } from "../types.ts";
 import { isSameEntry, type SegmentEvidence, walkSegment } from "./segment-rules.ts";
 
-/** A segment without footer as found, with what has to be done to it. */
+/** The result of scanning a segment that has no footer. */
 export interface SegmentScan {
   readonly segment: OpenSegment;
   readonly indexEntries: IndexEntryScan;
   readonly logBytes: number;
-  /** Entries whose frames are corrupt; in `segment` they are by their index entries. */
+  /** The entries whose frames are corrupt. `segment` knows them only from their index entries. */
   readonly faulty: readonly (FaultyEntry & { readonly what: string })[];
 }
 
@@ -39,15 +39,15 @@ interface ScanSource extends Pick<SegmentEvidence, "nextFirstIndex" | "previousI
   readonly stem: string;
   readonly log: File;
   readonly indexPath: string;
-  /** Absent where there is no such file. */
+  /** Undefined if there is no `.index` file. */
   readonly index: File | undefined;
-  /** Where the segment must begin, as the one before says. */
+  /** Where the segment must begin, according to the previous segment. */
   readonly expected: SegmentStart | undefined;
 }
 
 /**
- * Reads a segment without footer: every index entry, every frame. Changes nothing.
- * @throws FatalError("corruption") where an entry that was durable once has lost its identity.
+ * Reads every index entry and every frame of a segment that has no footer, without changing it.
+ * @throws FatalError("corruption") if an entry that was once durable can no longer be identified
  */
 export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
   const { stem, log, indexPath, index, expected, nextFirstIndex } = source;
@@ -60,7 +60,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
   for (let found = await walk.next(); found !== undefined; found = await walk.next())
     if (found.kind === "frames") {
       segment.appendBlock(found.frames, 0, found.frames.count);
-      // A start does not wait for it: whoever seals the segment reads the file once more.
+      // Hashing would slow down the start, so the file is read again when the segment is sealed.
       segment.digest = undefined;
     } else {
       const { index, term, chain, position } = found.indexEntry;
@@ -70,7 +70,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
   const { count, frameBytes } = segment.indexEntries;
   for (let at = 0; at < Math.min(indexEntries.proven, count); at++)
     checkIndexEntry(indexPath, segment, indexEntries.indexEntry(at));
-  // A closed segment ends where the next one begins: everything in it was synced before that.
+  // A closed segment ends where the next one begins, because it was synced completely before that.
   if (
     nextFirstIndex !== undefined &&
     (segment.lastIndex + 1 > nextFirstIndex || indexEntries.proven > count)
@@ -82,7 +82,10 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
   return { segment, indexEntries, logBytes, faulty };
 }
 
-/** An intact index entry that contradicts its intact frame: two histories in one place. */
+/**
+ * Throws if an intact index entry contradicts its intact frame, which means that they come from
+ * different histories.
+ */
 function checkIndexEntry(
   file: string,
   { start, indexEntries }: OpenSegment,
@@ -97,32 +100,34 @@ function checkIndexEntry(
   );
 }
 
-/** Length of an `.index` file whose index entries are intact and complete. */
+/** Returns the length of an `.index` file with this many index entries. */
 export function indexBytes(indexEntries: number): number {
   return INDEX_HEADER_BYTES + indexEntries * INDEX_ENTRY_BYTES;
 }
 
-/** One segment by its names, and what its two ends say; two small reads. */
+/** A segment's file names, footer and index header. Getting them takes two small reads. */
 export interface SegmentSummary {
   readonly stem: string;
   readonly name: SegmentFileName;
   readonly logPath: string;
   readonly indexPath: string;
-  /** Absent: no such file. */
+  /** The size of the `.log` file. Undefined if there is no such file. */
   readonly logBytes: number | undefined;
-  /** Of a compressed file: one of its heads is corrupt. */
+  /** This is set if the file is compressed and one of its heads is corrupt. */
   readonly headFault: HeadFault | undefined;
-  /** What the file takes on the disk, where it is compressed. */
+  /** The file's size on disk, if it is compressed. */
   readonly storedBytes: number | undefined;
-  /** Absent: the file does not end in one. */
+  /** Undefined if the file does not end in a footer. */
   readonly footer: Footer | FooterFault | undefined;
-  /** Absent: no such file. */
+  /** The size of the `.index` file. Undefined if there is no such file. */
   readonly indexBytes: number | undefined;
-  /** `absent`: no `.index` file. */
+  /** The index header. It is "absent" if there is no `.index` file. */
   readonly header: IndexHeader | IndexHeaderFault | "absent";
 }
 
-/** The segments that lie in `directory`, oldest first, and the names that are none. */
+/**
+ * Summarizes the segments in `directory`, oldest first, and lists the names that are not segments.
+ */
 export async function summarizeLog(
   fileSystem: FileSystem,
   directory: string,
@@ -180,7 +185,7 @@ export function isSealed({ footer }: SegmentSummary): boolean {
   return footer !== undefined && typeof footer !== "string";
 }
 
-/** Where the segment says that it begins: in its index header, else in its footer. */
+/** Returns the segment's start according to its index header, or else its footer. */
 export function startOf({ header, footer }: SegmentSummary): SegmentStart | undefined {
   if (typeof header !== "string") return header;
   if (footer === undefined || typeof footer === "string") return undefined;
@@ -188,7 +193,7 @@ export function startOf({ header, footer }: SegmentSummary): SegmentStart | unde
   return { baseOffset, firstIndex, prevTerm, prevChain };
 }
 
-/** What the next segment must begin with. */
+/** Returns the start that the next segment must have. */
 export function startAfter(end: {
   readonly nextOffset: Offset;
   readonly lastIndex: LogIndex;

@@ -15,35 +15,39 @@ import {
   type VerifyFinding,
 } from "./finding.ts";
 
-/** What it means when neither file of the list is valid. */
+/** The consequence for the node if neither file of the list of logs is valid. */
 export const WITHOUT_LOG_LIST = "the node cannot know if a log is missing, and loses its vote";
 
-/** What is in `logs`, or should be there. */
+/** A directory that is in `logs`, or that should be there. */
 export interface StoredLog {
   readonly path: string;
-  /** Absent: the list does not have it. */
+  /** The log's state in the list of logs. Undefined if the list does not name it. */
   readonly state: ListedState | undefined;
-  /** Absent: it has no valid one. */
+  /** Undefined if the directory has no valid identity. */
   readonly identity: DiskIdentity | undefined;
 }
 
 /** The named logs of a data directory, as its files show them. */
 export interface StoredLogs {
-  /** Absent: the directory has never had a named log. */
+  /** Undefined if the data directory has never had a named log. */
   readonly list: RecordPair<LogList> | undefined;
-  /** Those that are listed, in the order of the list; then all other names in `logs`. */
+  /** The listed logs in the order of the list, followed by all other names in `logs`. */
   readonly all: readonly StoredLog[];
   /** The directories that a node would open. */
   readonly ready: readonly StoredLog[];
-  /** What is wrong with the others. */
+  /** What is wrong with the directories that are not ready. */
   readonly findings: readonly VerifyFinding[];
 }
 
-/** Takes no lock and changes nothing. A path that is no data directory has no logs. */
+/**
+ * Finds the named logs of a data directory, without taking the lock or changing anything. A path
+ * that is not a data directory has no logs.
+ */
 export async function storedLogs(fileSystem: FileSystem, path: string): Promise<StoredLogs> {
   const root = await storedIdentity(fileSystem, path);
   const names = (await namesIn(fileSystem, path)) ?? [];
-  // Before the list: a running node lists a log before it makes the directory.
+  // The folder is read before the list, because a running node lists a log before it creates the
+  // log's directory.
   const present = names.includes(LOGS_DIRECTORY)
     ? ((await fileSystem.list(join(path, LOGS_DIRECTORY))) ?? [])
     : [];
@@ -56,7 +60,7 @@ export async function storedLogs(fileSystem: FileSystem, path: string): Promise<
   for (const id of new Set([...logs.keys(), ...present])) {
     const directory = namedLogPath(path, id);
     const identity = await storedIdentity(fileSystem, directory);
-    // Without its list, a node takes the directories that are its own.
+    // If the list is lost, a node uses each directory whose identity matches its name.
     const isTaken = hasList && winnerOf(list) === undefined && identity?.log?.id === id;
     const log = { path: directory, state: isTaken ? "ready" : logs.get(id), identity };
     const finding = await findingOn(fileSystem, log, id, root);
@@ -80,7 +84,7 @@ async function findingOn(
   return problem === undefined ? undefined : misplacedDirectory(path, problem);
 }
 
-/** Whether a running node has begun to delete this log since it was found. */
+/** Returns whether a running node has begun to delete this log since it was found. */
 export async function isDeletedSince(
   fileSystem: FileSystem,
   dataDirectory: string,
@@ -90,7 +94,7 @@ export async function isDeletedSince(
   return all.find((log) => log.path === path)?.state !== "ready";
 }
 
-/** Absent: `path` is no directory with a valid identity. */
+/** Returns undefined if `path` is not a directory with a valid identity. */
 export async function storedIdentity(
   fileSystem: FileSystem,
   path: string,
@@ -99,7 +103,7 @@ export async function storedIdentity(
   return winnerOf(await lookAtPair(fileSystem, path, IDENTITY_FORMAT, names))?.value;
 }
 
-/** Absent for a file, too. */
+/** Lists a directory. Returns undefined if `path` does not exist or is a file. */
 async function namesIn(
   fileSystem: FileSystem,
   path: string,

@@ -44,7 +44,7 @@ export {
 } from "./finding.ts";
 import { storedLogs, WITHOUT_LOG_LIST } from "./stored-logs.ts";
 
-/** As {@link verifyPath}, and for a data directory all its named logs, too. */
+/** Runs {@link verifyPath} on `path` and, if it is a data directory, on all its named logs. */
 export async function* verifyDataDirectory(
   fileSystem: FileSystem,
   path: string,
@@ -56,13 +56,14 @@ export async function* verifyDataDirectory(
 }
 
 /**
- * Checks the directory of one log, its `log/`, or one file of them, from the bytes alone: every
+ * Checks the directory of one log, its `log/`, or one of their files. The check covers every
  * checksum, the chain from the first entry to the last, index entries against frames, footers byte
- * by byte, hard state and identity, checkpoints, the compacted log with its manifest, and the list
- * of the other logs. Takes no lock, changes nothing, and may look at the directory of a running
- * node. `counts` grows while findings are read; a clean directory gives none.
- * @throws FatalError("io") where the path cannot be read, FatalError("config") where it is nothing
- *   that a node wrote.
+ * by byte, the hard state and the identity, checkpoints, the compacted log with its manifest, and
+ * the list of the other logs.
+ *
+ * It takes no lock and changes nothing, so it may read the directory of a running node. `counts`
+ * grows while the caller reads the findings. A clean directory yields no findings.
+ * @throws FatalError("io") if the path cannot be read, FatalError("config") if no node wrote it
  */
 export async function* verifyPath(
   fileSystem: FileSystem,
@@ -125,7 +126,7 @@ function isSnapshotFile(name: string): boolean {
   return isCompactedName(name) || manifestIndex(name) !== undefined;
 }
 
-/** One segment, by either of its two files. */
+/** Checks one segment. `path` may be either of its two files. */
 async function* checkOneSegment(
   fileSystem: FileSystem,
   path: string,
@@ -138,7 +139,7 @@ async function* checkOneSegment(
   yield* new LogCheck(fileSystem, directory, counts).run(pair);
 }
 
-/** A checkpoint, a manifest with its files, or one compacted file by its own footer. */
+/** Checks a checkpoint, a manifest with its files, or one compacted file against its own footer. */
 async function* checkSnapshotFile(
   fileSystem: FileSystem,
   path: string,
@@ -159,7 +160,7 @@ async function* checkDirectory(
 ): AsyncIterable<VerifyFinding> {
   const hardStateNow = () => lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names);
   const identity = await lookAtPair(fileSystem, path, IDENTITY_FORMAT, names);
-  const seen = await lookCalmly(fileSystem, path, hardStateNow);
+  const seen = await readConsistentListing(fileSystem, path, hardStateNow);
   const { hardState, journal, segments, snapshots } = seen;
   yield* checkRecord(identity, "it is unknown which node this disk belongs to", counts);
   yield* checkRecord(hardState, "the node cannot know whether it voted", counts);
@@ -185,12 +186,16 @@ async function* checkDirectory(
     return yield unfinishedReset(directory, manifest.reset.last.index);
   const facts = { origin: originOf(identity), starts, ...manifest, manifestNow };
   yield* new LogCheck(fileSystem, directory, counts, facts).run(segments);
-  // A running node may have written and emptied the journal meanwhile: corruption is there again.
+  // A running node may have filled and emptied the journal meanwhile, so only a finding that
+  // appears twice is corruption.
   if (manifest?.journal === true && (await findLostGroup(fileSystem, path)).length > 0)
     yield* await findLostGroup(fileSystem, path);
 }
 
-/** Both copies of a group are corrupt, and its entries are in no segment: a start halts there. */
+/**
+ * Finds a group whose two copies in the journal are corrupt and whose entries are in no segment.
+ * Such a group makes the start fail.
+ */
 async function findLostGroup(
   fileSystem: FileSystem,
   path: string,
@@ -215,7 +220,7 @@ function checkRecord<T>(
 
 interface Seen {
   readonly hardState: RecordPair<StoredHardState>;
-  /** What is wrong with the journal; absent while none is in use. */
+  /** What is wrong with the journal. Undefined if no journal is in use. */
   readonly journal: readonly VerifyFinding[] | undefined;
   readonly segments: readonly string[];
   readonly snapshots: readonly string[];
@@ -224,8 +229,11 @@ interface Seen {
 /** A running node changes its hard state a few times a second at most. */
 const MAX_LOOKS = 10;
 
-/** The hard state, the journal, and the names in `log/` and `snapshots/` at the same moment. */
-async function lookCalmly(
+/**
+ * Reads the hard state, the journal, and the names in `log/` and `snapshots/`. It retries if the
+ * hard state changes meanwhile, so that all of them describe the same moment.
+ */
+async function readConsistentListing(
   fileSystem: FileSystem,
   path: string,
   hardStateNow: () => Promise<RecordPair<StoredHardState>>,

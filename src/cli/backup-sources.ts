@@ -12,12 +12,7 @@ import type { NodeConnections } from "../wire/grpc/calls.ts";
 import type { WireNodeStatus } from "../wire/messages/log-messages.ts";
 import { allSegments } from "../wire/answers/segment-pages.ts";
 import { confirmUnlisted } from "../wire/answers/unlisted-node.ts";
-import {
-  askFullStatus,
-  type ClusterArguments,
-  explainAdvertised,
-  leaderOf,
-} from "./connection/cluster-client.ts";
+import { type ClusterArguments, leaderOf } from "./connection/cluster-client.ts";
 import { askEveryLog } from "./connection/cluster-logs.ts";
 import { resolveEndpoints } from "./connection/endpoints.ts";
 import { invalidValue } from "./failure.ts";
@@ -100,9 +95,9 @@ export async function findSources(
   const { endpoints, timeout } = args;
   const deadlineMs = Date.now() + timeout;
   const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
-    new NodeFiles(nodeId, clientAddress, named?.id, connections, timeout);
+    new NodeFiles(nodeId, clientAddress, named?.id, connections, args);
   do {
-    const all = await askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
+    const all = await args.connection.askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
     const names = all.map(({ nodeId }) => nodeId);
     if (wanted !== undefined && !names.includes(wanted)) {
       confirmUnlisted(all, wanted);
@@ -151,20 +146,20 @@ class NodeFiles implements BackupSource {
   readonly #address: string;
   readonly #logId: LogId | undefined;
   readonly #connections: NodeConnections;
-  readonly #timeoutMs: number;
+  readonly #args: ClusterArguments;
 
   constructor(
     nodeId: string,
     address: string,
     logId: LogId | undefined,
     connections: NodeConnections,
-    timeoutMs: number,
+    args: ClusterArguments,
   ) {
     this.nodeId = nodeId;
     this.#address = address;
     this.#logId = logId;
     this.#connections = connections;
-    this.#timeoutMs = timeoutMs;
+    this.#args = args;
   }
 
   async segments(): ReturnType<BackupSource["segments"]> {
@@ -185,12 +180,12 @@ class NodeFiles implements BackupSource {
     request: RequestOf<Name>,
   ): Promise<ResponseOf<Name>> {
     const sinceCongested = () => this.#connections.sinceCongested(this.#address);
-    using scope = new Scope().limit(systemScheduler, this.#timeoutMs, sinceCongested);
+    using scope = new Scope().limit(systemScheduler, this.#args.timeout, sinceCongested);
     try {
       const channel = this.#connections.channel(this.#address, undefined, this.#logId);
       return await channel.unary(name, request, scope.signal);
     } catch (thrown) {
-      throw explainAdvertised(this.#address, LogError.from(thrown));
+      throw this.#args.connection.explainAdvertised(this.#address, LogError.from(thrown));
     }
   }
 }

@@ -1,4 +1,5 @@
 import { InvalidValue, parseInteger } from "../runtime/config/quantity.ts";
+import type { ClusterConnection } from "./connection/cluster-connection.ts";
 import { EXIT, Failure } from "./failure.ts";
 import type { OutputFormat } from "./output/output.ts";
 
@@ -59,10 +60,10 @@ export function argumentName(flag: string): string {
   return flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** The arguments of an action. */
+/** The arguments of an action. A command with the flag `--endpoints` also gets a connection. */
 export type ArgumentsOf<F> = {
   readonly [Name in keyof F as CamelCase<Name>]: ArgumentOf<F[Name]>;
-};
+} & (F extends { readonly endpoints: Flag } ? { readonly connection: ClusterConnection } : unknown);
 
 /** What every command has besides its own flags. */
 export interface OutputArguments {

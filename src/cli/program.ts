@@ -1,7 +1,7 @@
 import type { Argv, CommandModule } from "yargs";
 import { packageVersion } from "../server/package-files.ts";
 import { argumentsOf, declareFlags, newParser, withCommandFirst } from "./arguments/arguments.ts";
-import { useIdentityOf } from "./connection/cluster-client.ts";
+import { ClusterConnection } from "./connection/cluster-connection.ts";
 import { BALSA } from "./command-list.ts";
 import {
   badUsage,
@@ -116,7 +116,8 @@ function commandModule(
     async handler() {
       if (reordered !== undefined) return run({ words: reordered, path: [], reached: BALSA });
       const command = await load();
-      if ("endpoints" in command.flags) useIdentityOf(args ?? {});
+      if ("endpoints" in command.flags)
+        args = { ...args, connection: ClusterConnection.forCommand(args ?? {}) };
       // Other commands go through all logs, and their --log only narrows that.
       if (command.flags["log"] === logFlag.log) useLogOf(args ?? {});
       await command.run(args as never);

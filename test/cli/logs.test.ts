@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Client, credentials, Metadata, type ServiceDefinition } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
 import { askLogs } from "../../src/cli/connection/cluster-logs.ts";
 import { BALSA } from "../../src/cli/command-list.ts";
 import type { CommandGroup } from "../../src/cli/command.ts";
@@ -274,7 +275,7 @@ describe("A stock gRPC client", () => {
     expect((await client.offsets()).highWatermark).toBe(0);
     // Such a node speaks only for itself: a backup would leave out the logs that it does not know.
     const namesAt = async (endpoints: readonly string[]) => {
-      const args = { endpoints: endpoints.join(), timeout: 30_000 };
+      const args = { connection: new ClusterConnection(), endpoints: endpoints.join(), timeout: 30_000 };
       const { logs } = await askLogs(args, "linearizable");
       return logs.map(({ name }) => name);
     };

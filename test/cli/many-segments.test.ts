@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { findSources } from "../../src/cli/backup-sources.ts";
 import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";
+import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
 import { connect } from "../../src/index.ts";
 import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { segmentsOf } from "../runtime/replica/maintenance/segments.ts";
@@ -74,7 +75,7 @@ describe("a cluster with 30 000 segments", () => {
 
   it("names all of them to a backup", async () => {
     const connections = new NodeConnections();
-    const args = { endpoints: cluster.addressOf("n1"), timeout: 240_000 } as ClusterArguments;
+    const args = { connection: new ClusterConnection(), endpoints: cluster.addressOf("n1"), timeout: 240_000 } as ClusterArguments;
     const active = SEGMENTS.at(-1)?.firstIndex ?? 0;
     const access = { args, connections, wanted: undefined } as Parameters<typeof findSources>[0];
     const sources = await findSources(access, undefined, active);

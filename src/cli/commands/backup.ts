@@ -17,14 +17,7 @@ import {
 import { corruptionOf, readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
 import { createBackup } from "../../storage/backup/create-backup.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import {
-  askStatus,
-  clusterAccess,
-  type ClusterArguments,
-  clusterFlags,
-  leaderOf,
-  withClient,
-} from "../connection/cluster-client.ts";
+import { type ClusterArguments, clusterFlags, leaderOf, withClient } from "../connection/cluster-client.ts";
 import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
 import { corruptionFound, EXIT, Failure, invalidValue } from "../failure.ts";
@@ -98,11 +91,11 @@ async function backUp(
 ): Promise<Backup | undefined> {
   const { NodeConnections } = await import("../../wire/grpc/calls.ts");
   const { logsToCopy } = await import("../backup-sources.ts");
-  const connections = new NodeConnections(await clusterAccess());
+  const connections = new NodeConnections(await args.connection.access());
   const notes: string[] = [];
   try {
     const logs = await logsToCopy({ client, connections, args, wanted: args.fromNode }, notes);
-    const nodes = await askStatus(resolveEndpoints(args.endpoints), args.timeout);
+    const nodes = await args.connection.askStatus(resolveEndpoints(args.endpoints), args.timeout);
     // A corrupt default log has no leader.
     const node = leaderOf(nodes) ?? nodes.find(({ clusterId }) => clusterId === client.clusterId);
     if (node === undefined) throw new LogError("NO_QUORUM", "no node leads", { hint: "try again" });

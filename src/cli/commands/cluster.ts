@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { useIdentityOf } from "../connection/cluster-client.ts";
+import { ClusterConnection } from "../connection/cluster-connection.ts";
 import { defineCommand } from "../command.ts";
 import { currentContext, LOCAL } from "../connection/contexts.ts";
 import { EXIT, Failure } from "../failure.ts";
@@ -70,8 +70,9 @@ export const up = defineCommand({
     }
     if (detach) return startDetached(cluster, procfile, writeOut);
     const [first] = cluster.processes;
-    if (first?.tls !== undefined) useIdentityOf(first.tls);
-    const supervisor = new Supervisor(cluster, () => readLocalCluster(procfile));
+    const connection =
+      first?.tls === undefined ? new ClusterConnection() : ClusterConnection.forCommand(first.tls);
+    const supervisor = new Supervisor(cluster, connection, () => readLocalCluster(procfile));
     process.on("SIGINT", () => supervisor.stop(EXIT.interrupted));
     process.on("SIGTERM", () => supervisor.stop(EXIT.terminated));
     process.on("SIGHUP", () => supervisor.stop(EXIT.terminated));

@@ -1,6 +1,6 @@
 import { resolve } from "node:path";
 import { readTextFileSync, withHome } from "../../common/system-text-file.ts";
-import { clientIdentity, clusterFlags } from "../connection/cluster-client.ts";
+import { clusterFlags } from "../connection/cluster-client.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { argumentName, defineCommand } from "../command.ts";
 import {
@@ -47,7 +47,7 @@ export const add = defineCommand({
     if (name === LOCAL || !/^[A-Za-z0-9][\w.-]*$/.test(name))
       throw invalidValue("<name>", `"${name}" cannot name a context`, "such as prod or test-2");
     // Reports at once what no command could use.
-    clientIdentity(args);
+    args.connection.identity(args);
     const given: ReadonlyMap<string, unknown> = new Map(Object.entries(args));
     const context: Record<string, string> = { endpoints: resolveEndpoints(args.endpoints).join() };
     for (const flag of Object.keys(flags)) {

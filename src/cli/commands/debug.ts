@@ -6,12 +6,7 @@ import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import { bytesText, parsePath } from "../../runtime/config/quantity.ts";
 import type { Method } from "../../wire/method.ts";
 import { allSegments } from "../../wire/answers/segment-pages.ts";
-import {
-  askFullStatus,
-  clusterAccess,
-  type ClusterArguments,
-  clusterFlags,
-} from "../connection/cluster-client.ts";
+import { type ClusterArguments, clusterFlags } from "../connection/cluster-client.ts";
 import { askLogs } from "../connection/cluster-logs.ts";
 import { requireReachable } from "../connection/reachability.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
@@ -147,9 +142,9 @@ async function addLog(
   // A name may be too long for a path in the archive; `log.json` has it.
   const folder = named === undefined ? "" : `logs/${sequenceOf(named.id)}/`;
   if (named !== undefined) files.add(`${folder}log.json`, { id: named.id, name: named.name });
-  const nodes = await askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
+  const nodes = await args.connection.askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
   files.add(`${folder}status.json`, nodes);
-  const access = { ...(await clusterAccess()), logId: named?.id };
+  const access = { ...(await args.connection.access()), logId: named?.id };
   const up = nodes.filter(({ role }) => role !== "down");
   for (const { clientAddress, nodeId } of up) {
     const ask = <Answer>(method: Method<object, Answer>) =>

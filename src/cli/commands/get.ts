@@ -5,13 +5,8 @@ import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { LocateRequest, LocateResponse } from "../../wire/messages/log-messages.ts";
 import { readFromIn } from "../../wire/read-from.ts";
 import { cannotExplain } from "../../wire/answers/scene-calls.ts";
-import { askStatus, leaderOf } from "../connection/cluster-client.ts";
-import {
-  logAccess,
-  type LogCommandArguments,
-  logFlags,
-  withLog,
-} from "../connection/cluster-logs.ts";
+import { leaderOf } from "../connection/cluster-client.ts";
+import { logAccess, type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
@@ -71,7 +66,7 @@ async function locate(args: LogCommandArguments, request: LocateRequest): Promis
   const { logService } = await import("../../wire/protos.ts");
   const endpoints = resolveEndpoints(args.endpoints);
   const access = await logAccess(args);
-  const leader = leaderOf(await askStatus(endpoints, args.timeout, access.logId));
+  const leader = leaderOf(await args.connection.askStatus(endpoints, args.timeout, access.logId));
   const address = leader?.clientAddress ?? endpoints[0] ?? "";
   return callNode(address, logService().Locate, request, args.timeout, access);
 }

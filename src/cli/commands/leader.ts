@@ -1,12 +1,6 @@
 import type { TraceEvent } from "../../common/trace.ts";
-import { askStatus, leaderOf } from "../connection/cluster-client.ts";
-import {
-  type LogCommandArguments,
-  logAccess,
-  logFlags,
-  logIdOf,
-  withLog,
-} from "../connection/cluster-logs.ts";
+import { leaderOf } from "../connection/cluster-client.ts";
+import { type LogCommandArguments, logAccess, logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
 import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
 import { requireReachable } from "../connection/reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";
@@ -22,7 +16,7 @@ export const show = defineCommand({
   async run(args) {
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const leader = leaderOf(await askStatus(endpoints, args.timeout, await logIdOf(args)));
+    const leader = leaderOf(await args.connection.askStatus(endpoints, args.timeout, await logIdOf(args)));
     if (leader === undefined)
       throw new Failure(EXIT.noQuorum, "NO_QUORUM", "no node leads", "see `balsa leader history`");
     const { nodeId, term, lastIndex, peers } = leader;

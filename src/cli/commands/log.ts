@@ -2,13 +2,7 @@ import type { LogInfo, LogSettings } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
-import {
-  askFullStatus,
-  type ClusterArguments,
-  clusterFlags,
-  leaderOf,
-  withClient,
-} from "../connection/cluster-client.ts";
+import { type ClusterArguments, clusterFlags, leaderOf, withClient } from "../connection/cluster-client.ts";
 import { askLogs } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
@@ -100,7 +94,7 @@ async function statusOfOnlyLog({
   endpoints,
   timeout,
 }: ClusterArguments): Promise<Pick<WireListedLog, "bytes" | "status">> {
-  const nodes = await askFullStatus(resolveEndpoints(endpoints), timeout);
+  const nodes = await args.connection.askFullStatus(resolveEndpoints(endpoints), timeout);
   const status = leaderOf(nodes) ?? nodes.find(({ role }) => role !== "down") ?? null;
   const local = status?.segments.filter(({ state }) => state !== "remote") ?? [];
   return { status, bytes: local.reduce((sum, { bytes }) => sum + bytes, 0) };

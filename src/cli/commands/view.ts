@@ -101,7 +101,7 @@ async function pageOfSupervisor(procfile: string): Promise<PageAddresses | undef
 async function liveSource(args: ClusterArguments): Promise<ViewSource> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  return new LiveLogs(() => findNodes(endpoints, args.timeout));
+  return new LiveLogs(args.connection, () => findNodes(args.connection, endpoints, args.timeout));
 }
 
 async function show({ address, addressForOnce }: PageAddresses, open: boolean): Promise<void> {

@@ -4,7 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
-import { askStatus, clientIdentity, leaderOf } from "../connection/cluster-client.ts";
+import { leaderOf } from "../connection/cluster-client.ts";
 import { type LogCommandArguments, logFlags, logIdOf } from "../connection/cluster-logs.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
@@ -111,7 +111,7 @@ async function look(
   const { timeout: timeoutMs } = args;
   try {
     const id = await logIdOf(args);
-    const nodes = await askStatus(endpoints, timeoutMs, id);
+    const nodes = await args.connection.askStatus(endpoints, timeoutMs, id);
     const leader = leaderOf(nodes);
     const stopped = whyStopped(condition === "healthy" || leader === undefined ? nodes : [leader]);
     if (leader === undefined || stopped !== undefined) return stopped ?? "no node leads";
@@ -125,7 +125,7 @@ async function look(
     await using client = await connect({
       endpoints: [leader.clientAddress],
       retry,
-      ...clientIdentity(),
+      ...args.connection.identity(),
     });
     const log = client.log(chosenLog(args) ?? DEFAULT_LOG_NAME, { id });
     // A linearizable read: only a leader that is ready and that a majority follows answers it.
@@ -177,7 +177,7 @@ async function whyNamedUnhealthy(
   ofDefault: readonly WireNodeStatus[],
   timeoutMs: number,
 ): Promise<string | undefined> {
-  const { failure, logs } = await askLogsOnNodes(ofDefault, timeoutMs);
+  const { failure, logs } = await askLogsOnNodes(args.connection, ofDefault, timeoutMs);
   if (failure !== undefined) return `the logs are not known: ${failure}`;
   for (const { name, nodes } of logs) {
     const leader = leaderOf(nodes);

@@ -1,19 +1,14 @@
-import { notReachable } from "../../common/address.ts";
-import type { Client, ClientOptions } from "../../client/index.ts";
+import type { Client } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { parseAddress, parseDurationMs } from "../../runtime/config/quantity.ts";
-import { variablesIn } from "../../runtime/config/variables.ts";
-import type { Access } from "../../wire/tls/identity.ts";
-import type { StatusRequest, WireNodeStatus } from "../../wire/messages/log-messages.ts";
-import { statusWithSegments } from "../../wire/answers/segment-pages.ts";
+import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { confirmUnlisted } from "../../wire/answers/unlisted-node.ts";
 import type { ArgumentsOf, Flags } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { say } from "../output/terminal.ts";
-import { tokenIn } from "./token-file.ts";
+import type { ClusterConnection } from "./cluster-connection.ts";
 import { resolveEndpoints } from "./endpoints.ts";
-import { inPlainWords, requireReachable } from "./reachability.ts";
+import { requireReachable } from "./reachability.ts";
 
 /** The flags of every command that talks to a cluster. */
 export const clusterFlags = {
@@ -41,76 +36,8 @@ export const clusterFlags = {
   },
 } as const satisfies Flags;
 
-/** The timeout is in milliseconds. */
+/** The values of {@link clusterFlags}, with the timeout in milliseconds, and the connection. */
 export type ClusterArguments = ArgumentsOf<typeof clusterFlags>;
-
-type Identity = Pick<ClientOptions, "tls" | "token">;
-
-let given: Partial<ClusterArguments> = {};
-let access: Promise<Access> | undefined;
-/** The cluster that answered at the endpoints. The addresses that it names may lead elsewhere. */
-let metClusterId: string | undefined;
-
-/** Its nodes that are up, by those of their addresses that are no endpoints. */
-let advertisers = new Map<string, string>();
-
-/** Notes the flags of the command: all its calls have the same identity. */
-export function useIdentityOf(args: Partial<ClusterArguments>): void {
-  given = args;
-  warnOfMistypedVariables();
-  if (args.tlsKey !== undefined && !(args.tlsCa ?? args.tlsCert ?? process.env["BALSA_TLS_CA"]))
-    say("warning: --tls-key has no effect without --tls-ca and --tls-cert: TLS is not used");
-}
-
-/** With a mistyped `BALSA_ENDPOINTS`, a command would reach the local cluster without a word. */
-function warnOfMistypedVariables(): void {
-  for (const { name, meaning } of variablesIn(process.env))
-    if (meaning.type === "unknown" && meaning.isMistyped)
-      say(`balsa: ${name}: is ignored: ${meaning.message}`);
-}
-
-/** How the command identifies itself: flags, else variables. */
-export function clientIdentity(args: Partial<ClusterArguments> = given): Identity {
-  const { BALSA_TLS_CA, BALSA_TLS_CERT, BALSA_TLS_KEY, BALSA_TOKEN_FILE } = process.env;
-  const ca = args.tlsCa ?? (BALSA_TLS_CA || undefined);
-  const cert = args.tlsCert ?? (BALSA_TLS_CERT || undefined);
-  const key = args.tlsKey ?? (BALSA_TLS_KEY || undefined);
-  const tokenFile = args.tokenFile ?? (BALSA_TOKEN_FILE || undefined);
-  if (ca === undefined && args.tlsCert !== undefined)
-    throw invalidValue("--tls-cert", "needs --tls-ca, the authority of the cluster");
-  if (ca !== undefined && (cert === undefined) !== (key === undefined))
-    throw invalidValue("--tls-cert", "a certificate and its --tls-key belong together");
-  return {
-    tls: ca === undefined ? undefined : { ca, cert, key },
-    token: tokenFile === undefined ? undefined : tokenIn(tokenFile),
-  };
-}
-
-/**
- * For calls without a client, which only the cluster at the endpoints may serve.
- * @throws LogError INVALID_ARGUMENT for a file that is no use
- */
-export function clusterAccess(): Promise<Access> {
-  access ??= (async () => {
-    const { accessOf } = await import("../../wire/tls/identity.ts");
-    return {
-      ...(await accessOf(clientIdentity())),
-      get clusterId(): string | undefined {
-        return metClusterId;
-      },
-      explain: explainAdvertised,
-    };
-  })();
-  return access;
-}
-
-/** Names the advertised address as the cause when a node is up and cannot be reached there. */
-export function explainAdvertised(address: string, error: LogError): LogError {
-  const nodeId = advertisers.get(address);
-  if (nodeId === undefined || error.code !== "UNAVAILABLE") return error;
-  const { message, hint } = notReachable(nodeId, address, error.message);
-  return new LogError(error.code, message, { hint: error.hint ?? hint, cause: error });
-}
 
 /** How long a failed command looks for the reason. */
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
@@ -123,16 +50,17 @@ export async function withClient<T>(
 ): Promise<T> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
+  const { connection } = args;
   const { connect } = await import("../../client/index.ts");
   try {
     const retry = { maxElapsedMs: args.timeout };
     await using client = await connect(
-      { endpoints, retry, clusterId: metClusterId, ...clientIdentity() },
+      { endpoints, retry, clusterId: connection.clusterId, ...connection.identity() },
       { timeoutMs: args.timeout },
     );
     return await use(client);
   } catch (thrown) {
-    throw await explained(thrown, endpoints, usedLog());
+    throw await explained(connection, thrown, endpoints, usedLog());
   }
 }
 
@@ -141,6 +69,7 @@ export async function withClient<T>(
  * that of a node that is down; if the other nodes know no leader, that is the reason.
  */
 async function explained(
+  connection: ClusterConnection,
   thrown: unknown,
   endpoints: readonly string[],
   logId: LogId | undefined,
@@ -148,7 +77,7 @@ async function explained(
   if (!(thrown instanceof LogError) || thrown.outcome === "unknown") return thrown;
   if (thrown.code !== "UNAVAILABLE" && thrown.code !== "TIMEOUT") return thrown;
   try {
-    const nodes = await askStatus(endpoints, DIAGNOSIS_TIMEOUT_MS, logId);
+    const nodes = await connection.askStatus(endpoints, DIAGNOSIS_TIMEOUT_MS, logId);
     if (nodes.some(({ role }) => role === "leader")) return thrown;
     const up = nodes.filter(({ role }) => role !== "down").map(({ nodeId }) => nodeId);
     const message = `no node leads: ${up.join(", ")} of ${nodes.length} up`;
@@ -164,89 +93,8 @@ async function explained(
   }
 }
 
-type Nodes = readonly WireNodeStatus[];
-
-/**
- * The status of all nodes, without their segments.
- * @throws LogError of the last endpoint when none answers
- */
-export async function askStatus(
-  endpoints: readonly string[],
-  timeoutMs: number,
-  logId?: LogId,
-): Promise<Nodes> {
-  return (await askAll(endpoints, timeoutMs, { cluster: true, brief: true }, logId)).nodes;
-}
-
-/** As {@link askStatus}, with all segments: its cost grows with the log. */
-export function askFullStatus(
-  endpoints: readonly string[],
-  timeoutMs: number,
-  logId?: LogId,
-): Promise<Nodes> {
-  let asked = endpoints;
-  return statusWithSegments(async (request) => {
-    const answer = await askAll(asked, timeoutMs, request, logId);
-    asked = [answer.endpoint];
-    return answer;
-  });
-}
-
-interface StatusAnswer {
-  readonly endpoint: string;
-  readonly nodes: Nodes;
-}
-
-/**
- * Asks all endpoints at once. Returns the first answer that knows a leader, else any answer. So a
- * paused node does not delay the command.
- */
-async function askAll(
-  endpoints: readonly string[],
-  timeoutMs: number,
-  request: StatusRequest,
-  logId: LogId | undefined,
-): Promise<StatusAnswer> {
-  const { callNode } = await import("../../wire/grpc/calls.ts");
-  const { logService } = await import("../../wire/protos.ts");
-  const caller = { ...(await clusterAccess()), clusterId: undefined, logId };
-  const answer = await new Promise<StatusAnswer>((resolve, reject) => {
-    let open = endpoints.length;
-    let withoutLeader: StatusAnswer | undefined;
-    let failure: unknown;
-    const settle = () => {
-      if (--open > 0) return;
-      if (withoutLeader !== undefined) resolve(withoutLeader);
-      else reject(LogError.from(failure));
-    };
-    for (const endpoint of endpoints)
-      callNode(endpoint, logService().Status, request, timeoutMs, caller).then(
-        ({ nodes }) => {
-          if (nodes.some(({ role }) => role === "leader")) resolve({ endpoint, nodes });
-          withoutLeader = { endpoint, nodes };
-          settle();
-        },
-        async (thrown: unknown) => {
-          failure = await inPlainWords(
-            endpoint,
-            LogError.from(thrown),
-            clientIdentity().tls !== undefined,
-          );
-          settle();
-        },
-      );
-  });
-  metClusterId = answer.nodes.find(({ clusterId }) => clusterId !== "")?.clusterId;
-  advertisers = new Map(
-    answer.nodes
-      .filter(({ clientAddress, role }) => role !== "down" && !endpoints.includes(clientAddress))
-      .map(({ clientAddress, nodeId }) => [clientAddress, nodeId]),
-  );
-  return answer;
-}
-
 /** The node that leads. Of two that claim to, the one with the higher term is right. */
-export function leaderOf(nodes: Nodes): WireNodeStatus | undefined {
+export function leaderOf(nodes: readonly WireNodeStatus[]): WireNodeStatus | undefined {
   const leading = nodes.filter(({ role }) => role === "leader");
   return leading.toSorted((a, b) => b.term - a.term)[0];
 }
@@ -263,7 +111,7 @@ export async function addressOfNode(
   if (node.includes(":")) return parseAddress(node);
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  const nodes = await askStatus(endpoints, args.timeout);
+  const nodes = await args.connection.askStatus(endpoints, args.timeout);
   const found = nodes.find(({ nodeId }) => nodeId === node);
   if (found !== undefined && found.clientAddress !== "") return found.clientAddress;
   confirmUnlisted(nodes, node);

@@ -7,7 +7,6 @@ import type { ListLogsResponse, WireConsistency } from "../../wire/messages/log-
 import { ONE_LOG } from "../../wire/log-routing.ts";
 import type { Method } from "../../wire/method.ts";
 import {
-  clusterAccess,
   type ClusterArguments,
   clusterFlags,
   withClient,
@@ -15,6 +14,7 @@ import {
 import type { Flags } from "../command.ts";
 import { resolveEndpoints } from "./endpoints.ts";
 import { chosenLog, type LogArguments, logFlag } from "../arguments/log-flag.ts";
+import { outcomesUntil } from "./outcomes.ts";
 import { requireReachable } from "./reachability.ts";
 
 /** The flags of every command that talks to one log of a cluster. */
@@ -23,22 +23,20 @@ export const logFlags = { ...logFlag, ...clusterFlags } as const satisfies Flags
 export type LogCommandArguments = ClusterArguments & LogArguments;
 
 /** Where the nodes are, and how long to wait for them. */
-type Reach = Pick<ClusterArguments, "endpoints" | "timeout">;
-
-/** A command resolves a name once, so that all its calls mean the same log. */
-const resolved = new Map<string, LogId>();
+type Reach = Pick<ClusterArguments, "connection" | "endpoints" | "timeout">;
 
 /** As {@link withClient}, with the log that the command line names. */
 export function withLog<T>(
   args: LogCommandArguments,
   use: (log: Log, client: Client) => Promise<T>,
 ): Promise<T> {
+  const { logIds } = args.connection;
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
   let log: Log | undefined;
   const useLog = async (client: Client): Promise<T> => {
-    log = client.log(name, { id: resolved.get(name) });
+    log = client.log(name, { id: logIds.get(name) });
     const result = await use(log, client);
-    if (log.id !== undefined) resolved.set(name, log.id);
+    if (log.id !== undefined) logIds.set(name, log.id);
     return result;
   };
   return withClient(args, useLog, () => log?.id);
@@ -49,10 +47,11 @@ export function withLog<T>(
  * @throws LogError LOG_NOT_FOUND
  */
 export async function logIdOf(args: LogCommandArguments): Promise<LogId | undefined> {
+  const { logIds } = args.connection;
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
-  if (name === DEFAULT_LOG_NAME || resolved.has(name)) return resolved.get(name);
+  if (name === DEFAULT_LOG_NAME || logIds.has(name)) return logIds.get(name);
   const id = await askLogId(args, name);
-  resolved.set(name, id);
+  logIds.set(name, id);
   return id;
 }
 
@@ -69,21 +68,9 @@ export async function askLogId(args: Reach, name: string): Promise<LogId> {
   return answer.id;
 }
 
-/** As {@link clusterAccess}, for calls that concern the log that the command line names. */
+/** Returns the credentials for direct calls about the log that the command line names. */
 export async function logAccess(args: LogCommandArguments): Promise<Access> {
-  return logAccessOf(await logIdOf(args));
-}
-
-/** The same for the log with this id; absent: the default log. */
-export async function logAccessOf(logId: LogId | undefined): Promise<Access> {
-  const access = await clusterAccess();
-  return {
-    ...access,
-    logId,
-    get clusterId(): string | undefined {
-      return access.clusterId;
-    },
-  };
+  return args.connection.access(await logIdOf(args));
 }
 
 /**
@@ -127,7 +114,7 @@ const MAJORITY_PATIENCE_MS = 1500;
 
 /** The first answer that a majority confirms; without one, the first of any node. */
 async function askCatalogue<Request extends { readonly consistency: WireConsistency }, Response>(
-  { endpoints: flag, timeout }: Reach,
+  { connection, endpoints: flag, timeout }: Reach,
   method: Method<Request, Response>,
   request: Omit<Request, "consistency">,
   wanted?: CatalogueConsistency,
@@ -135,7 +122,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
   const endpoints = resolveEndpoints(flag);
   await requireReachable(endpoints);
   const { callNode } = await import("../../wire/grpc/calls.ts");
-  const access = await clusterAccess();
+  const access = await connection.access();
   const askAll = async (consistency: WireConsistency, timeoutMs: number) => {
     const asked = { ...request, consistency } as Request;
     const calls = endpoints.map((one) => callNode(one, method, asked, timeoutMs, access));
@@ -165,17 +152,21 @@ function isOfOldNode(thrown: unknown): boolean {
  * The first answer, which may be an error; without one, the reason of a node that is up. That a
  * node knows only one log counts when no other answers: it may not be a member of the cluster.
  */
-function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<Response> {
-  return new Promise((resolve, reject) => {
-    let open = calls.length;
-    let ofOldNode: unknown;
-    let noQuorum: unknown;
-    for (const call of calls)
-      call.then(resolve, (thrown: unknown) => {
-        if (isOfOldNode(thrown)) ofOldNode = thrown;
-        else if (isAnswer(thrown)) reject(LogError.from(thrown));
-        else if (LogError.from(thrown).code === "NO_QUORUM") noQuorum = thrown;
-        if (--open === 0) reject(LogError.from(ofOldNode ?? noQuorum ?? thrown));
-      });
-  });
+async function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<Response> {
+  const isFinal = (thrown: unknown) => isAnswer(thrown) && !isOfOldNode(thrown);
+  const outcomes = await outcomesUntil(
+    calls,
+    (one) => one.status === "fulfilled" || isFinal(one.reason),
+  );
+  const errors: LogError[] = [];
+  for (const outcome of outcomes) {
+    if (outcome.status === "fulfilled") return outcome.value;
+    errors.push(LogError.from(outcome.reason));
+  }
+  throw LogError.from(
+    errors.find(isFinal) ??
+      errors.findLast(isOfOldNode) ??
+      errors.findLast(({ code }) => code === "NO_QUORUM") ??
+      errors.at(-1),
+  );
 }

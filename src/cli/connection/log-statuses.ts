@@ -1,7 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
-import { clusterAccess } from "./cluster-client.ts";
+import type { ClusterConnection } from "./cluster-connection.ts";
 
 /** A named log, and what each node says of it. */
 export interface LogOnNodes extends NamedLog {
@@ -22,13 +22,14 @@ export interface LogsOnNodes {
  * @param nodes the status of the default log on all nodes
  */
 export async function askLogsOnNodes(
+  connection: ClusterConnection,
   nodes: readonly WireNodeStatus[],
   timeoutMs: number,
 ): Promise<LogsOnNodes> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const { ONE_LOG } = await import("../../wire/log-routing.ts");
-  const access = await clusterAccess();
+  const access = await connection.access();
   const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
   let hidden: string | undefined;
   let failure: string | undefined;

@@ -6,22 +6,28 @@ import { invalidValue } from "../failure.ts";
 const MAX_TOKEN_LENGTH = 8192;
 const HINT = "it needs one line with the token; `balsa certs token` makes one";
 
-/** The tokens that were read last, by path: a pipe can be read only once. */
-const tokens = new Map<string, string>();
+/** Reads the token files of a command. */
+export class TokenFiles {
+  /** The first token read from each path. It is kept because a pipe can be read only once. */
+  readonly #tokens = new Map<string, string>();
 
-/** Returns how to get the newest token. @throws LogError or Failure when there is none now */
-export function tokenIn(path: string): () => string {
-  const read = () => parseToken(path, readTextFileSync(path, { source: "--token-file:" }));
-  let token = tokens.get(path) ?? read();
-  tokens.set(path, token);
-  return () => {
-    try {
-      if (statSync(withHome(path)).isFile()) token = read();
-    } catch {
-      // It is being replaced.
-    }
-    return token;
-  };
+  /**
+   * Returns a function that gives the newest token in the file.
+   * @throws LogError or Failure if the file has no token at the first reading
+   */
+  tokenIn(path: string): () => string {
+    const read = () => parseToken(path, readTextFileSync(path, { source: "--token-file:" }));
+    let token = this.#tokens.get(path) ?? read();
+    this.#tokens.set(path, token);
+    return () => {
+      try {
+        if (statSync(withHome(path)).isFile()) token = read();
+      } catch {
+        // The file is being replaced, so the previous token is used.
+      }
+      return token;
+    };
+  }
 }
 
 /**

@@ -2,13 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { DiagnosticsResponse, WireMember } from "../../wire/messages/admin-messages.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
-import {
-  askStatus,
-  clusterAccess,
-  type ClusterArguments,
-  leaderOf,
-} from "../connection/cluster-client.ts";
-import { logAccessOf } from "../connection/cluster-logs.ts";
+import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
 import { askLogsOnNodes, type LogOnNodes } from "../connection/log-statuses.ts";
 import { requireReachable } from "../connection/reachability.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
@@ -58,17 +52,17 @@ export function lagsOf({ nodes }: Observed): ReadonlyMap<string, number> {
 export async function observe(args: ClusterArguments): Promise<Observed> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  const nodes = await askStatus(endpoints, args.timeout);
+  const nodes = await args.connection.askStatus(endpoints, args.timeout);
   const [metrics, ofDefault, { logs, unseen }] = await Promise.all([
-    askMetrics(nodes, args.timeout),
-    askLeader(nodes, undefined, args.timeout),
-    askLogsOnNodes(nodes, args.timeout),
+    askMetrics(nodes, args),
+    askLeader(nodes, undefined, args),
+    askLogsOnNodes(args.connection, nodes, args.timeout),
   ]);
   const named: ObservedLog[] = [];
   const observeLog = async ({ id, name, nodes: ofLog }: LogOnNodes): Promise<ObservedLog[]> => {
     const log = { name, nodes: ofLog, metrics };
     try {
-      return [{ ...log, ...(await askLeader(ofLog, id, args.timeout)) }];
+      return [{ ...log, ...(await askLeader(ofLog, id, args)) }];
     } catch (thrown) {
       const unconfirmed = LogError.from(thrown);
       if (unconfirmed.code === "LOG_NOT_FOUND") return [];
@@ -82,11 +76,11 @@ export async function observe(args: ClusterArguments): Promise<Observed> {
 
 async function askMetrics(
   nodes: Observed["nodes"],
-  timeoutMs: number,
+  { connection, timeout: timeoutMs }: ClusterArguments,
 ): Promise<Observed["metrics"]> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
-  const access = await clusterAccess();
+  const access = await connection.access();
   const up = nodes.filter((node) => !isDown(node));
   const pages = up.map(async ({ clientAddress, nodeId }) => {
     const method = adminService().Diagnostics;
@@ -108,11 +102,11 @@ function accessHashOf({ configuration, metrics }: DiagnosticsResponse): string {
 async function askLeader(
   nodes: Observed["nodes"],
   logId: LogId | undefined,
-  timeoutMs: number,
+  { connection, timeout: timeoutMs }: ClusterArguments,
 ): Promise<Pick<Observed, "members" | "unconfirmed">> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService, logService } = await import("../../wire/protos.ts");
-  const access = await logAccessOf(logId);
+  const access = await connection.access(logId);
   const leader = leaderOf(nodes);
   const knowing = leader ?? nodes.find((node) => !isDown(node) && node.role !== "waiting");
   // The check `members` says what the nodes wait for.

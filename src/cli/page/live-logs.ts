@@ -4,7 +4,8 @@ import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import type { LogSummary } from "../../common/scene.ts";
 import type { LiveNode } from "../../view/live-cluster.ts";
 import { RequestError, type ViewSource } from "../../view/server.ts";
-import { askStatus, leaderOf } from "../connection/cluster-client.ts";
+import { leaderOf } from "../connection/cluster-client.ts";
+import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { askLogId } from "../connection/cluster-logs.ts";
 import { LiveSource, type LocalProcesses } from "./live-page.ts";
 import { askLogsOnNodes } from "../connection/log-statuses.ts";
@@ -20,6 +21,7 @@ const STATUS_OF_CODE: Partial<Record<ErrorCode, number>> = {
 
 /** The running nodes as the source of a page that can show any of their logs. */
 export class LiveLogs implements ViewSource {
+  readonly #connection: ClusterConnection;
   readonly #findNodes: () => Promise<readonly LiveNode[]>;
   readonly #processes: LocalProcesses | undefined;
   readonly #default: LiveSource;
@@ -28,10 +30,11 @@ export class LiveLogs implements ViewSource {
   /** By name, as the nodes last listed them. */
   #ids: ReadonlyMap<string, LogId> = new Map();
 
-  constructor(findNodes: () => Promise<readonly LiveNode[]>, processes?: LocalProcesses) {
+  constructor(connection: ClusterConnection, findNodes: () => Promise<readonly LiveNode[]>, processes?: LocalProcesses) {
+    this.#connection = connection;
     this.#findNodes = findNodes;
     this.#processes = processes;
-    this.#default = new LiveSource(findNodes, processes);
+    this.#default = new LiveSource(connection, findNodes, processes);
   }
 
   scene(): Promise<Readable> {
@@ -40,8 +43,8 @@ export class LiveLogs implements ViewSource {
 
   async logs(): Promise<readonly LogSummary[]> {
     const endpoints = (await this.#findNodes()).map(({ address }) => address);
-    const nodes = await askStatus(endpoints, ASK_TIMEOUT_MS);
-    const { logs, unseen } = await askLogsOnNodes(nodes, ASK_TIMEOUT_MS);
+    const nodes = await this.#connection.askStatus(endpoints, ASK_TIMEOUT_MS);
+    const { logs, unseen } = await askLogsOnNodes(this.#connection, nodes, ASK_TIMEOUT_MS);
     // A node that is behind may still have the predecessor of a log, which comes first.
     const byName = new Map(logs.map((log) => [log.name, log]));
     this.#ids = new Map([...byName].map(([name, { id }]) => [name, id]));
@@ -56,7 +59,7 @@ export class LiveLogs implements ViewSource {
     if (name === DEFAULT_LOG_NAME) return this.#default;
     const id = this.#ids.get(name) ?? (await this.#lookUp(name));
     const source =
-      this.#named.get(id) ?? new LiveSource(this.#findNodes, this.#processes, { id, name });
+      this.#named.get(id) ?? new LiveSource(this.#connection, this.#findNodes, this.#processes, { id, name });
     this.#named.set(id, source);
     return source;
   }
@@ -69,7 +72,7 @@ export class LiveLogs implements ViewSource {
   async #lookUp(name: string): Promise<LogId> {
     try {
       const endpoints = (await this.#findNodes()).map(({ address }) => address).join(",");
-      return await askLogId({ endpoints, timeout: ASK_TIMEOUT_MS }, name);
+      return await askLogId({ connection: this.#connection, endpoints, timeout: ASK_TIMEOUT_MS }, name);
     } catch (thrown) {
       const { code, message } = LogError.from(thrown);
       throw new RequestError(STATUS_OF_CODE[code] ?? 503, message);

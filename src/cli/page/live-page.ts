@@ -5,8 +5,7 @@ import type { Client, Producer } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import type { AppendRecord, Query, StructurePicture, Subject } from "../../common/scene.ts";
-import { askStatus, clientIdentity, clusterAccess } from "../connection/cluster-client.ts";
-import { logAccessOf } from "../connection/cluster-logs.ts";
+import type { ClusterConnection, IdentityArguments } from "../connection/cluster-connection.ts";
 import { packagePath } from "../../server/package-files.ts";
 import { namedLogPath } from "../../storage/disk/layout.ts";
 import type { Channel } from "../../wire/call-network.ts";
@@ -41,11 +40,12 @@ export interface LocalProcesses {
   run(verb: string, nodeId: string): Promise<void>;
   dataDirectoryOf(nodeId: string): string | undefined;
   /** Who appends from the page; absent: whoever runs the command. */
-  readonly client?: Parameters<typeof clientIdentity>[0];
+  readonly client?: IdentityArguments | undefined;
 }
 
 /** One log of running nodes as the source of a page. Nothing is asked before a page is open. */
 export class LiveSource implements ViewSource {
+  readonly #connection: ClusterConnection;
   readonly #findNodes: () => Promise<readonly LiveNode[]>;
   /** Absent: the page can only look. */
   readonly #processes: LocalProcesses | undefined;
@@ -57,11 +57,13 @@ export class LiveSource implements ViewSource {
   #appends = 0;
 
   constructor(
+ connection: ClusterConnection,
     findNodes: () => Promise<readonly LiveNode[]>,
     processes?: LocalProcesses,
     log?: NamedLog,
   ) {
     this.#log = log;
+    this.#connection = connection;
     this.#findNodes = findNodes;
     this.#processes = processes;
   }
@@ -163,7 +165,7 @@ export class LiveSource implements ViewSource {
   async #open(): Promise<OpenedScene> {
     const { LiveCluster } = await import("../../view/live-cluster.ts");
     const nodes = await this.#findNodes();
-    const access = await logAccessOf(this.#log?.id);
+    const access = await this.#connection.access(this.#log?.id);
     // A whole second, so that the marks of the time axis are round.
     const originMs = Math.floor((Date.now() - BEFORE_MS) / 1000) * 1000;
     // To find a record changes nothing, so every page may.
@@ -192,7 +194,7 @@ export class LiveSource implements ViewSource {
     const { connect } = await import("../../client/index.ts");
     const endpoints = nodes.map(({ address }) => address);
     const client = await connect(
-      { endpoints, ...clientIdentity(this.#processes?.client) },
+      { endpoints, ...this.#connection.identity(this.#processes?.client) },
       { timeoutMs: APPEND_TIMEOUT_MS },
     );
     const log = client.log(this.#log?.name ?? DEFAULT_LOG_NAME, { id: this.#log?.id });
@@ -234,12 +236,13 @@ interface OpenedScene {
 
 /** All nodes of the cluster. Those that were named are asked at the address that was given. */
 export async function findNodes(
+  connection: ClusterConnection,
   endpoints: readonly string[],
   timeoutMs: number,
 ): Promise<readonly LiveNode[]> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
-  const access = await clusterAccess();
+  const access = await connection.access();
   const given = new Map<string, string>();
   await Promise.allSettled(
     endpoints.map(async (address) => {
@@ -248,7 +251,7 @@ export async function findNodes(
       if (nodes[0] !== undefined) given.set(nodes[0].nodeId, address);
     }),
   );
-  const members = await askStatus(endpoints, timeoutMs);
+  const members = await connection.askStatus(endpoints, timeoutMs);
   return members.map(({ nodeId, clientAddress }) => {
     return { nodeId, address: given.get(nodeId) ?? clientAddress };
   });

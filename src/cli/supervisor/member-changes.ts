@@ -1,20 +1,22 @@
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { LogError } from "../../common/errors.ts";
 import type { WireMember } from "../../wire/messages/admin-messages.ts";
-import { askStatus, clusterAccess, leaderOf } from "../connection/cluster-client.ts";
+import { leaderOf } from "../connection/cluster-client.ts";
+import type { ClusterConnection } from "../connection/cluster-connection.ts";
 
 /** What keeps the members from being at rest; absent: no change is under way in any log. */
 export async function whyMembersChange(
+  connection: ClusterConnection,
   endpoints: readonly string[],
   timeoutMs: number,
 ): Promise<string | undefined> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   try {
-    const leader = leaderOf(await askStatus(endpoints, timeoutMs));
+    const leader = leaderOf(await connection.askStatus(endpoints, timeoutMs));
     if (leader === undefined) return "no node leads";
     if (leader.clusterVersion < SINCE_VERSION.members) return undefined;
-    const [method, access] = [adminService().Members, await clusterAccess()];
+    const [method, access] = [adminService().Members, await connection.access()];
     const { members } = await callNode(leader.clientAddress, method, {}, timeoutMs, access);
     return members.map(changeOf).find((change) => change !== undefined);
   } catch (thrown) {

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { askStatus, leaderOf } from "../connection/cluster-client.ts";
+import { leaderOf } from "../connection/cluster-client.ts";
+import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { connectError } from "../connection/reachability.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
@@ -66,6 +67,7 @@ function interrupted(all: readonly ManagedNode[], done: number): Failure {
 
 /** What the actions need of their supervisor. */
 interface Supervision {
+  readonly connection: ClusterConnection;
   isStopping(): boolean;
   endpoints(): readonly string[];
   nodeOf(nodeId: string): ManagedNode | undefined;
@@ -182,6 +184,7 @@ export class NodeActions {
 
   /** @throws Failure when the node does not catch up: another one must not be stopped now */
   async #untilCaughtUp(awaited: ManagedNode, requester: Requester): Promise<void> {
+    const { connection } = this.#supervisor;
     const remind = reminderFor(requester);
     const { name, spec } = awaited;
     const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
@@ -201,9 +204,9 @@ export class NodeActions {
     while (isRunning(awaited) && Date.now() < deadline && !this.#supervisor.isStopping()) {
       requester.signal.throwIfAborted();
       remind(`waiting for ${name} to catch up${where}`);
-      const nodes = await askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []);
+      const nodes = await this.#askStatus();
       if (hasCaughtUp({ id: "", nodes })) {
-        const { logs, unseen } = await askLogsOnNodes(nodes, POLL_TIMEOUT_MS);
+        const { logs, unseen } = await askLogsOnNodes(connection, nodes, POLL_TIMEOUT_MS);
         const behind = logs.filter((log) => !hasCaughtUp(log)).map((log) => log.name);
         if (behind.length === 0 && unseen === undefined) return;
         where = behind.length > 0 ? ` in ${logsText(behind)}` : ` in all logs (${unseen})`;
@@ -215,6 +218,7 @@ export class NodeActions {
 
   /** A node that is about to vote has caught up, but does not count yet in every log. */
   async #untilItMayStop(next: ManagedNode, requester: Requester): Promise<void> {
+    const { connection } = this.#supervisor;
     const remind = reminderFor(requester);
     const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
     let why: string | undefined;
@@ -222,7 +226,7 @@ export class NodeActions {
       requester.signal.throwIfAborted();
       for (const other of this.#nodes)
         if (other !== next) await this.#untilCaughtUp(other, requester);
-      const now = await whyMembersChange(this.#supervisor.endpoints(), POLL_TIMEOUT_MS);
+      const now = await whyMembersChange(connection, this.#supervisor.endpoints(), POLL_TIMEOUT_MS);
       if (now === undefined) return;
       if (why === undefined) this.#narrator.sayOf(next.name, `is restarted later: ${now}`);
       why = now;
@@ -242,6 +246,12 @@ export class NodeActions {
       if ((await connectError(node.spec.listenClient)) === undefined) return;
       await sleep(POLL_MS);
     }
+  }
+
+  /** Returns the status of all nodes, or an empty list if no node answers. */
+  #askStatus(): Promise<LogOnNodes["nodes"]> {
+    const { connection } = this.#supervisor;
+    return connection.askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []);
   }
 
   async select(selectors: readonly string[]): Promise<readonly ManagedNode[]> {
@@ -288,7 +298,7 @@ export class NodeActions {
       if (node !== undefined) return { name: node.name, term: node.report().term, node };
       if (this.#nodes.some((each) => roleOf(each) === "follower") || (await this.#servesUnseen())) {
         const found = leaderOf(
-          await askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS).catch(() => []),
+          await this.#askStatus(),
         );
         const own = found && this.#supervisor.nodeOf(found.nodeId);
         if (found !== undefined && own?.hasLogged !== true)

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { deferred } from "../../common/promises.ts";
 import { identify } from "../../storage/node-process-identity.ts";
-import { askStatus } from "../connection/cluster-client.ts";
+import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { EXIT } from "../failure.ts";
 import { LiveLogs } from "../page/live-logs.ts";
 import { PAGE_PORTS, readPageFiles } from "../page/live-page.ts";
@@ -32,6 +32,7 @@ const PUBLISH_RETRY_MS = 1_000;
 /** Runs the nodes of a Procfile, prints what happens, and serves commands of other terminals. */
 export class Supervisor {
   readonly #cluster: LocalCluster;
+  readonly #connection: ClusterConnection;
   readonly #file: string;
   readonly #narrator: Narrator;
   readonly #fileWatch: WriteWatch;
@@ -52,20 +53,22 @@ export class Supervisor {
   #announced = false;
   #stopping = false;
 
-  constructor(cluster: LocalCluster, readAgain: () => Promise<LocalCluster>) {
+  constructor(cluster: LocalCluster, connection: ClusterConnection, readAgain: () => Promise<LocalCluster>) {
     this.#cluster = cluster;
+    this.#connection = connection;
     this.#readAgain = readAgain;
     this.#file = clusterFilePath(cluster.directory);
     this.#narrator = new Narrator(cluster.processes.map(({ name }) => name));
     this.#fileWatch = new WriteWatch(this.#file, (text) => this.#narrator.say(text));
     this.#nodes = cluster.processes.map((spec) => this.#manage(spec));
     this.#actions = new NodeActions(this.#nodes, this.#narrator, {
+      connection,
       isStopping: () => this.#stopping,
       endpoints: () => this.#endpoints(),
       nodeOf: (nodeId) => this.#nodeOf(nodeId),
       publish: () => this.#publish(),
     });
-    this.#pageSource = new LiveLogs(() => this.#liveNodes(), {
+    this.#pageSource = new LiveLogs(connection, () => this.#liveNodes(), {
       verbs: ["append", "kill", "pause", "resume", "start", "set"],
       run: (verb, nodeId) => this.#actForPage(verb, nodeId),
       dataDirectoryOf: (nodeId) => this.#nodeOf(nodeId)?.spec.dataDirectory,
@@ -88,7 +91,7 @@ export class Supervisor {
   /** Its own nodes, and members that were started elsewhere. */
   async #liveNodes(): Promise<readonly LiveNode[]> {
     const own = this.#nodes.map(liveNodeOf);
-    const members = await askStatus(this.#endpoints(), POLL_TIMEOUT_MS).catch(() => []);
+    const members = await this.#connection.askStatus(this.#endpoints(), POLL_TIMEOUT_MS).catch(() => []);
     const others = members.flatMap(({ clientAddress: address, nodeId }) =>
       address === "" || this.#nodeOf(nodeId) !== undefined ? [] : { nodeId, address },
     );

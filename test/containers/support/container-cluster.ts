@@ -14,7 +14,7 @@ import {
 } from "../../../src/chaos/cluster.ts";
 import { NodeTrace } from "../../../src/chaos/node-trace.ts";
 import { freePorts } from "../../../src/chaos/free-ports.ts";
-import { askStatus } from "../../../src/cli/connection/cluster-client.ts";
+import { ClusterConnection } from "../../../src/cli/connection/cluster-connection.ts";
 import type { NodeId } from "../../../src/common/brand.ts";
 import type { TraceEvent } from "../../../src/common/trace.ts";
 import { logLines } from "./container-logs.ts";
@@ -72,7 +72,7 @@ export class ContainerCluster implements ChaosCluster, AsyncDisposable {
 
   async leader(): Promise<NodeId | undefined> {
     const addresses = this.nodes.map(({ client }) => client);
-    const statuses = await askStatus(addresses, STATUS_TIMEOUT_MS).catch(() => []);
+    const statuses = await new ClusterConnection().askStatus(addresses, STATUS_TIMEOUT_MS).catch(() => []);
     const leading = statuses.filter(({ role }) => role === "leader");
     return leading.toSorted((a, b) => b.term - a.term)[0]?.nodeId;
   }

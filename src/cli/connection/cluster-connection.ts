@@ -1,0 +1,165 @@
+import type { ClientOptions } from "../../client/index.ts";
+import { notReachable } from "../../common/address.ts";
+import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import { variablesIn } from "../../runtime/config/variables.ts";
+import { statusWithSegments } from "../../wire/answers/segment-pages.ts";
+import type { StatusRequest, WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import type { Access } from "../../wire/tls/identity.ts";
+import { invalidValue } from "../failure.ts";
+import { say } from "../output/terminal.ts";
+import { outcomesUntil } from "./outcomes.ts";
+import { inPlainWords } from "./reachability.ts";
+import { TokenFiles } from "./token-file.ts";
+
+/** The flags that name the files with the caller's credentials. */
+export interface IdentityArguments {
+  readonly tlsCa?: string | undefined;
+  readonly tlsCert?: string | undefined;
+  readonly tlsKey?: string | undefined;
+  readonly tokenFile?: string | undefined;
+}
+
+type Nodes = readonly WireNodeStatus[];
+
+interface StatusAnswer {
+  readonly endpoint: string;
+  readonly nodes: Nodes;
+}
+
+/**
+ * Holds what all calls of one command share: the caller's credentials, and what the command has
+ * learned about the cluster. It keeps no socket open, so it needs no closing.
+ */
+export class ClusterConnection {
+  /** The ids of logs by name. A command resolves a name once, so all its calls mean one log. */
+  readonly logIds = new Map<string, LogId>();
+  readonly #args: IdentityArguments;
+  readonly #tokenFiles = new TokenFiles();
+  #access: Promise<Access> | undefined;
+  #clusterId: string | undefined;
+  /** The ids of the running nodes whose advertised address is not an endpoint, by that address. */
+  #advertisers: ReadonlyMap<string, string> = new Map();
+
+  constructor(args: IdentityArguments = {}) {
+    this.#args = args;
+  }
+
+  /** Creates the connection of a command, and warns of flags and variables that have no effect. */
+  static forCommand(args: IdentityArguments): ClusterConnection {
+    // With a mistyped BALSA_ENDPOINTS, the command would silently go to the local cluster.
+    for (const { name, meaning } of variablesIn(process.env))
+      if (meaning.type === "unknown" && meaning.isMistyped)
+        say(`balsa: ${name}: is ignored: ${meaning.message}`);
+    if (args.tlsKey !== undefined && !(args.tlsCa ?? args.tlsCert ?? process.env["BALSA_TLS_CA"]))
+      say("warning: --tls-key has no effect without --tls-ca and --tls-cert: TLS is not used");
+    return new ClusterConnection(args);
+  }
+
+  /**
+   * The id of the cluster that last reported its status at the endpoints. Later calls carry it,
+   * because an address that a node advertises may lead to another cluster.
+   */
+  get clusterId(): string | undefined {
+    return this.#clusterId;
+  }
+
+  /** Returns the credentials for a client. Flags take precedence over environment variables. */
+  identity(args: IdentityArguments = this.#args): Pick<ClientOptions, "tls" | "token"> {
+    const { BALSA_TLS_CA, BALSA_TLS_CERT, BALSA_TLS_KEY, BALSA_TOKEN_FILE } = process.env;
+    const ca = args.tlsCa ?? (BALSA_TLS_CA || undefined);
+    const cert = args.tlsCert ?? (BALSA_TLS_CERT || undefined);
+    const key = args.tlsKey ?? (BALSA_TLS_KEY || undefined);
+    const tokenFile = args.tokenFile ?? (BALSA_TOKEN_FILE || undefined);
+    if (ca === undefined && args.tlsCert !== undefined)
+      throw invalidValue("--tls-cert", "needs --tls-ca, the authority of the cluster");
+    if (ca !== undefined && (cert === undefined) !== (key === undefined))
+      throw invalidValue("--tls-cert", "a certificate and its --tls-key belong together");
+    return {
+      tls: ca === undefined ? undefined : { ca, cert, key },
+      token: tokenFile === undefined ? undefined : this.#tokenFiles.tokenIn(tokenFile),
+    };
+  }
+
+  /**
+   * Returns the credentials for direct calls to nodes, which are made without a client. Only the
+   * cluster at the endpoints may serve these calls.
+   * @param logId the log that the calls concern; if omitted, the default log
+   * @throws LogError INVALID_ARGUMENT if a file with credentials cannot be used
+   */
+  async access(logId?: LogId): Promise<Access> {
+    this.#access ??= import("../../wire/tls/identity.ts").then(({ accessOf }) =>
+      accessOf(this.identity()),
+    );
+    const currentClusterId = () => this.#clusterId;
+    return {
+      ...(await this.#access),
+      logId,
+      get clusterId(): string | undefined {
+        return currentClusterId();
+      },
+      explain: (address, error) => this.explainAdvertised(address, error),
+    };
+  }
+
+  /** Names the advertised address as the cause when a node is up but cannot be reached there. */
+  explainAdvertised(address: string, error: LogError): LogError {
+    const nodeId = this.#advertisers.get(address);
+    if (nodeId === undefined || error.code !== "UNAVAILABLE") return error;
+    const { message, hint } = notReachable(nodeId, address, error.message);
+    return new LogError(error.code, message, { hint: error.hint ?? hint, cause: error });
+  }
+
+  /**
+   * Returns the status of all nodes, without their segments.
+   * @throws LogError of the endpoint that failed last, if none answers
+   */
+  async askStatus(endpoints: readonly string[], timeoutMs: number, logId?: LogId): Promise<Nodes> {
+    return (await this.#askAll(endpoints, timeoutMs, { cluster: true, brief: true }, logId)).nodes;
+  }
+
+  /** Works like {@link askStatus} but includes all segments, so its cost grows with the log. */
+  askFullStatus(endpoints: readonly string[], timeoutMs: number, logId?: LogId): Promise<Nodes> {
+    let asked = endpoints;
+    return statusWithSegments(async (request) => {
+      const answer = await this.#askAll(asked, timeoutMs, request, logId);
+      asked = [answer.endpoint];
+      return answer;
+    });
+  }
+
+  /** Asks all endpoints at once. Returns the first answer with a leader, or else the last one. */
+  async #askAll(
+    endpoints: readonly string[],
+    timeoutMs: number,
+    request: StatusRequest,
+    logId: LogId | undefined,
+  ): Promise<StatusAnswer> {
+    const { callNode } = await import("../../wire/grpc/calls.ts");
+    const { logService } = await import("../../wire/protos.ts");
+    const caller = { ...(await this.access(logId)), clusterId: undefined };
+    const calls = endpoints.map(async (endpoint) => {
+      try {
+        const { nodes } = await callNode(endpoint, logService().Status, request, timeoutMs, caller);
+        return { endpoint, nodes };
+      } catch (thrown) {
+        const withTls = this.identity().tls !== undefined;
+        throw await inPlainWords(endpoint, LogError.from(thrown), withTls);
+      }
+    });
+    const outcomes = await outcomesUntil(
+      calls,
+      (one) => one.status === "fulfilled" && one.value.nodes.some(({ role }) => role === "leader"),
+    );
+    const answer = outcomes.findLast((one) => one.status === "fulfilled")?.value;
+    if (answer === undefined)
+      throw LogError.from(outcomes.findLast((one) => one.status === "rejected")?.reason);
+    this.#clusterId = answer.nodes.find(({ clusterId }) => clusterId !== "")?.clusterId;
+    this.#advertisers = new Map(
+      answer.nodes
+        .filter(({ clientAddress, role }) => role !== "down" && !endpoints.includes(clientAddress))
+        .map(({ clientAddress, nodeId }) => [clientAddress, nodeId]),
+    );
+    return answer;
+  }
+}

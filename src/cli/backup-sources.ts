@@ -97,7 +97,11 @@ export async function findSources(
   const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
     new NodeFiles(nodeId, clientAddress, named?.id, connections, args);
   do {
-    const all = await args.connection.askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
+    const all = await args.connection.askFullStatus(
+      resolveEndpoints(endpoints),
+      timeout,
+      named?.id,
+    );
     const names = all.map(({ nodeId }) => nodeId);
     if (wanted !== undefined && !names.includes(wanted)) {
       confirmUnlisted(all, wanted);

@@ -13,7 +13,7 @@ import {
 import { COMPLETE, completionFor, completionWords } from "./arguments/completion.ts";
 import { contextFlags } from "./connection/contexts.ts";
 import { EXIT, Failure } from "./failure.ts";
-import { logFlag, useLogOf } from "./arguments/log-flag.ts";
+import { type CommandLog, commandLogOf, logFlag } from "./arguments/log-flag.ts";
 import { write } from "./output/output.ts";
 import { printFailure } from "./output/print-failure.ts";
 import { unknownCommand } from "./arguments/unknown-command.ts";
@@ -25,15 +25,18 @@ interface Line {
   readonly words: readonly string[];
   path: readonly string[];
   reached: CommandGroup | Command;
+  /** The log that the running command concerns. An error message names it. */
+  log?: CommandLog | undefined;
 }
 
 /** Runs one command line; never throws. Resolves to the exit code. */
 export async function runCommandLine(words: readonly string[]): Promise<number> {
+  const line: Line = { words, path: [], reached: BALSA };
   try {
-    await run({ words, path: [], reached: BALSA });
+    await run(line);
     return typeof process.exitCode === "number" ? process.exitCode : EXIT.ok;
   } catch (thrown) {
-    return printFailure(thrown, words);
+    return printFailure(thrown, words, line.log);
   }
 }
 
@@ -59,9 +62,19 @@ async function run(line: Line): Promise<void> {
   if ("commands" in line.reached && word !== undefined && !completes) {
     if (word !== "help") throw unknownCommand(String(word), line.path, line.reached);
     const words = line.words.toSpliced(line.words.indexOf(word), 1);
-    return run({ words: ["--help", ...words], path: [], reached: BALSA });
+    return runAgain(line, ["--help", ...words]);
   }
   if (output !== "") await write(`${output}\n`);
+}
+
+/** Runs other words in place of `line`, and passes their log back for the error message. */
+async function runAgain(line: Line, words: readonly string[]): Promise<void> {
+  const again: Line = { words, path: [], reached: BALSA };
+  try {
+    await run(again);
+  } finally {
+    line.log = again.log;
+  }
 }
 
 function addCommands(parser: Argv, line: Line, path: readonly string[], group: CommandGroup): Argv {
@@ -114,12 +127,12 @@ function commandModule(
       }, true);
     },
     async handler() {
-      if (reordered !== undefined) return run({ words: reordered, path: [], reached: BALSA });
+      if (reordered !== undefined) return runAgain(line, reordered);
       const command = await load();
       if ("endpoints" in command.flags)
         args = { ...args, connection: ClusterConnection.forCommand(args ?? {}) };
       // Other commands go through all logs, and their --log only narrows that.
-      if (command.flags["log"] === logFlag.log) useLogOf(args ?? {});
+      if (command.flags["log"] === logFlag.log) line.log = commandLogOf(args ?? {});
       await command.run(args as never);
     },
   };

@@ -275,7 +275,11 @@ describe("A stock gRPC client", () => {
     expect((await client.offsets()).highWatermark).toBe(0);
     // Such a node speaks only for itself: a backup would leave out the logs that it does not know.
     const namesAt = async (endpoints: readonly string[]) => {
-      const args = { connection: new ClusterConnection(), endpoints: endpoints.join(), timeout: 30_000 };
+      const args = {
+        connection: new ClusterConnection(),
+        endpoints: endpoints.join(),
+        timeout: 30_000,
+      };
       const { logs } = await askLogs(args, "linearizable");
       return logs.map(({ name }) => name);
     };

@@ -75,7 +75,11 @@ describe("a cluster with 30 000 segments", () => {
 
   it("names all of them to a backup", async () => {
     const connections = new NodeConnections();
-    const args = { connection: new ClusterConnection(), endpoints: cluster.addressOf("n1"), timeout: 240_000 } as ClusterArguments;
+    const args = {
+      connection: new ClusterConnection(),
+      endpoints: cluster.addressOf("n1"),
+      timeout: 240_000,
+    } as ClusterArguments;
     const active = SEGMENTS.at(-1)?.firstIndex ?? 0;
     const access = { args, connections, wanted: undefined } as Parameters<typeof findSources>[0];
     const sources = await findSources(access, undefined, active);

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
 import { LiveLogs } from "../../src/cli/page/live-logs.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { startHttp } from "../../src/service/http.ts";
@@ -60,7 +61,9 @@ describe("A log that a node without a majority does not know", () => {
 
   it("is unavailable to the page", async () => {
     await using node = await behind();
-    const page = new LiveLogs(async () => [{ nodeId: "n1", address: node.address }]);
+    const page = new LiveLogs(new ClusterConnection(), async () => [
+      { nodeId: "n1", address: node.address },
+    ]);
     await expect(page.ofLog("orders")).rejects.toMatchObject({ status: 503 });
     node.state.hasMajority = true;
     await expect(page.ofLog("orders")).rejects.toMatchObject({ status: 404 });

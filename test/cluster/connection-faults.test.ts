@@ -9,6 +9,7 @@ import { Readable } from "node:stream";
 import { createSecureContext } from "node:tls";
 import { afterAll, describe, expect, it, vi } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
+import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
 import { LiveLogs } from "../../src/cli/page/live-logs.ts";
 import { serveControl } from "../../src/cli/supervisor/control.ts";
 import { type Client, codecs, connect, LogError } from "../../src/client/index.ts";
@@ -292,7 +293,9 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
   it("does not keep the page from answering", async () => {
     const random = seededRandom(SEED);
     await using node = await startNode("n1", false);
-    const source = new LiveLogs(async () => [{ nodeId: "n1", address: node.address }]);
+    const source = new LiveLogs(new ClusterConnection(), async () => [
+      { nodeId: "n1", address: node.address },
+    ]);
     const files = new Map([["index.html", Buffer.alloc(100_000)]]);
     const page = await ViewServer.start({ source, files, ports: [0], shown: "live" });
     const { host, hash } = new URL(page.address);

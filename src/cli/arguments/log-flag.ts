@@ -1,5 +1,5 @@
 import { LogError } from "../../common/errors.ts";
-import { messageAbout, namingLog } from "../../common/log-hints.ts";
+import { messageAbout } from "../../common/log-hints.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { Flags } from "../command.ts";
 import { EXIT, type FailureReport, invalidValue } from "../failure.ts";
@@ -38,13 +38,19 @@ export function logOption(args: LogArguments): string {
   return name === DEFAULT_LOG_NAME ? "" : ` --log ${name}`;
 }
 
-let logOfCommand: string | undefined;
-let isFromVariable = false;
+/** The log that a command line names, with `--log` or with `BALSA_LOG`. */
+export interface CommandLog {
+  readonly name: string;
+  readonly isFromVariable: boolean;
+}
 
-/** Notes the log of the running command. @throws Failure when no log can have its name */
-export function useLogOf(args: LogArguments): void {
-  logOfCommand = chosenLog(args);
-  isFromVariable = logOfCommand !== undefined && args.log === undefined;
+/**
+ * Returns the log that the command line names, or undefined if it names none.
+ * @throws Failure if the name is not a valid log name
+ */
+export function commandLogOf(args: LogArguments): CommandLog | undefined {
+  const name = chosenLog(args);
+  return name === undefined ? undefined : { name, isFromVariable: args.log === undefined };
 }
 
 /** These errors concern the cluster, the command line, or a file that may belong to any log. */
@@ -56,15 +62,10 @@ const NOT_ABOUT_THE_LOG: ReadonlySet<number> = new Set([
 ]);
 
 /** Names the log of the command in its error, and a variable that names a missing log. */
-export function withOriginOfLog(report: FailureReport): FailureReport {
+export function withOriginOfLog(report: FailureReport, log?: CommandLog): FailureReport {
   const { code, exitCode, message } = report;
-  if (NOT_ABOUT_THE_LOG.has(exitCode)) return report;
-  if (code !== "LOG_NOT_FOUND") return { ...report, message: messageAbout(logOfCommand, message) };
-  if (!isFromVariable) return report;
-  return { ...report, message: `${message} (BALSA_LOG is ${logOfCommand})` };
-}
-
-/** A message of the running command. The commands that it names get `--log`, too. */
-export function withLogOption(text: string): string {
-  return namingLog(text, logOfCommand);
+  if (log === undefined || NOT_ABOUT_THE_LOG.has(exitCode)) return report;
+  if (code !== "LOG_NOT_FOUND") return { ...report, message: messageAbout(log.name, message) };
+  if (!log.isFromVariable) return report;
+  return { ...report, message: `${message} (BALSA_LOG is ${log.name})` };
 }

@@ -17,7 +17,12 @@ import {
 import { corruptionOf, readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
 import { createBackup } from "../../storage/backup/create-backup.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import { type ClusterArguments, clusterFlags, leaderOf, withClient } from "../connection/cluster-client.ts";
+import {
+  type ClusterArguments,
+  clusterFlags,
+  leaderOf,
+  withClient,
+} from "../connection/cluster-client.ts";
 import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
 import { corruptionFound, EXIT, Failure, invalidValue } from "../failure.ts";

@@ -133,7 +133,7 @@ function addCluster(files: BundleFiles, args: ClusterArguments): Promise<Error |
 
 async function addLog(
   files: BundleFiles,
-  { endpoints, timeout }: ClusterArguments,
+  { connection, endpoints, timeout }: ClusterArguments,
   named: NamedLog | undefined,
 ): Promise<void> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
@@ -142,9 +142,9 @@ async function addLog(
   // A name may be too long for a path in the archive; `log.json` has it.
   const folder = named === undefined ? "" : `logs/${sequenceOf(named.id)}/`;
   if (named !== undefined) files.add(`${folder}log.json`, { id: named.id, name: named.name });
-  const nodes = await args.connection.askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
+  const nodes = await connection.askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
   files.add(`${folder}status.json`, nodes);
-  const access = { ...(await args.connection.access()), logId: named?.id };
+  const access = await connection.access(named?.id);
   const up = nodes.filter(({ role }) => role !== "down");
   for (const { clientAddress, nodeId } of up) {
     const ask = <Answer>(method: Method<object, Answer>) =>

@@ -6,7 +6,12 @@ import type { LocateRequest, LocateResponse } from "../../wire/messages/log-mess
 import { readFromIn } from "../../wire/read-from.ts";
 import { cannotExplain } from "../../wire/answers/scene-calls.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
-import { logAccess, type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
+import {
+  logAccess,
+  type LogCommandArguments,
+  logFlags,
+  withLog,
+} from "../connection/cluster-logs.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";

@@ -1,6 +1,13 @@
 import type { TraceEvent } from "../../common/trace.ts";
+import { chosenLog } from "../arguments/log-flag.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
-import { type LogCommandArguments, logAccess, logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
+import {
+  type LogCommandArguments,
+  logAccess,
+  logFlags,
+  logIdOf,
+  withLog,
+} from "../connection/cluster-logs.ts";
 import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
 import { requireReachable } from "../connection/reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";
@@ -16,7 +23,9 @@ export const show = defineCommand({
   async run(args) {
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const leader = leaderOf(await args.connection.askStatus(endpoints, args.timeout, await logIdOf(args)));
+    const leader = leaderOf(
+      await args.connection.askStatus(endpoints, args.timeout, await logIdOf(args)),
+    );
     if (leader === undefined)
       throw new Failure(EXIT.noQuorum, "NO_QUORUM", "no node leads", "see `balsa leader history`");
     const { nodeId, term, lastIndex, peers } = leader;
@@ -124,7 +133,8 @@ export interface Leadership {
 async function historyOf(args: LogCommandArguments): Promise<readonly Leadership[]> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
-  const { originMs, events } = await askTraces(endpoints, args.timeout, await logAccess(args));
+  const access = await logAccess(args);
+  const { originMs, events } = await askTraces(endpoints, args.timeout, access, chosenLog(args));
   return leadershipsOf(events).map(({ sinceMs, untilMs, ...rest }) => ({
     ...rest,
     sinceMs: Math.round(originMs + sinceMs),

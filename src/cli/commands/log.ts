@@ -2,7 +2,12 @@ import type { LogInfo, LogSettings } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
-import { type ClusterArguments, clusterFlags, leaderOf, withClient } from "../connection/cluster-client.ts";
+import {
+  type ClusterArguments,
+  clusterFlags,
+  leaderOf,
+  withClient,
+} from "../connection/cluster-client.ts";
 import { askLogs } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
@@ -91,10 +96,11 @@ export const list = defineCommand({
 
 /** Nodes from before named logs cannot list their one log. */
 async function statusOfOnlyLog({
+  connection,
   endpoints,
   timeout,
 }: ClusterArguments): Promise<Pick<WireListedLog, "bytes" | "status">> {
-  const nodes = await args.connection.askFullStatus(resolveEndpoints(endpoints), timeout);
+  const nodes = await connection.askFullStatus(resolveEndpoints(endpoints), timeout);
   const status = leaderOf(nodes) ?? nodes.find(({ role }) => role !== "down") ?? null;
   const local = status?.segments.filter(({ state }) => state !== "remote") ?? [];
   return { status, bytes: local.reduce((sum, { bytes }) => sum + bytes, 0) };

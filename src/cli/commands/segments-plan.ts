@@ -6,8 +6,9 @@ import {
   parseDurationMs,
   parseSizeBytes,
 } from "../../runtime/config/quantity.ts";
+import { namingLog } from "../../common/log-hints.ts";
 import { defineCommand, integer } from "../command.ts";
-import { logFlag, logOption } from "../arguments/log-flag.ts";
+import { chosenLog, logFlag, logOption } from "../arguments/log-flag.ts";
 import { grouped } from "../output/numbers.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
@@ -53,7 +54,8 @@ export const plan = defineCommand({
       textOf(input, planned, logOption(args)),
     );
     if (args.writeOut === "table")
-      for (const conflict of planned.conflicts) say(`note: ${conflict}`);
+      for (const conflict of planned.conflicts)
+        say(namingLog(`note: ${conflict}`, chosenLog(args)));
   },
 });
 

@@ -1,3 +1,5 @@
+import { namingLog } from "../../common/log-hints.ts";
+import { chosenLog } from "../arguments/log-flag.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
@@ -48,7 +50,8 @@ export const list = defineCommand({
       FILE_COLUMN,
     ];
     await printRows(args.writeOut, found.segments, columns);
-    if (args.writeOut === "table") for (const line of summaryOf(found)) say(line);
+    if (args.writeOut === "table")
+      for (const line of summaryOf(found)) say(namingLog(line, chosenLog(args)));
   },
 });
 

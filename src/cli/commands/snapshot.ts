@@ -5,13 +5,14 @@ import type { Manifest } from "../../storage/compaction/manifest.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
 import type { Checkpoint } from "../../storage/types.ts";
+import { namingLog } from "../../common/log-hints.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { logsIn, onlyLogFlag, pathOfLog } from "../directories/directory-logs.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
-import { logFlag } from "../arguments/log-flag.ts";
+import { chosenLog, logFlag } from "../arguments/log-flag.ts";
 import { counted, grouped, transferText } from "../output/numbers.ts";
 import { printObject, printRows, printVerdicts } from "../output/output.ts";
 import { isPath, whereFlag } from "../directories/segment-view.ts";
@@ -56,7 +57,7 @@ export const list = defineCommand({
       { header: "STATE", value: ({ damage }) => (damage === "" ? "ok" : `CORRUPT: ${damage}`) },
       { header: "FILE", value: ({ file }) => file },
     ]);
-    if (writeOut === "table") for (const line of lines) say(line);
+    if (writeOut === "table") for (const line of lines) say(namingLog(line, chosenLog(args)));
   },
 });
 

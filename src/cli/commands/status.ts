@@ -3,7 +3,12 @@ import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
-import { askLogs, type LogCommandArguments, logFlags, logIdOf } from "../connection/cluster-logs.ts";
+import {
+  askLogs,
+  type LogCommandArguments,
+  logFlags,
+  logIdOf,
+} from "../connection/cluster-logs.ts";
 import { requireReachable } from "../connection/reachability.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
@@ -60,7 +65,11 @@ async function askStatusOfLog(
   args: LogCommandArguments,
 ): Promise<{ readonly nodes: Nodes; readonly log: string | undefined }> {
   const logId = await logIdOf(args);
-  const nodes = await args.connection.askFullStatus(resolveEndpoints(args.endpoints), args.timeout, logId);
+  const nodes = await args.connection.askFullStatus(
+    resolveEndpoints(args.endpoints),
+    args.timeout,
+    logId,
+  );
   return { nodes, log: logId === undefined ? undefined : chosenLog(args) };
 }
 

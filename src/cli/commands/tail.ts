@@ -1,4 +1,5 @@
 import type { Log, LogRecord } from "../../client/index.ts";
+import { commandLogOf } from "../arguments/log-flag.ts";
 import { addressOfNode } from "../connection/cluster-client.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { localNodeNames } from "../connection/endpoints.ts";
@@ -160,7 +161,7 @@ async function printAsMember(
   } catch (thrown) {
     if (thrown instanceof Error && "syscall" in thrown) leaveForOutput(thrown as Error);
     // The write would keep the process alive.
-    if (isWriting) process.exit(printFailure(thrown, process.argv));
+    if (isWriting) process.exit(printFailure(thrown, process.argv, commandLogOf(args)));
     throw thrown;
   }
   if (isWriting) process.exit();

@@ -14,6 +14,8 @@ import { parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
 import type { SimulationEvent } from "../../sim/cluster/simulation.ts";
 import type { TraceResponse } from "../../wire/messages/log-messages.ts";
 import type { Access } from "../../wire/tls/identity.ts";
+import { namingLog } from "../../common/log-hints.ts";
+import { chosenLog } from "../arguments/log-flag.ts";
 import { addressOfNode } from "../connection/cluster-client.ts";
 import { logAccess, logFlags } from "../connection/cluster-logs.ts";
 import { requireReachable } from "../connection/reachability.ts";
@@ -105,7 +107,7 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const { SceneRecorder } = await import("../page/recording.ts");
-  const nodes = await findNodes(endpoints, args.timeout);
+  const nodes = await findNodes(args.connection, endpoints, args.timeout);
   const recorder = new SceneRecorder(
     file,
     nodes,
@@ -134,7 +136,8 @@ async function printLive(args: Arguments): Promise<void> {
   const all = resolveEndpoints(args.endpoints);
   await requireReachable(all);
   const endpoints = source === undefined ? all : [await addressOfNode("[source]", source, args)];
-  const { originMs, events: merged } = await askTraces(endpoints, timeout, await logAccess(args));
+  const access = await logAccess(args);
+  const { originMs, events: merged } = await askTraces(endpoints, timeout, access, chosenLog(args));
   const sinceMs = last === undefined ? 0 : Date.now() - last - originMs;
   const events = merged.filter(wantedBy(args, sinceMs));
   if (writeOut === "ndjson") return write(traceFile({ originMs, events }));
@@ -155,6 +158,7 @@ export async function askTraces(
   endpoints: readonly string[],
   timeoutMs: number,
   access: Access,
+  logName?: string,
 ): Promise<MergedTrace> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
@@ -167,7 +171,7 @@ export async function askTraces(
     if (answer.status === "fulfilled") answers.push(answer.value);
     else {
       failure = LogError.from(answer.reason);
-      say(`balsa: no trace from ${endpoints[at]}: ${failure.message}`);
+      say(namingLog(`balsa: no trace from ${endpoints[at]}: ${failure.message}`, logName));
     }
   if (answers.length === 0 && failure !== undefined) throw failure;
   return mergeTraces(answers);

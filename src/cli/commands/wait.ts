@@ -4,6 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import { namingLog } from "../../common/log-hints.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import { type LogCommandArguments, logFlags, logIdOf } from "../connection/cluster-logs.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
@@ -47,7 +48,9 @@ export const wait = defineCommand({
     const name = nameOf(condition);
     const deadlineMs = Date.now() + timeout;
     let missing: string | undefined;
-    using _notice = sayWhileWaiting(() => missing ?? "no node has answered");
+    using _notice = sayWhileWaiting(() =>
+      namingLog(missing ?? "no node has answered", chosenLog(args)),
+    );
     do {
       const leftMs = Math.max(1, deadlineMs - Date.now());
       // Each time: a cluster that starts meanwhile writes its addresses to data/cluster.json.
@@ -118,7 +121,7 @@ async function look(
     const unhealthy = condition === "healthy" ? whyUnhealthy(nodes, leader) : undefined;
     if (unhealthy !== undefined) return unhealthy;
     const isOfAll = condition === "healthy" && chosenLog(args) === undefined;
-    const named = isOfAll ? await whyNamedUnhealthy(nodes, timeoutMs) : undefined;
+    const named = isOfAll ? await whyNamedUnhealthy(nodes, args) : undefined;
     if (named !== undefined) return named;
     const { connect } = await import("../../client/index.ts");
     const retry = { maxElapsedMs: timeoutMs };
@@ -175,9 +178,9 @@ function whyStopped(nodes: readonly WireNodeStatus[]): string | undefined {
 /** A node that starts serves the default log before it has opened the others. */
 async function whyNamedUnhealthy(
   ofDefault: readonly WireNodeStatus[],
-  timeoutMs: number,
+  { connection, timeout }: LogCommandArguments,
 ): Promise<string | undefined> {
-  const { failure, logs } = await askLogsOnNodes(args.connection, ofDefault, timeoutMs);
+  const { failure, logs } = await askLogsOnNodes(connection, ofDefault, timeout);
   if (failure !== undefined) return `the logs are not known: ${failure}`;
   for (const { name, nodes } of logs) {
     const leader = leaderOf(nodes);

@@ -3,6 +3,7 @@ import { LiveCluster } from "../../view/live-cluster.ts";
 import { SceneHistory } from "../../view/history.ts";
 import { type Question, why as whyOf } from "../../view/why.ts";
 import type { Access } from "../../wire/tls/identity.ts";
+import type { ClusterArguments } from "../connection/cluster-client.ts";
 import { logAccess, logFlags } from "../connection/cluster-logs.ts";
 import { requireReachable } from "../connection/reachability.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
@@ -53,7 +54,7 @@ export const why = defineCommand({
       say(`warning: --node has no effect, because the question names the node ${what}`);
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const history = await historyOf(endpoints, args.timeout, await logAccess(args));
+    const history = await historyOf(endpoints, args, await logAccess(args));
     const question = questionOf(args, history);
     const answer = whyOf(history, history.endMs, question);
     const { reason, facts, source } = answer;
@@ -71,10 +72,10 @@ const LOOK_EVERY_MS = 20;
 /** What all nodes tell of themselves. */
 async function historyOf(
   endpoints: readonly string[],
-  timeoutMs: number,
+  { connection, timeout: timeoutMs }: ClusterArguments,
   access: Access,
 ): Promise<SceneHistory> {
-  const nodes = await findNodes(endpoints, timeoutMs);
+  const nodes = await findNodes(connection, endpoints, timeoutMs);
   const history = new SceneHistory();
   const originMs = Date.now() - BEFORE_MS;
   const cluster = new LiveCluster(

@@ -6,11 +6,7 @@ import type { Access } from "../../wire/tls/identity.ts";
 import type { ListLogsResponse, WireConsistency } from "../../wire/messages/log-messages.ts";
 import { ONE_LOG } from "../../wire/log-routing.ts";
 import type { Method } from "../../wire/method.ts";
-import {
-  type ClusterArguments,
-  clusterFlags,
-  withClient,
-} from "./cluster-client.ts";
+import { type ClusterArguments, clusterFlags, withClient } from "./cluster-client.ts";
 import type { Flags } from "../command.ts";
 import { resolveEndpoints } from "./endpoints.ts";
 import { chosenLog, type LogArguments, logFlag } from "../arguments/log-flag.ts";

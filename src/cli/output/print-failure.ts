@@ -1,25 +1,35 @@
 import { type FailureReport, reportOf } from "../failure.ts";
-import { withLogOption, withOriginOfLog } from "../arguments/log-flag.ts";
+import { type CommandLog, withOriginOfLog } from "../arguments/log-flag.ts";
+import { namingLog } from "../../common/log-hints.ts";
 import { printableLines } from "../../common/printable.ts";
 import { paint, say, wantsColor } from "./terminal.ts";
 
-/** Prints an error in the format of the command's output; returns the exit code. */
-export function printFailure(thrown: unknown, words: readonly string[]): number {
-  const report = withOriginOfLog(reportOf(thrown));
-  if (wantsJson(words)) say(asJson(report));
-  else for (const line of asText(report)) process.stderr.write(`${line}\n`);
-  if (wantsStack(words) && thrown instanceof Error) say(stackOf(thrown));
+/**
+ * Prints an error in the output format of the command, and returns the exit code.
+ * @param log the log that the command line names. The commands in the text get its `--log`.
+ */
+export function printFailure(thrown: unknown, words: readonly string[], log?: CommandLog): number {
+  const report = withOriginOfLog(reportOf(thrown), log);
+  if (wantsJson(words)) say(namingLog(asJson(report, log), log?.name));
+  else for (const line of asText(report, log)) process.stderr.write(`${line}\n`);
+  if (wantsStack(words) && thrown instanceof Error) say(namingLog(stackOf(thrown), log?.name));
   return report.exitCode;
 }
 
-function asJson({ code, message, hint, retryable, outcome, details }: FailureReport): string {
-  const texts = { message: withLogOption(message), hint: hint && withLogOption(hint) };
+function asJson(
+  { code, message, hint, retryable, outcome, details }: FailureReport,
+  log?: CommandLog,
+): string {
+  const texts = {
+    message: namingLog(message, log?.name),
+    hint: hint && namingLog(hint, log?.name),
+  };
   return JSON.stringify({ error: { code, ...texts, retryable, outcome, ...details } });
 }
 
-function asText({ message, hint }: FailureReport): readonly string[] {
+function asText({ message, hint }: FailureReport, log?: CommandLog): readonly string[] {
   const color = wantsColor(process.stderr);
-  const linesOf = (text: string) => printableLines(withLogOption(text)).split("\n");
+  const linesOf = (text: string) => printableLines(namingLog(text, log?.name)).split("\n");
   const lines = linesOf(message).map((line) => `${paint(color, "red", "balsa:")} ${line}`);
   if (hint === undefined) return lines;
   return [...lines, ...linesOf(hint).map((line) => `  ${paint(color, "dim", line)}`)];

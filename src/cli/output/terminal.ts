@@ -1,7 +1,6 @@
 import { createInterface } from "node:readline/promises";
 import { styleText } from "node:util";
 import { EXIT, Failure } from "../failure.ts";
-import { withLogOption } from "../arguments/log-flag.ts";
 import { printableLines } from "../../common/printable.ts";
 
 type Style = Parameters<typeof styleText>[0];
@@ -21,7 +20,7 @@ export function paint(wanted: boolean, style: Style, text: string): string {
 
 /** Prints a message to stderr. */
 export function say(line: string): void {
-  process.stderr.write(`${printableLines(withLogOption(line))}\n`);
+  process.stderr.write(`${printableLines(line)}\n`);
 }
 
 const WAITING_EVERY_MS = 5000;

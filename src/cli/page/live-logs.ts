@@ -30,7 +30,11 @@ export class LiveLogs implements ViewSource {
   /** By name, as the nodes last listed them. */
   #ids: ReadonlyMap<string, LogId> = new Map();
 
-  constructor(connection: ClusterConnection, findNodes: () => Promise<readonly LiveNode[]>, processes?: LocalProcesses) {
+  constructor(
+    connection: ClusterConnection,
+    findNodes: () => Promise<readonly LiveNode[]>,
+    processes?: LocalProcesses,
+  ) {
     this.#connection = connection;
     this.#findNodes = findNodes;
     this.#processes = processes;
@@ -59,7 +63,8 @@ export class LiveLogs implements ViewSource {
     if (name === DEFAULT_LOG_NAME) return this.#default;
     const id = this.#ids.get(name) ?? (await this.#lookUp(name));
     const source =
-      this.#named.get(id) ?? new LiveSource(this.#connection, this.#findNodes, this.#processes, { id, name });
+      this.#named.get(id) ??
+      new LiveSource(this.#connection, this.#findNodes, this.#processes, { id, name });
     this.#named.set(id, source);
     return source;
   }
@@ -72,7 +77,10 @@ export class LiveLogs implements ViewSource {
   async #lookUp(name: string): Promise<LogId> {
     try {
       const endpoints = (await this.#findNodes()).map(({ address }) => address).join(",");
-      return await askLogId({ connection: this.#connection, endpoints, timeout: ASK_TIMEOUT_MS }, name);
+      return await askLogId(
+        { connection: this.#connection, endpoints, timeout: ASK_TIMEOUT_MS },
+        name,
+      );
     } catch (thrown) {
       const { code, message } = LogError.from(thrown);
       throw new RequestError(STATUS_OF_CODE[code] ?? 503, message);

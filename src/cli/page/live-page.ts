@@ -57,7 +57,7 @@ export class LiveSource implements ViewSource {
   #appends = 0;
 
   constructor(
- connection: ClusterConnection,
+    connection: ClusterConnection,
     findNodes: () => Promise<readonly LiveNode[]>,
     processes?: LocalProcesses,
     log?: NamedLog,

@@ -297,9 +297,7 @@ export class NodeActions {
       const [node] = leading;
       if (node !== undefined) return { name: node.name, term: node.report().term, node };
       if (this.#nodes.some((each) => roleOf(each) === "follower") || (await this.#servesUnseen())) {
-        const found = leaderOf(
-          await this.#askStatus(),
-        );
+        const found = leaderOf(await this.#askStatus());
         const own = found && this.#supervisor.nodeOf(found.nodeId);
         if (found !== undefined && own?.hasLogged !== true)
           return { name: own?.name ?? found.nodeId, term: found.term, node: own };

@@ -53,7 +53,11 @@ export class Supervisor {
   #announced = false;
   #stopping = false;
 
-  constructor(cluster: LocalCluster, connection: ClusterConnection, readAgain: () => Promise<LocalCluster>) {
+  constructor(
+    cluster: LocalCluster,
+    connection: ClusterConnection,
+    readAgain: () => Promise<LocalCluster>,
+  ) {
     this.#cluster = cluster;
     this.#connection = connection;
     this.#readAgain = readAgain;
@@ -91,7 +95,9 @@ export class Supervisor {
   /** Its own nodes, and members that were started elsewhere. */
   async #liveNodes(): Promise<readonly LiveNode[]> {
     const own = this.#nodes.map(liveNodeOf);
-    const members = await this.#connection.askStatus(this.#endpoints(), POLL_TIMEOUT_MS).catch(() => []);
+    const members = await this.#connection
+      .askStatus(this.#endpoints(), POLL_TIMEOUT_MS)
+      .catch(() => []);
     const others = members.flatMap(({ clientAddress: address, nodeId }) =>
       address === "" || this.#nodeOf(nodeId) !== undefined ? [] : { nodeId, address },
     );

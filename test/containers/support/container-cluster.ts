@@ -72,7 +72,9 @@ export class ContainerCluster implements ChaosCluster, AsyncDisposable {
 
   async leader(): Promise<NodeId | undefined> {
     const addresses = this.nodes.map(({ client }) => client);
-    const statuses = await new ClusterConnection().askStatus(addresses, STATUS_TIMEOUT_MS).catch(() => []);
+    const statuses = await new ClusterConnection()
+      .askStatus(addresses, STATUS_TIMEOUT_MS)
+      .catch(() => []);
     const leading = statuses.filter(({ role }) => role === "leader");
     return leading.toSorted((a, b) => b.term - a.term)[0]?.nodeId;
   }

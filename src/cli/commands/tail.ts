@@ -134,8 +134,9 @@ async function printAsMember(
   name: string,
   from: ReadFrom,
   { output, print }: { readonly output: GatheredOutput; readonly print: (one: LogRecord) => void },
-  { count, key, keyPrefix, onTrimmed }: Arguments,
+  args: Arguments,
 ): Promise<void> {
+  const { count, key, keyPrefix, onTrimmed } = args;
   const [stop, abandon] = [new AbortController(), new AbortController()];
   const stopWith = (exitCode: number) => () => {
     if (stop.signal.aborted) process.exit(exitCode);

@@ -1,10 +1,10 @@
 import type { Client, Log } from "../../client/index.ts";
+import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import type { CatalogueConsistency } from "../../runtime/node-api.ts";
 import type { Access } from "../../wire/tls/identity.ts";
 import type { ListLogsResponse, WireConsistency } from "../../wire/messages/log-messages.ts";
-import { ONE_LOG } from "../../wire/log-routing.ts";
 import type { Method } from "../../wire/method.ts";
 import { type ClusterArguments, clusterFlags, withClient } from "./cluster-client.ts";
 import type { Flags } from "../command.ts";
@@ -141,7 +141,7 @@ function isAnswer(thrown: unknown): boolean {
 }
 
 function isOfOldNode(thrown: unknown): boolean {
-  return LogError.from(thrown).message.includes(ONE_LOG);
+  return reasonOf(thrown) === "nodeTooOld";
 }
 
 /**

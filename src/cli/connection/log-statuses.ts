@@ -1,3 +1,4 @@
+import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
@@ -28,7 +29,6 @@ export async function askLogsOnNodes(
 ): Promise<LogsOnNodes> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
-  const { ONE_LOG } = await import("../../wire/log-routing.ts");
   const access = await connection.access();
   const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
   let hidden: string | undefined;
@@ -48,7 +48,7 @@ export async function askLogsOnNodes(
         return answer.logs.filter(({ id }) => id !== "");
       } catch (thrown) {
         const { message } = LogError.from(thrown);
-        if (!message.includes(ONE_LOG)) failure = `${nodeId} does not list them: ${message}`;
+        if (reasonOf(thrown) !== "nodeTooOld") failure = `${nodeId} does not list them: ${message}`;
         return [];
       }
     }),

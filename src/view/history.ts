@@ -9,7 +9,7 @@ import type {
 } from "../common/scene.ts";
 import { changedBy } from "../common/scene-changes.ts";
 
-/** A node at some moment. What is not known yet is absent. */
+/** A node at one moment. Values that are not known yet are undefined. */
 export type NodeView = Partial<NodePicture>;
 
 interface Moment<T> {
@@ -17,7 +17,7 @@ interface Moment<T> {
   value: T;
 }
 
-/** When a node led, followed or was down: for the timeline. */
+/** A period in which a node led, followed or was down. The timeline draws these periods. */
 export interface RolePeriod {
   readonly timeMs: number;
   readonly process: NodePicture["process"] | undefined;
@@ -25,27 +25,29 @@ export interface RolePeriod {
   readonly term: number;
 }
 
-/** No message is under way for longer, except in a simulation that delays it on purpose. */
+/** No message travels longer than this, unless a simulation delays it on purpose. */
 const LONGEST_WAY_MS = 300;
 
 /**
- * A scene as it was at any moment. Records arrive nearly in order of their times; those of running
- * nodes may be late.
+ * Stores the records of a scene, and can show the scene as it was at any moment. Records arrive
+ * nearly in the order of their times, but those of running nodes may be late.
  */
 export class SceneHistory {
   readonly #nodes = new Map<string, Moment<NodeView>[]>();
   readonly #roles = new Map<string, RolePeriod[]>();
   readonly #cutLinks: Moment<readonly string[]>[] = [];
-  /** Sorted by arrival. */
+  /** The messages, sorted by the time of their arrival. */
   readonly #messages: MessageRecord[] = [];
   readonly events: EventRecord[] = [];
   readonly appends: AppendRecord[] = [];
   readonly lookups: LookupRecord[] = [];
   startMs = 0;
   endMs = 0;
-  /** Where the scene continued differently, in the order in which that happened. */
+  /**
+   * The times from which the scene took another course, in the order in which the user chose them.
+   */
   readonly forksMs: number[] = [];
-  /** Changes when events do: whoever made something of them makes it again. */
+  /** This number changes whenever the events do, so that callers know when to recompute. */
   version = 0;
 
   /** All nodes, in the order of their names. */
@@ -104,7 +106,7 @@ export class SceneHistory {
     this.version++;
   }
 
-  /** Forgets what happened before `timeMs`, except how things were then. */
+  /** Forgets what happened before `timeMs`, but keeps the state of that moment. */
   forgetBefore(timeMs: number): void {
     for (const list of [...this.#nodes.values(), ...this.#roles.values(), this.#cutLinks])
       list.splice(0, Math.max(0, countUntil(list, timeMs) - 1));
@@ -118,12 +120,12 @@ export class SceneHistory {
     return this.events.slice(countUntil(this.events, fromMs), countUntil(this.events, toMs));
   }
 
-  /** The node at `timeMs`; undefined: nothing was known of it. */
+  /** Returns the node at `timeMs`, or undefined if nothing was known of it then. */
   at(node: string, timeMs: number): NodeView | undefined {
     return lastUntil(this.#nodes.get(node) ?? [], timeMs)?.value;
   }
 
-  /** Links that carry nothing at `timeMs`, as `from>to`. */
+  /** Returns the links that are cut at `timeMs`, each written as `from>to`. */
   cutLinksAt(timeMs: number): ReadonlySet<string> {
     return new Set(lastUntil(this.#cutLinks, timeMs)?.value);
   }
@@ -173,7 +175,7 @@ function changed(before: NodeView | undefined, record: NodeRecord): NodeView {
   return Object.fromEntries(now.filter(([, value]) => value !== null));
 }
 
-/** How many items are not later than `timeMs`. */
+/** Counts the items that are not later than `timeMs`. */
 function countUntil(list: readonly { readonly timeMs: number }[], timeMs: number): number {
   let low = 0;
   let high = list.length;
@@ -192,7 +194,7 @@ function lastUntil<T extends { readonly timeMs: number }>(
   return list[countUntil(list, timeMs) - 1];
 }
 
-/** Nearly always at the end. */
+/** Inserts an item in the order of time. Its place is nearly always the end. */
 function insert<T extends { readonly timeMs: number }>(list: T[], item: T): void {
   if ((list.at(-1)?.timeMs ?? -Infinity) <= item.timeMs) list.push(item);
   else list.splice(countUntil(list, item.timeMs), 0, item);

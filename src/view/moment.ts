@@ -3,13 +3,15 @@ import { listed } from "../common/event-text.ts";
 import type { AppendRecord, EventRecord, LookupRecord, MembersPicture } from "../common/scene.ts";
 import type { NodeView, SceneHistory } from "./history.ts";
 
-/** Followers learn of a commit with the next message, so a log that grows is never quite equal. */
+/**
+ * Followers learn of a commit with the next message, so they may be this far behind a busy leader.
+ */
 const COMMITS_BEHIND_MAX = 3;
 
-/** So many entries without a majority are more than were on their way. */
+/** A leader with this many uncommitted entries has more than were in flight when it was cut off. */
 const STRANDED_ENTRIES_MIN = 2;
 
-/** The scene at one moment, as lessons and answers look at it. */
+/** The scene at one moment, with the questions that lessons and `why` ask about it. */
 export class Moment {
   readonly history: SceneHistory;
   readonly timeMs: number;
@@ -23,12 +25,12 @@ export class Moment {
     return new Moment(this.history, this.timeMs - byMs);
   }
 
-  /** Without those that are added later. */
+  /** The nodes at this moment, without those that are added later. */
   get nodes(): readonly string[] {
     return this.history.nodes.filter((node) => this.history.at(node, this.timeMs) !== undefined);
   }
 
-  /** Members, and nodes that run or have a log. Others may join later. */
+  /** The members, and the other nodes that run or have a log. Unused spare nodes are left out. */
   get known(): readonly string[] {
     return this.nodes.filter((node) => {
       const { lastIndex = 0, process } = this.of(node);
@@ -44,7 +46,7 @@ export class Moment {
     return this.nodes.filter((node) => this.of(node).process === "up");
   }
 
-  /** Nodes whose process has ended. A paused process has not. */
+  /** The nodes whose process has ended or does not answer. Paused nodes are not included. */
   get stopped(): readonly string[] {
     return this.nodes.filter((node) => {
       const { process } = this.of(node);
@@ -64,13 +66,16 @@ export class Moment {
     return leader !== undefined && this.of(leader).ready === true ? leader : undefined;
   }
 
-  /** Running nodes beside the leader; none while there is no leader. */
+  /** The running nodes other than the leader. The list is empty while there is no leader. */
   get followers(): readonly string[] {
     const { leader } = this;
     return leader === undefined ? [] : this.running.filter((node) => node !== leader);
   }
 
-  /** By the newest configuration of the leader, or of any node. Until one is known: all nodes. */
+  /**
+   * The members in the leader's newest configuration, or without a leader in any node's. Until a
+   * configuration is known, all nodes count as voters.
+   */
   get members(): MembersPicture {
     const { leader, nodes } = this;
     const known = (leader === undefined ? nodes : [leader]).flatMap(
@@ -82,19 +87,19 @@ export class Moment {
       : newest;
   }
 
-  /** Absent: it is no member. */
+  /** Returns the node's role, or undefined if it is not a member. */
   membershipOf(node: string): "voter" | "learner" | undefined {
     const { learners = [], outgoing = [], voters } = this.members;
     if (voters.includes(node) || outgoing.includes(node)) return "voter";
     return learners.includes(node) ? "learner" : undefined;
   }
 
-  /** Whether `nodes` are a majority of the voters; of those before a change, too. */
+  /** Whether `nodes` are a majority of the voters, and during a change also of the old voters. */
   isMajority(nodes: readonly string[]): boolean {
     return hasMajority(this.members, (voter) => nodes.includes(voter));
   }
 
-  /** `a majority is 2 of 3`; while the voters change: of both groups. */
+  /** A text such as `a majority is 2 of 3`. While the voters change, it names both groups. */
   get majorityText(): string {
     const { outgoing, voters } = this.members;
     const groups = outgoing === undefined ? [voters] : [voters, outgoing];
@@ -119,7 +124,7 @@ export class Moment {
     return Math.max(0, ...this.nodes.map((node) => this.of(node).highWatermark ?? 0));
   }
 
-  /** All members run and have the committed entries. */
+  /** Whether all members run and have the committed entries. */
   get isLevel(): boolean {
     const enough = this.commitIndex - COMMITS_BEHIND_MAX;
     const members = this.nodes.filter((node) => this.membershipOf(node) !== undefined);
@@ -165,7 +170,7 @@ export class Moment {
     return this.nodes.every((other) => other === node || cut.has(`${other}>${node}`));
   }
 
-  /** The term of an entry on a node; absent: its log does not have it. */
+  /** Returns the term of an entry on a node, or undefined if the node's log lacks the entry. */
   termAt(node: string, index: number): number | undefined {
     const { terms = [], lastIndex = 0 } = this.of(node);
     return index > lastIndex ? undefined : terms.findLast(([first]) => first <= index)?.[1];
@@ -178,7 +183,7 @@ export class Moment {
       .filter(({ event }) => event === name);
   }
 
-  /** An event of this name after `begin`. */
+  /** Whether an event of this name occurred after `begin`. */
   happened(event: string, begin: Moment, node?: string): boolean {
     return this.eventsSince(begin, event).some((one) => node === undefined || one.node === node);
   }
@@ -193,7 +198,7 @@ export class Moment {
     return this.#since(begin, this.history.appends);
   }
 
-  /** From the end, since a lesson looks at the last seconds of a long scene. */
+  /** Searches from the end, because a lesson looks at the last seconds of a long scene. */
   #since<T extends { readonly timeMs: number }>(begin: Moment, all: readonly T[]): readonly T[] {
     const found: T[] = [];
     for (let at = all.length - 1; at >= 0; at--) {

@@ -10,11 +10,11 @@ export interface RecoveryLine {
 
 const JOURNAL = "journal";
 
-/** Tells the `disk.used` events of one start. */
+/** Turns the `disk.used` events of one start into lines of text. */
 export function recoveryLines(operations: readonly Facts[]): readonly RecoveryLine[] {
   const files = operations.map(({ file }) => String(file)).filter((file) => file !== JOURNAL);
   const active = files.sort().at(-1)?.replace(/\..*/, ".log");
-  /** Of each segment before the active one: its first read is of its end. */
+  /** The end of each segment before the active one. A start reads that end first. */
   const fileEnds = new Map<string, number>();
   let hasWritten = false;
   const lines: RecoveryLine[] = [];

@@ -28,16 +28,19 @@ export interface Action {
   readonly value?: string | undefined;
 }
 
-/** What a page shows. Errors are answered with their message. */
+/** Provides the data of a page. If a method throws, the page receives the error's message. */
 export interface ViewSource {
-  /** The lines of the scene: its head, then its records. Destroyed when the page is gone. */
+  /**
+   * Returns the lines of the scene: its head, then its records. The stream ends when the page
+   * leaves.
+   */
   scene(): Promise<Readable>;
   act?(action: Action): Promise<void>;
   inspect?(subject: Subject): Promise<readonly StructurePicture[]>;
   table?(query: Query): Promise<object>;
   /** The logs of running nodes, the default log first. */
   logs?(): Promise<readonly LogSummary[]>;
-  /** The source for one of them. */
+  /** Returns the source for one of the logs. */
   ofLog?(name: string): Promise<ViewSource>;
   close?(): Promise<void>;
 }
@@ -52,7 +55,7 @@ export class RequestError extends Error {
   }
 }
 
-/** Limits of what the users of this machine can make the server hold. */
+/** These limits bound the resources that other users of this machine can make the server hold. */
 const MAX_CONNECTIONS = 64;
 const MAX_SCENES = 8;
 const MAX_REQUESTS = 8;
@@ -60,7 +63,7 @@ const MAX_BODY_BYTES = 4096;
 const REQUEST_TIMEOUT_MS = 10_000;
 const OPEN_WITHIN_MS = 60_000;
 
-/** Types of the page's files, by the ends of their names. */
+/** The content types of the page's files, by extension. */
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
   html: "text/html; charset=utf-8",
   css: "text/css; charset=utf-8",
@@ -86,7 +89,7 @@ interface ViewServerOptions {
   readonly source: ViewSource;
   /** The files of the page, by name: `index.html` … Everybody can read them. */
   readonly files: ReadonlyMap<string, Uint8Array>;
-  /** The first of these ports that is free; 0: any. */
+  /** The server listens on the first of these ports that is free. 0 means any port. */
   readonly ports: readonly number[];
   /** What the page shows: `live`, `recording`, or what `addressOf` gives; without the `#`. */
   readonly shown: string;
@@ -100,7 +103,7 @@ export class ViewServer {
   readonly #server: Server;
   readonly #options: ViewServerOptions;
   readonly #token = randomBytes(24).toString("base64url");
-  /** The secret of an address that works once, until then. */
+  /** The secret of the one-time address, and when it expires. */
   #ticket: { readonly secret: string; readonly untilMs: number } | undefined;
   #scenes = 0;
   #requests = 0;
@@ -121,14 +124,14 @@ export class ViewServer {
     return view;
   }
 
-  /** The address of the page. A browser does not send what stands behind `#`. */
+  /** The address of the page. The token is after the `#`, which a browser does not send. */
   get address(): string {
     return `${this.#origin}/${this.#fragment}`;
   }
 
   /**
-   * Also an address that leads to the page once. It may be passed to a program, whose arguments
-   * every user of the machine can read.
+   * Returns the address, and a one-time address that redirects to it. The second is safe to pass to
+   * a program, although every user of the machine can read that program's arguments.
    */
   addresses(): { readonly address: string; readonly addressForOnce: string } {
     const secret = randomBytes(24).toString("base64url");
@@ -161,7 +164,8 @@ export class ViewServer {
             resolve();
           });
         });
-        // Raised when a connection cannot be accepted, for example with too many open files.
+        // The server emits an error when it cannot accept a connection, as with too many open
+        // files.
         this.#server.on("error", () => undefined);
         return;
       } catch (thrown) {
@@ -176,7 +180,7 @@ export class ViewServer {
     try {
       await this.#route(request, response);
     } catch (thrown) {
-      // The page is gone, or too slow.
+      // The answer has begun, so the page has left or reads too slowly.
       if (response.headersSent) return void response.destroy();
       const status = thrown instanceof RequestError ? thrown.status : 500;
       sendJson(response, status, { message: (thrown as Error).message });
@@ -290,7 +294,7 @@ export class ViewServer {
       const body: unknown = JSON.parse(Buffer.concat(chunks).toString());
       if (typeof body === "object" && body !== null) return body as Record<string, unknown>;
     } catch {
-      // It is answered below.
+      // The error below covers this case, too.
     }
     throw new RequestError(400, "the request is not a JSON object");
   }
@@ -300,7 +304,7 @@ export class ViewServer {
   }
 }
 
-/** Takes the same time for every text of the right length. */
+/** Compares in constant time, so that the timing does not reveal the secret. */
 function isEqual(given: string, expected: string): boolean {
   const [a, b] = [Buffer.from(given), Buffer.from(expected)];
   return a.length === b.length && timingSafeEqual(a, b);
@@ -359,12 +363,14 @@ function subjectIn({ node, file, index }: Readonly<Record<string, unknown>>): Su
   throw new RequestError(400, "the index of an entry is a whole number");
 }
 
-/** The latest minutes of a scene, for a page that is opened later or loaded again. */
+/**
+ * The server keeps this much of a scene, some minutes, for a page that is opened or reloaded later.
+ */
 const MAX_KEPT_BYTES = 4 << 20;
 /** What a page that reads too slowly may leave in memory before it is cut off. */
 const MAX_WAITING_BYTES = 2 * MAX_KEPT_BYTES;
 
-/** A scene that goes on, for any number of pages. Its source runs only while one of them reads. */
+/** Streams a live scene to any number of pages. Its source runs only while a page reads. */
 export class SceneStream {
   readonly #head: SceneHead;
   readonly #source: { start(): void; stop(): void };
@@ -401,7 +407,7 @@ export class SceneStream {
     return reader;
   }
 
-  /** Ends the scene for all who read it. */
+  /** Ends the scene for all readers. */
   end(): void {
     for (const reader of this.#readers) reader.push(null);
     this.#readers.clear();
@@ -416,7 +422,7 @@ export class SceneStream {
   }
 }
 
-/** One record for each node, which says all that its records say in the end. */
+/** Merges the records of each node into one, which has the node's final state. */
 export function lastPictures(records: readonly SceneRecord[]): readonly NodeRecord[] {
   const pictures = new Map<string, NodeRecord>();
   for (const record of records) {

@@ -6,13 +6,13 @@ import { Moment } from "./moment.ts";
 /** One thing that happened, on one node or at nearly the same time on several. */
 export interface StoryItem {
   readonly timeMs: number;
-  /** The nodes, and when it happened on each. */
+  /** The nodes on which it happened, each with its own time. */
   readonly nodes: { readonly node: string; readonly timeMs: number }[];
-  /** Words that follow the names of the nodes. Without nodes: a sentence. */
+  /** The words that follow the names of the nodes, or a whole sentence if there are no nodes. */
   readonly text: string;
-  /** `trouble`: a fault or a loss. `turn`: a new leader. */
+  /** `trouble` marks a fault or a loss, and `turn` marks a new leader. */
   readonly tone: "plain" | "trouble" | "turn";
-  /** The term that begins. */
+  /** The term that begins, if the item is about a new leader. */
   readonly term?: number | undefined;
 }
 
@@ -21,13 +21,15 @@ const TOGETHER_MS = 600;
 
 type Facts = Readonly<Record<string, unknown>>;
 
-/** What was done to nodes, and events that only the page tells. Others are in `EVENT_TEXTS`. */
+/**
+ * The texts for actions on nodes, and for events that only the page shows. See also `EVENT_TEXTS`.
+ */
 const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
   "world.process started": () => "starts",
   "world.process halted": ({ kind, reason }) =>
     kind === "removed" ? "" : `ends itself: ${String(reason)}`,
   "node.halted": ({ kind, reason }) =>
-    kind === "removed" ? "is no member any more, and ends" : `halted: ${String(reason)}`,
+    kind === "removed" ? "is not a member any more, and ends" : `halted: ${String(reason)}`,
   "world.kill": () => "is killed",
   "world.fault": ({ kind }) => `A fault begins: ${String(kind)}`,
   "world.fault ended": ({ kind }) => `The fault ends: ${String(kind)}`,
@@ -70,7 +72,7 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
     reason === "recovering the log" ? "" : `is ${String(reason)}`,
   "node.ready": ({ lastIndex }) =>
     lastIndex === 0 ? "" : `has read its log, up to entry ${String(lastIndex)}`,
-  // They say what the node is about to be, and that follows at once.
+  // These events are left out, because the next event says the same at once.
   "node.started": () => "",
   "cluster.upgraded": () => "",
   "key.awaited": () => "",
@@ -101,7 +103,7 @@ const TROUBLE: ReadonlySet<string> = new Set([
   "disk.forgot",
 ]);
 
-/** Everything worth telling, oldest first. */
+/** Returns the items of the story, oldest first. */
 export function storyOf(history: SceneHistory): readonly StoryItem[] {
   const items: StoryItem[] = [];
   const latest = new Map<string, StoryItem>();
@@ -139,11 +141,11 @@ function textOf({ event, term, facts, node }: EventRecord): string {
   if (event === "world.reconnected")
     return node === undefined ? "All links work again" : "is connected again";
   const text = TEXTS[event] ?? EVENT_TEXTS[event];
-  // Faults of a simulation have no text: the story tells what they do.
+  // The faults of a simulation have no text, because the story shows their effects.
   return text?.({ term, ...facts }) ?? "";
 }
 
-/** Appends whose client cannot know whether they were written. */
+/** Returns the items about appends whose client cannot know whether they were written. */
 function unknownOutcomes({ appends }: SceneHistory): readonly StoryItem[] {
   const groups: { timeMs: number; count: number }[] = [];
   for (const { timeMs, outcome } of appends) {
@@ -163,7 +165,7 @@ function unknownOutcomes({ appends }: SceneHistory): readonly StoryItem[] {
   }));
 }
 
-/** What a producer found out about appends whose outcome was unknown. */
+/** Returns the items about what a producer found out about appends with an unknown outcome. */
 function resolvedOutcomes({ appends }: SceneHistory): readonly StoryItem[] {
   return appends.flatMap(({ timeMs, number, resolved }): StoryItem[] => {
     if (resolved === undefined) return [];
@@ -187,7 +189,7 @@ function lookups(history: SceneHistory): readonly StoryItem[] {
   }));
 }
 
-/** An item as it was known at `nowMs`: `n1 and n3`, `follow n2 in term 1`. */
+/** Returns an item's words as of `nowMs`, such as `n1 and n3` and `follow n2 in term 1`. */
 export function wordsOf(
   { nodes, text }: StoryItem,
   nowMs = Infinity,
@@ -205,7 +207,9 @@ const PLURALS: Readonly<Record<string, string>> = {
   reaches: "reach",
 };
 
-/** `votes for n2` as `vote for n2`. Only the first word may be a verb in the present. */
+/**
+ * Turns `votes for n2` into `vote for n2`. Only the first word may be a verb in the present tense.
+ */
 function plural(text: string): string {
   return text
     .replace(/^[a-z]+s\b/, (verb) => PLURALS[verb] ?? verb.slice(0, -1))
@@ -243,7 +247,7 @@ export function headlineOf(history: SceneHistory, nowMs: number): string {
 
 const ASKS = "asks who would vote for it";
 
-/** A sentence while the voters change. */
+/** Returns a sentence about the change of the voters, if one is in progress. */
 function changeOf({ members }: Moment): readonly string[] {
   const { outgoing, voters } = members;
   if (outgoing === undefined) return [];
@@ -253,7 +257,7 @@ function changeOf({ members }: Moment): readonly string[] {
   ];
 }
 
-/** `n1 and n3 are down.`, `n2 is paused.` */
+/** Returns sentences such as `n1 and n3 are down.` and `n2 is paused.` */
 function missingOf(moment: Moment, nodes: readonly string[]): readonly string[] {
   const stateOf = (node: string) => moment.of(node).process ?? "starting";
   const states = new Set(nodes.map(stateOf).filter((state) => state !== "up"));

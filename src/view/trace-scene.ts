@@ -12,12 +12,12 @@ export interface TracedEvent {
   readonly facts: TraceFacts;
 }
 
-/** Nobody recorded how long a message took: this is usual in a network of one site. */
+/** Real nodes do not record how long a message took. This time is typical within one site. */
 const USUAL_WAY_MS = 1;
 
 /**
- * Tells a scene from the trace events of real nodes, as far as they go: roles, terms and votes.
- * Real nodes do not record their messages, but a vote shows that it was requested.
+ * Builds a scene from the trace events of real nodes, which show roles, terms and votes. Real nodes
+ * do not record their messages, but a vote shows that it was requested.
  */
 export class TraceScene {
   readonly pictures: NodePictures;
@@ -68,7 +68,7 @@ export class TraceScene {
 const FOLLOWS = { role: "follower", ready: false } as const;
 const ENDED = { role: undefined, ready: undefined, leaderId: undefined } as const;
 
-/** What an event says about the node that it happened on. */
+/** How each event changes the picture of its node. */
 const CHANGES: Readonly<Record<string, (facts: TraceFacts, node: string) => PictureChanges>> = {
   "node.started": () => ({ process: "starting", reason: undefined }),
   "cluster.waiting": ({ reason }) => ({ role: "waiting", reason: String(reason) }),
@@ -91,7 +91,7 @@ const CHANGES: Readonly<Record<string, (facts: TraceFacts, node: string) => Pict
     preVote === true ? {} : { votedFor: String(candidateId) },
 };
 
-/** The scene of a trace of running nodes: `balsa trace -w ndjson`. */
+/** Builds the scene of a trace that `balsa trace -w ndjson` has printed. */
 export function sceneOfTrace(
   events: readonly TraceEvent[],
   originMs: number,
@@ -102,7 +102,7 @@ export function sceneOfTrace(
   return recordingOf("trace of running nodes", records, originMs);
 }
 
-/** The page begins with the first leader. */
+/** Adds the head of a recording, which makes the page begin at the first election that was won. */
 function recordingOf(
   title: string,
   records: readonly SceneRecord[],
@@ -115,7 +115,10 @@ function recordingOf(
 
 const LEADS = "election.won";
 
-/** The begin and the end of faults, and the links that they cut. `zeroMs` is the scene's zero. */
+/**
+ * Returns records for the start and the end of each fault, and for the links that it cuts. `zeroMs`
+ * is the time zero of the scene.
+ */
 export function recordsOfFaults(
   faults: readonly Fault[],
   zeroMs: number,

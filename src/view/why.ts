@@ -16,13 +16,13 @@ export type Question =
 export interface Answer {
   /** The reason in one sentence or two. */
   readonly reason: string;
-  /** What it follows from, one fact each. */
+  /** The facts from which the reason follows. */
   readonly facts: readonly string[];
-  /** The source file that decides it, and the section of the Raft paper. */
+  /** The source file that makes this decision, and the section of the Raft paper. */
   readonly source: string;
 }
 
-/** A moment, and who can talk to whom. */
+/** A moment that also knows which nodes can reach each other. */
 class ClusterMoment extends Moment {
   readonly #cut = this.history.cutLinksAt(this.timeMs);
 
@@ -30,7 +30,7 @@ class ClusterMoment extends Moment {
     return this.of(node).process === "up";
   }
 
-  /** Whether both can send to each other. */
+  /** Whether the two nodes can send to each other. */
   reach(one: string, other: string): boolean {
     const isCut = this.#cut.has(`${one}>${other}`) || this.#cut.has(`${other}>${one}`);
     return one === other || (this.runs(one) && this.runs(other) && !isCut);
@@ -41,7 +41,7 @@ class ClusterMoment extends Moment {
     return this.nodes.filter((other) => this.reach(node, other));
   }
 
-  /** Why `other` does not answer `node`; undefined: it does. */
+  /** Says why `other` does not answer `node`. Returns undefined if it does answer. */
   trouble(node: string, other: string): string | undefined {
     const { process = "not known yet" } = this.of(other);
     if (process !== "up") return `${other} is ${process}.`;
@@ -179,7 +179,7 @@ function whyLeader(moment: ClusterMoment, node: string): Answer {
   return answer(`It hears from no leader, and campaigns${waits}.`);
 }
 
-/** The nodes that voted for `node` in `term`, as far as events tell. */
+/** Returns the nodes that voted for `node` in `term`, as far as the events show. */
 function votesFor(
   { history, timeMs: nowMs }: ClusterMoment,
   node: string,
@@ -196,7 +196,7 @@ function votesFor(
   return [...new Set(granted.flatMap(({ node: voter }) => voter ?? []))].sort();
 }
 
-/** Refusals are worth telling for this long. */
+/** Refused votes are mentioned for this long. */
 const RECENT_MS = 3000;
 
 function refusalsOf({ history, timeMs: nowMs }: ClusterMoment, node: string): readonly string[] {
@@ -212,7 +212,7 @@ function refusalsOf({ history, timeMs: nowMs }: ClusterMoment, node: string): re
   return [...latest.values()];
 }
 
-/** What each reason of `segments info` means. */
+/** The explanation of each reason that `segments info` gives. */
 const SEGMENT_TEXTS: Readonly<Record<string, string>> = {
   active: "New entries are written here.",
   "not sealed yet": "It is full, and its last entries are not committed yet.",

@@ -1,7 +1,7 @@
 import type { Lesson } from "./lesson.ts";
 import type { Moment } from "../moment.ts";
 
-/** Who reads through this node: the reader of the sandbox. */
+/** The node through which the sandbox's reader reads. */
 const READING_NODE = "n3";
 
 /** Records that are committed, and that the reader has not seen yet. */
@@ -66,7 +66,7 @@ export const READER: Lesson = {
   sources: [{ file: "src/runtime/replica/reads/log-reader.ts" }],
 };
 
-/** Earlier than the first step sees that an outcome is unknown. */
+/** The second step looks back this far, to see the unknown outcomes that ended the first step. */
 const UNKNOWN_SINCE_MS = 1000;
 
 function unresolvedAppends(begin: Moment, now: Moment): number {

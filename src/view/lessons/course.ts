@@ -47,7 +47,7 @@ export const COURSE: readonly Lesson[] = [
   ONE_BIT,
 ];
 
-/** The history is judged at these intervals, however fast or slowly it is shown. */
+/** The history is judged at this interval, whatever the speed at which it is shown. */
 const JUDGED_EVERY_MS = 5;
 
 /**
@@ -58,7 +58,7 @@ export class LessonRun {
   readonly lesson: Lesson;
   readonly #history: SceneHistory;
   readonly #startMs: number;
-  /** When each finished step came true. */
+  /** The time at which each finished step was done. */
   #doneMs: number[] = [];
   /** The last moment that was judged. */
   #judgedMs: number;
@@ -72,7 +72,7 @@ export class LessonRun {
     this.#forks = history.forksMs.length;
   }
 
-  /** How many steps are done; the next one is what the learner does now. */
+  /** The number of steps that are done, which is also the index of the current step. */
   get stepsDone(): number {
     return this.#doneMs.length;
   }
@@ -81,7 +81,7 @@ export class LessonRun {
     return this.stepsDone === this.lesson.steps.length;
   }
 
-  /** Judges what is new in the history up to `untilMs`; returns whether a step has come true. */
+  /** Judges the new part of the history, up to `untilMs`. Returns whether another step is done. */
   judge(untilMs: number): boolean {
     this.#undoForked();
     const before = this.stepsDone;
@@ -97,7 +97,7 @@ export class LessonRun {
     return this.stepsDone > before;
   }
 
-  /** What a learner could do now to solve the current step in the sandbox. */
+  /** Returns the actions that solve the current step in the sandbox. */
   solutionAt(nowMs: number): readonly SandboxAction[] {
     const now = new Moment(this.#history, nowMs);
     const actions = this.lesson.steps[this.stepsDone]?.solution ?? [];
@@ -115,7 +115,7 @@ export class LessonRun {
     );
   }
 
-  /** Steps that came true after the moment where the learner now tries something else. */
+  /** Undoes the steps that were done after the moment to which the learner has gone back. */
   #undoForked(): void {
     const { forksMs } = this.#history;
     if (forksMs.length === this.#forks) return;
@@ -127,7 +127,10 @@ export class LessonRun {
   }
 }
 
-/** The nodes that a word such as `follower` means now. `undefined`: an action without a node. */
+/**
+ * Returns the nodes that a word such as `follower` means. An action without a node gets
+ * `[undefined]`.
+ */
 function nodesFor(word: LessonAction["node"], now: Moment): readonly (string | undefined)[] {
   const { leader, followers, stopped } = now;
   if (word === "leader") return leader === undefined ? [] : [leader];

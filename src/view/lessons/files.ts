@@ -5,7 +5,7 @@ import type { Lesson } from "./lesson.ts";
 
 const OFFSET = "137";
 const NEWEST = "574";
-/** While the log was filled. */
+/** A time at which the log was being filled. */
 const A_TIME = `@${EPOCH_MS + 2000}`;
 
 function hasFound(begin: Moment, now: Moment, isIt: (lookup: LookupRecord) => boolean): boolean {
@@ -71,7 +71,7 @@ export const LOOKUP: Lesson = {
   sources: [{ file: "src/storage/log/lookup.ts" }, { file: "src/storage/log/search.ts" }],
 };
 
-/** Whether a node has done this to a file with this ending while it started. */
+/** Whether a starting node has done `operation` to a file whose name has this ending. */
 function hasUsed(begin: Moment, now: Moment, operation: string, ending: string): boolean {
   return now
     .eventsSince(begin, "disk.used")

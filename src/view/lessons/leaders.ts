@@ -1,7 +1,7 @@
 import type { Lesson } from "./lesson.ts";
 import type { Moment } from "../moment.ts";
 
-/** A leader that accepts appends, in a later term than every node in `nodes`. */
+/** Whether a leader accepts appends in a later term than that of every node in `nodes`. */
 function hasSuccessor(now: Moment, nodes: readonly string[]): boolean {
   const { readyLeader } = now;
   if (readyLeader === undefined || nodes.length === 0) return false;
@@ -134,7 +134,7 @@ export const KILL_THE_LEADER: Lesson = {
   ],
 };
 
-/** For this long one node must be seen alone. */
+/** How long the last node must be seen alone. */
 const ALONE_MS = 1000;
 
 export const TWO_OF_THREE: Lesson = {
@@ -336,7 +336,7 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
   sources: [{ file: "src/raft/transitions.ts", section: "5.1" }],
 };
 
-/** The highest term in which several nodes are candidates now; undefined: there is none. */
+/** Returns a term in which several nodes are candidates, or undefined if there is none. */
 function splitTermOf(now: Moment): number | undefined {
   const terms = now.running
     .filter((node) => now.of(node).role === "candidate")
@@ -392,7 +392,7 @@ export const SPLIT_VOTE: Lesson = {
         now.readyLeader !== undefined && now.termOf(now.readyLeader) > (splitTermOf(begin) ?? 0),
     },
   ],
-  // Found by trying one seed after the other. Other random numbers in the nodes need another one.
+  // This seed was found by trial. If the nodes draw other random numbers, a new one is needed.
   scenario: { seed: 1768, nodes: 5, actions: [{ atMs: 2600, verb: "kill", node: "leader" }] },
   startMs: 2500,
   speed: "1/50",

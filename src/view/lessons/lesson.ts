@@ -3,29 +3,29 @@ import type { Moment } from "../moment.ts";
 
 /** One lesson of the course. Its checks read the scene alone, so they work for every source. */
 export interface Lesson {
-  /** Its name on the command line and in links. */
+  /** The name of the lesson on the command line and in links. */
   readonly id: string;
   readonly title: string;
-  /** How long a beginner needs for it. */
+  /** How long a beginner needs for the lesson. */
   readonly minutes: number;
   /** What the learner must know first, and what this lesson is about. */
   readonly text: string;
   /** What to look at on the page. */
   readonly watchFor: readonly string[];
-  /** To answer before the first step. */
+  /** The question that the learner answers before the first step. */
   readonly question: Question;
-  /** What of this is Raft, by the paper or the thesis. Shown when the lesson is finished. */
+  /** Which part of the lesson is Raft, as in the paper or the thesis. It is shown at the end. */
   readonly raft: string;
-  /** What of this is Balsa's own choice. */
+  /** Which part of the lesson is Balsa's own choice. */
   readonly balsa: string;
   readonly steps: readonly LessonStep[];
-  /** The simulated nodes that it begins with. */
+  /** The simulated nodes with which the lesson begins. */
   readonly scenario: Scenario;
-  /** When it begins, in simulated time. */
+  /** The simulated time at which the lesson begins. */
   readonly startMs: number;
-  /** How fast the page plays it at first; absent: as fast as what happens allows. */
+  /** The page's initial speed. If omitted, the speed adapts to what happens. */
   readonly speed?: "1/50" | undefined;
-  /** Whether it can be done with real processes, too. */
+  /** Whether the lesson can be done with real processes, too. */
   readonly onRealNodes: boolean;
   readonly sources: readonly LessonSource[];
 }
@@ -35,7 +35,7 @@ export interface Question {
   readonly choices: readonly string[];
   /** The right choice, counted from 0. */
   readonly answer: number;
-  /** To show when the lesson is finished. */
+  /** The explanation of the answer, which is shown when the lesson is finished. */
   readonly why: string;
 }
 
@@ -48,14 +48,14 @@ export interface LessonSource {
 export interface LessonStep {
   /** What to do, or what to wait for. */
   readonly text: string;
-  /** Where to click on the page, and what to do if the step does not come true. */
+  /** Where to click on the page, and what to do if the step does not succeed. */
   readonly hint: string;
   /**
-   * The same for real processes: shell commands for another terminal. `FOLLOWER`, `FOLLOWERS` and
-   * `STOPPED` stand for names of nodes.
+   * The shell commands that solve the step on real processes. `FOLLOWER`, `FOLLOWERS` and `STOPPED`
+   * stand for names of nodes.
    */
   readonly commands?: readonly string[] | undefined;
-  /** What a learner does in the sandbox; empty: it is enough to wait. */
+  /** The actions that solve the step in the sandbox. If empty, it is enough to wait. */
   readonly solution: readonly LessonAction[];
   /**
    * Called when the step begins. The result says whether the step is done at a later moment. It
@@ -67,8 +67,8 @@ export interface LessonStep {
 export interface LessonAction {
   readonly verb: SandboxVerb;
   /**
-   * `leader`, `follower`, `paused`, `stopped`: one such node; `followers`: all of them; else the
-   * name of a node.
+   * The name of a node, or a word for one: `leader`, `follower`, `paused` or `stopped`. `followers`
+   * means all followers.
    */
   readonly node?: string | undefined;
   readonly value?: string | undefined;

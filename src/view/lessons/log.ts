@@ -1,7 +1,7 @@
 import type { Lesson } from "./lesson.ts";
 import type { Moment } from "../moment.ts";
 
-/** Of `seq 12 | balsa append`, and of one press on Append. */
+/** The number of records that `seq 12 | balsa append`, or one click on Append, writes. */
 const RECORDS_AT_ONCE = 12;
 
 export const WAY_OF_AN_ENTRY: Lesson = {
@@ -196,7 +196,7 @@ function firstIndexOf(moment: Moment, node: string): number {
   return moment.of(node).firstIndex ?? 1;
 }
 
-/** Settings that let segments fill and go within a minute, and back. */
+/** These commands make segments fill and disappear within a minute, and undo that. */
 const KEEP_LITTLE = "balsa config set segment.bytes=1MiB retention.bytes=2MiB";
 const KEEP_ALL = "balsa config set segment.bytes=8MiB retention.bytes=unlimited";
 
@@ -330,7 +330,7 @@ export const SNAPSHOT: Lesson = {
   ],
 };
 
-/** Every node has compacted its log after `begin`. */
+/** Whether every node has compacted its log after `begin`. */
 function haveCompacted(begin: Moment, now: Moment): boolean {
   return now.nodes.every((node) => now.happened("compaction.finished", begin, node));
 }

@@ -82,8 +82,8 @@ export const LOG_MATCHING: Lesson = {
 };
 
 /**
- * An entry of the leader that a majority has synced, while another node has one of a later term at
- * its index.
+ * Finds an entry of the leader that a majority has synced, while another node has an entry of a
+ * later term at the same index.
  */
 function oldEntryOnMajority(now: Moment): { index: number; term: number } | undefined {
   const { leader } = now;
@@ -183,13 +183,13 @@ export const FIGURE_8: Lesson = {
   sources: [{ file: "src/raft/commit.ts", section: "5.4.2" }],
 };
 
-/** Whether the voters are so many, and that is committed. */
+/** Whether the cluster has `count` voters, and that configuration is committed. */
 function hasVoters(now: Moment, count: number): boolean {
   const { voters, outgoing, index } = now.members;
   return voters.length === count && outgoing === undefined && now.commitIndex >= index;
 }
 
-/** For this long nothing must be committed. */
+/** How long the learner must see that nothing is committed. */
 const STILL_MS = 500;
 
 export const MEMBERSHIP: Lesson = {

@@ -92,14 +92,14 @@ interface Props {
   readonly node: string;
 }
 
-/** What can be done to a node now, most useful first. */
+/** Returns the actions that are possible on a node, the most useful first. */
 function actionsFor(moment: Moment, node: string): readonly Action[] {
   const view = moment.of(node);
   const link = moment.isCutOff(node) ? RECONNECT : ISOLATE;
   if (view.isElsewhere) return [];
   if (isDown(view)) return link === RECONNECT ? [START, RECONNECT] : [START];
   if (view.process === "paused") return [KILL, POWER_LOSS, RESUME, link];
-  // At the left, so that the others keep their places when it comes and goes.
+  // "Time out" stands at the left, so that the other buttons keep their places when it appears.
   return [...(view.electionDeadline ? [TIME_OUT] : []), KILL, POWER_LOSS, PAUSE, link];
 }
 
@@ -124,7 +124,7 @@ export function NodeActions({ viewer, node }: Props) {
   );
 }
 
-/** What gives the next start of a node something to recover from. */
+/** The buttons that damage a node's disk, so that its next start has something to recover from. */
 export function DiskActions({ viewer, node }: Props) {
   const view = viewer.history.at(node, viewer.nowMs) ?? {};
   return (
@@ -134,7 +134,7 @@ export function DiskActions({ viewer, node }: Props) {
   );
 }
 
-/** What else can be done to a node, its disk and its links. */
+/** The buttons for the rarer actions on a node, its disk and its links. */
 export function MoreActions({ viewer, node }: Props) {
   const moment = new Moment(viewer.history, viewer.nowMs);
   const view = moment.of(node);

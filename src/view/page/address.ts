@@ -6,17 +6,19 @@ import {
   VARIANTS,
 } from "../../sim/sandbox/scenario.ts";
 
-/** Where a replay or a recording points to. */
+/** What a link to a replay or a recording draws attention to. */
 interface Focus {
-  /** The text of the banner. Absent in a replay: the first violation that the checkers find. */
+  /**
+   * The text of the banner. Without it, a replay shows the first violation that the checkers find.
+   */
   readonly rule?: string | undefined;
-  /** What is selected: an entry, or without `index` a node. */
+  /** The selected entry, or the selected node if there is no `index`. */
   readonly entry?: { readonly node: string; readonly index?: number | undefined } | undefined;
 }
 
-/** What the page shows, as the part of its address after `#` says it. */
+/** What the page shows. It is encoded in the part of the page's address after `#`. */
 export type Shown = Focus & {
-  /** Absent: the page begins where its source does, and plays. */
+  /** The moment to show. If undefined, the page plays from the beginning of its source. */
   readonly atMs: number | undefined;
   readonly lesson?: string | undefined;
   /** The learner's answer to the question of the lesson, counted from 0. */
@@ -30,7 +32,7 @@ export type Shown = Focus & {
     | { readonly source: "recording" }
   );
 
-/** @throws Error when the injections to skip are no numbers */
+/** @throws Error if the list of faults to skip is not a list of numbers */
 export function parseAddress(hash: string): Shown {
   const fields = new URLSearchParams(hash.replace(/^#/, ""));
   const number = (name: string): number | undefined => {
@@ -65,7 +67,7 @@ export function parseAddress(hash: string): Shown {
   return { source: "sandbox", scenario: { seed, nodes, actions, variant }, ...common };
 }
 
-/** `5000.kill.n3`, `5100.cut.n1.n2`, `5200.find.n1..17`; what is none of these is left out. */
+/** Parses an action such as `5000.kill.n3`, `5100.cut.n1.n2` or `5200.find.n1..17`, or drops it. */
 function parseAction(text: string): readonly SandboxAction[] {
   const [time = "", name, node, to, value] = text.split(".");
   const verb = SANDBOX_VERBS.find((known) => known === name);
@@ -73,7 +75,7 @@ function parseAction(text: string): readonly SandboxAction[] {
   return [{ atMs: Number(time), verb, node: node || undefined, to: to || undefined, value }];
 }
 
-/** The address of what is shown, to be shared: it never has a token. */
+/** Returns the address of what is shown. It never has a token, so it can be shared. */
 export function addressOf(shown: Shown, atMs: number | undefined): string {
   const fields: string[] = [];
   const { lesson, answer, entry, rule } = shown;

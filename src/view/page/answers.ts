@@ -1,21 +1,21 @@
-/** What is known about a request. Both are absent until the first answer. */
+/** The latest result of a request. Both fields are undefined until the first answer arrives. */
 export interface Answer<T> {
   readonly value?: T | undefined;
   readonly error?: string | undefined;
 }
 
 interface Slot extends Answer<unknown> {
-  /** What the answer is of, and the state of the node when it was asked. */
+  /** The request that was answered, and the state of the node when it was sent. */
   readonly request?: string;
   readonly stamp?: string;
   readonly askedMs: number;
   readonly isBusy: boolean;
 }
 
-/** A table of a log that grows is not asked for more often than this. */
+/** The table of a growing log is not requested more often than this. */
 const AGAIN_AFTER_MS = 1000;
 
-/** What the page has asked its source for beside the scene: bytes, and tables. */
+/** Caches the bytes and tables that the page has requested from its source. */
 export class Answers {
   readonly #changed: () => void;
   #slots = new Map<string, Slot>();
@@ -25,8 +25,8 @@ export class Answers {
   }
 
   /**
-   * The latest answer to `request`. It is asked for when it is new, or when `stamp` says that the
-   * answer may have changed. Each `kind` has one request under way at most.
+   * Returns the latest answer to `request`. It calls `ask` if the request is new, or if `stamp`
+   * shows that the answer may have changed. At most one request of each `kind` is in flight.
    */
   get<T>(kind: string, request: object, stamp: string, ask: () => Promise<T>): Answer<T> {
     const text = JSON.stringify(request);
@@ -39,7 +39,7 @@ export class Answers {
     const settle = (answer: Answer<T>): void => {
       slots.set(kind, { ...answer, request: text, stamp, askedMs, isBusy: false });
       this.#changed();
-      // By then the stamp may have changed, while nothing else makes the page look again.
+      // The stamp may have changed by then, and nothing else would make the page ask again.
       setTimeout(this.#changed, AGAIN_AFTER_MS);
     };
     slots.set(kind, { ...slot, askedMs, isBusy: true });

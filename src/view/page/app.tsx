@@ -12,10 +12,10 @@ import type { Stage } from "./stage.ts";
 import { TOOL_VIEWS } from "./tools.tsx";
 import { SPEEDS, type Viewer } from "./viewer.ts";
 
-/** What the page keeps for itself, whatever it shows. */
+/** The settings of the page that do not depend on what it shows. */
 export interface PageState {
   isDark: boolean;
-  /** 0 to 100: how much time the timeline shows. */
+  /** How much time the timeline shows, on a scale from 0 to 100. */
   zoom: number;
 }
 
@@ -115,7 +115,7 @@ function LaneHead({ viewer, lane, left }: LaneProps) {
   );
 }
 
-/** The tables and forms, and what can be done to the whole cluster. */
+/** The buttons that open the tables and forms, and those that act on the whole cluster. */
 function Toolbar({ viewer }: { readonly viewer: Viewer }) {
   const { history, nowMs, selected } = viewer;
   const { running, known } = new Moment(history, nowMs);
@@ -212,7 +212,7 @@ function Mode({ viewer, address, isOn, text }: ModeProps) {
   );
 }
 
-/** More would not be read, and the earlier ones are a click on the timeline away. */
+/** Nobody would read more items, and a click on the timeline shows the earlier ones. */
 const SHOWN_ITEMS = 60;
 
 function Story({ viewer }: { readonly viewer: Viewer }) {
@@ -247,12 +247,12 @@ function StoryLine({ viewer, item }: { readonly viewer: Viewer; readonly item: S
   );
 }
 
-/** Of running nodes the time of day; otherwise seconds since the beginning. */
+/** Formats a time: the time of day for running nodes, and otherwise the seconds since the start. */
 export function clockText(viewer: Viewer, timeMs: number, digits: number): string {
   const originMs = viewer.head?.originMs;
   if (originMs === undefined) return `${(timeMs / 1000).toFixed(digits)}`;
   const date = new Date(originMs + timeMs);
-  // Cut off, not rounded: 999 ms belong to the second that is shown.
+  // The fraction is cut off, not rounded, because 999 ms still belong to the second that is shown.
   const milliseconds = String(date.getMilliseconds()).padStart(3, "0");
   const fraction = digits === 0 ? "" : `.${milliseconds.slice(0, digits)}`;
   return `${date.toTimeString().slice(0, 8)}${fraction}`;

@@ -23,7 +23,7 @@ import { offsetsText, RecordRows } from "./tables.tsx";
 import { ToolPanel } from "./tools.tsx";
 import type { Viewer } from "./viewer.ts";
 
-/** What is selected, down to its bytes, and the source file that decides it. */
+/** Shows the selected thing down to its bytes, and names the source file that governs it. */
 export function Details({
   viewer,
   selected,
@@ -223,7 +223,7 @@ function bytesOf(payload: string): Uint8Array {
   return Uint8Array.from(payload.split(" "), (pair) => Number.parseInt(pair, 16));
 }
 
-/** The table of records has the others. */
+/** The details show only this many records. The table of records shows the rest. */
 const SHOWN_RECORDS = 5;
 
 /** The texts of the first records in a frame. */
@@ -331,7 +331,7 @@ function MessageDetails({ viewer, message }: MessageProps) {
     [lost === undefined ? "arrives after" : "lost after", `${(timeMs - sentMs).toFixed(1)} ms`],
   ];
   const drop = (): void => {
-    // If it has arrived meanwhile, the run continues from before that.
+    // If the message has arrived meanwhile, the run continues from just before its arrival.
     viewer.seek(Math.min(viewer.nowMs, timeMs - DROPPED_BEFORE_MS));
     viewer.select(undefined);
     viewer.act({ verb: "drop", node: to, value: messageName(message) });

@@ -1,4 +1,4 @@
-/** Drawn, because fonts differ in which symbols they have. Each fits a square of 16. */
+/** The icons are drawn, because fonts differ in their symbols. Each fits a square of 16 pixels. */
 const PATHS = {
   play: "M4 2l10 6-10 6z",
   pause: "M3 2h4v12H3zM9 2h4v12H9z",

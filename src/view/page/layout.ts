@@ -3,14 +3,16 @@ import type { NodeView } from "../history.ts";
 import type { Moment } from "../moment.ts";
 import type { Pen } from "./pen.ts";
 
-/** Below this width the page is that of a phone. */
+/** Below this width the page uses the layout for phones. */
 const SMALL_PX = 560;
-/** Beside the details, the circles leave more room to the logs. */
+/**
+ * Below this width, as when the details are open, the circles shrink to leave room for the logs.
+ */
 const NARROW_PX = 800;
-/** Five lanes on a laptop are lower than this, and everything moves together. */
+/** Lanes lower than this, such as five on a laptop, use a tighter layout. */
 const LOW_PX = 130;
 
-/** Where things are on the stage: a lane for each node, and the same x for an entry in all. */
+/** The positions on the stage. Each node has a lane, and an entry has the same x in all lanes. */
 export interface Layout {
   readonly isSmall: boolean;
   readonly laneHeight: number;
@@ -21,9 +23,11 @@ export interface Layout {
   readonly logRight: number;
   readonly cellWidth: number;
   readonly cellHeight: number;
-  /** From the top of a lane to its cells. */
+  /** The distance from the top of a lane to its cells. */
   readonly cellY: number;
-  /** From the cells up to the labels of segments, and down to the first and second cursor. */
+  /**
+   * The distances from the cells up to the segments' labels, and down to the two rows of cursors.
+   */
   readonly labelGap: number;
   readonly cursorGaps: readonly [number, number];
 }
@@ -31,7 +35,7 @@ export interface Layout {
 export interface Lane {
   readonly node: string;
   readonly view: NodeView;
-  /** Absent: it is no member. */
+  /** Undefined if the node is not a member. */
   readonly membership: "voter" | "learner" | undefined;
   readonly isCutOff: boolean;
   readonly top: number;
@@ -81,7 +85,9 @@ export function laneOf(
   };
 }
 
-/** The last segment reaches to the last entry, which is often newer than its picture. */
+/**
+ * Extends the active segment to the last entry, which is often newer than the segment's picture.
+ */
 export function segmentsOf({ segments = [], lastIndex = 0 }: NodeView): readonly SegmentPicture[] {
   const last = segments.at(-1);
   if (last === undefined || last.state !== "active") return segments;
@@ -91,7 +97,9 @@ export function segmentsOf({ segments = [], lastIndex = 0 }: NodeView): readonly
   ];
 }
 
-/** The way of a message, from 0 to 1. Between lanes that are not neighbours it is an arc. */
+/**
+ * Returns the path of a message as a function from 0 to 1. It is an arc if lanes lie in between.
+ */
 export function wayBetween(
   { badgeX, badgeRadius, laneHeight }: Layout,
   from: Lane,
@@ -104,7 +112,7 @@ export function wayBetween(
   const gap = down * (badgeRadius + 5) * (isFar ? 0.55 : 1);
   const [start, end] = [from.badgeY + gap, to.badgeY - gap];
   const x = isFar ? badgeX - badgeRadius * 0.98 : badgeX;
-  // A quarter of the bulge is how far the arc reaches: it must not leave the stage.
+  // The arc reaches out by a quarter of the bulge, and must not leave the stage.
   const bulge = isFar ? Math.max(-badgeRadius * (2.4 + 0.6 * lanesApart), 4 * (16 - x)) : 0;
   return (share) => [x + aside + bulge * share * (1 - share), start + (end - start) * share];
 }
@@ -113,7 +121,7 @@ export function termOf({ terms = [] }: NodeView, index: number): number {
   return terms.findLast(([first]) => first <= index)?.[1] ?? 0;
 }
 
-/** How far an entry is on this node. */
+/** Describes whether an entry is received, synced, committed or corrupt on this node. */
 export function stageText(view: NodeView, index: number): string {
   if (view.firstFaulty === index) return "Corrupt here: its checksum does not match.";
   if (index > (view.durableIndex ?? 0)) return "Received, not yet synced.";
@@ -131,14 +139,14 @@ export function badgeText({ process, term = 0 }: NodeView): string {
   return term > 0 ? `term ${term}` : "new";
 }
 
-/** What a node does, in words that follow its name. */
+/** Describes what a node does, in words that follow its name. */
 export function stateText({
   view,
   isCutOff,
   membership,
 }: Pick<Lane, "view" | "isCutOff" | "membership">): string {
   const { process, role, term, ready, leaderId } = view;
-  if (membership === undefined && process !== undefined) return "is no member";
+  if (membership === undefined && process !== undefined) return "is not a member";
   if (process === "halted") return "has stopped by itself";
   if (process === "paused") return "is paused";
   if (process === "starting") return "starts";

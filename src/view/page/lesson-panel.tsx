@@ -8,7 +8,7 @@ interface Props {
   readonly run: LessonRun;
 }
 
-/** The course: choose a lesson, answer its question, do its steps. */
+/** The panel of the course, in which the learner chooses a lesson, answers and does its steps. */
 export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
   const { course, lesson: run, head, shown } = viewer;
   if (course === undefined || head === undefined) return null;
@@ -48,7 +48,7 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
   );
 }
 
-/** For somebody who has just opened the page. */
+/** The welcome for somebody who has just opened the page. */
 function Welcome({ viewer }: { readonly viewer: Viewer }) {
   const [first] = viewer.course ?? [];
   if (first === undefined) return null;
@@ -65,7 +65,7 @@ function Welcome({ viewer }: { readonly viewer: Viewer }) {
   );
 }
 
-/** The learner decides before the first step, and learns at the end whether it was right. */
+/** Asks the lesson's question before the first step. The right answer is shown at the end. */
 function Opening({ viewer, run: { lesson } }: Props) {
   const { id, text, question, onRealNodes } = lesson;
   return (

@@ -1,9 +1,9 @@
 import type { NodeView, SceneHistory } from "../history.ts";
 import type { Lane, Layout } from "./layout.ts";
 
-/** Where an entry is on the stage: the same x in all lanes. */
+/** The horizontal position of each entry, which is the same in all lanes. */
 export interface LogSpan {
-  /** The first entry with a place of its own; those before it are pressed together at the left. */
+  /** The first entry with a cell of its own. Older entries are squeezed together at the left. */
   readonly from: number;
   readonly cellWidth: number;
   readonly isMoving: boolean;
@@ -16,12 +16,12 @@ interface Moment {
   readonly isPlaying: boolean;
 }
 
-/** Part of the width for older entries. */
+/** The part of the width that the squeezed older entries may take. */
 const PRESSED_SHARE = 0.24;
 /** When many entries arrive, they get thinner, so that about this much time fits. */
 const SHOWN_MS = 1200;
 
-/** Places the entries, and lets them glide when the newest needs room. */
+/** Places the entries, and scrolls them smoothly when the newest one needs room. */
 export class LogAxis {
   #from = 1;
   #cellWidth: number | undefined;

@@ -2,7 +2,9 @@ import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { addressOf } from "./address.ts";
 import type { Viewer } from "./viewer.ts";
 
-/** The logs of running nodes with their leaders; nothing where there is only one. */
+/**
+ * The menu of the running cluster's logs and their leaders. It is hidden if there is only one log.
+ */
 export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   const { shown, source } = viewer;
   const logs = source?.logs ?? [];

@@ -33,7 +33,7 @@ function canvas(id: string): HTMLCanvasElement {
   return found;
 }
 
-/** From 0.4 s to one minute. */
+/** Returns how much time the timeline shows, which is between 0.4 s and one minute. */
 function spanMs(): number {
   return 400 * 150 ** (state.zoom / 100);
 }
@@ -43,7 +43,7 @@ const [lanes, strip, tip] = [canvas("lanes"), canvas("timeline"), document.query
 const stage = new Stage(lanes);
 const timeline = new Timeline(strip);
 
-/** An error in one part is shown, and stops no other part. */
+/** Runs one part of the page's work. Its error is shown, and does not stop the other parts. */
 function attempt(what: string, work: () => void): void {
   try {
     work();
@@ -118,7 +118,7 @@ lanes.addEventListener("pointerleave", () => {
 });
 lanes.addEventListener("click", (event) => viewer.select(spotUnder(event)?.selection));
 
-/** Does something to the chosen node; what, may depend on how it is. */
+/** Acts on the selected node. If the node is in the state `useOther`, it does `other` instead. */
 function actOnChosen(verb: SandboxVerb, other?: SandboxVerb, useOther?: "down" | "paused"): void {
   const { selected } = viewer;
   if (selected?.kind !== "node") return;
@@ -187,5 +187,5 @@ new ResizeObserver(() => {
 viewer.open();
 void viewer.loadCourse();
 requestAnimationFrame(frame);
-// For tests, and for the curious.
+// These globals are for tests, and for anybody who explores the page in the console.
 Object.assign(globalThis, { viewer, stage });

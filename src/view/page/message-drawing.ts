@@ -13,7 +13,7 @@ interface Flight {
   readonly nowMs: number;
 }
 
-/** Draws a message on its way. A lost one gets half the way, and a cross. */
+/** Draws a message in flight. A lost message gets half way, and is then crossed out. */
 export function drawMessage(pen: Pen, flight: Flight): Spot | undefined {
   const { message, nowMs } = flight;
   const { sentMs, timeMs, lost } = message;
@@ -43,7 +43,7 @@ export function drawMessage(pen: Pen, flight: Flight): Spot | undefined {
 
 type Place = readonly [x: number, y: number, radius: number];
 
-/** The entries themselves travel, each above its own place in the log. */
+/** Draws the entries of a message in flight, each above its own place in the log. */
 function drawEntries(
   pen: Pen,
   { layout, axis, from, to, message }: Flight,
@@ -70,7 +70,7 @@ function drawEntries(
   return [...middle, Math.max(10, width / 2)];
 }
 
-/** Votes are ballots; heartbeats and results are dots. */
+/** Draws a message without entries: votes as ballots, heartbeats and results as dots. */
 function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
   const { layout, from, to, message } = flight;
   const { theme } = pen;
@@ -105,7 +105,7 @@ const LOST_WORDS: Readonly<Record<string, string>> = {
   overflow: "the receiver reads too slowly",
 };
 
-/** A message as one node would say it to another. */
+/** Describes a message as if one node said it to another. */
 export function messageText({
   from,
   to,

@@ -40,7 +40,9 @@ interface PanelProps {
   readonly children: ComponentChildren;
 }
 
-/** The column beside the nodes: details or a table, and the source file that decides them. */
+/**
+ * The column beside the nodes. It has details or a table, and names the source file behind them.
+ */
 export function Panel({ viewer, title, source, children }: PanelProps) {
   return (
     <section class="details" aria-label={title}>
@@ -64,7 +66,7 @@ export function Panel({ viewer, title, source, children }: PanelProps) {
 
 export type Row = readonly [name: string, value: ComponentChildren];
 
-/** A list of names and values; what is not known is left out. */
+/** A list of names and values. Unknown values are left out. */
 export function Facts({ rows }: { readonly rows: readonly Row[] }) {
   return (
     <dl class="facts">
@@ -86,7 +88,7 @@ export function Pending({ answer }: { readonly answer: Answer<unknown> }) {
   return <p aria-busy="true">Asking the node …</p>;
 }
 
-/** Stands in for the result of an action, which needs the time of the scene to run. */
+/** Stands in for the result of an action, which arrives only while the scene plays. */
 export function UnderWay({ viewer }: { readonly viewer: Viewer }) {
   return <p role="status">Asking the node …{!viewer.isPlaying && " Press Play to go on."}</p>;
 }
@@ -98,7 +100,7 @@ interface FieldProps {
   readonly onSubmit: (text: string) => void;
 }
 
-/** One value to type, and the button that uses it. */
+/** A form with one text field and its button. */
 export function FieldForm({ label, button, initial, onSubmit }: FieldProps) {
   return (
     <form
@@ -116,7 +118,7 @@ export function FieldForm({ label, button, initial, onSubmit }: FieldProps) {
   );
 }
 
-/** The names of segments have twenty digits, of which most are zeros. U+2060 keeps a name on one line. */
+/** Shortens the names of segments, which are mostly zeros. U+2060 keeps a name on one line. */
 export function shortNames(text: string): string {
   return text.replaceAll(/\b0{6,}(?=\d{4})/g, "…\u2060");
 }

@@ -8,12 +8,12 @@ export interface Theme {
   readonly quiet: string;
   readonly bad: string;
   readonly good: string;
-  /** Text on a full colour. */
+  /** The colour of text on a filled shape. */
   readonly on: string;
   readonly focus: string;
   /** Seven colours for terms, used in turn. */
   readonly terms: readonly string[];
-  /** For a term that is not known. */
+  /** The colour for a term that is not known. */
   readonly noTerm: string;
 }
 
@@ -36,7 +36,7 @@ export function readTheme(): Theme {
   };
 }
 
-/** The colour of a term. Neighbours differ, and a term has the same colour everywhere. */
+/** Returns the colour of a term. It is the same everywhere, and differs from the next term's. */
 export function termColour(theme: Theme, term: number | undefined): string {
   if (term === undefined || term < 1) return theme.noTerm;
   return theme.terms[(term - 1) % theme.terms.length] ?? theme.noTerm;
@@ -146,7 +146,7 @@ export class Pen {
     return this.line([x + radius, y - radius], [x - radius, y + radius]).stroke(colour, stroke);
   }
 
-  /** Draws `draw` paler. */
+  /** Runs `draw` with a lower opacity. */
   faded(opacity: number, draw: () => void): void {
     const { globalAlpha } = this.context;
     this.context.globalAlpha = globalAlpha * opacity;

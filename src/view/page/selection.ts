@@ -7,20 +7,20 @@ export type Tool = (typeof TOOLS)[number];
 export interface ToolSelection {
   readonly kind: Tool;
   readonly node: string;
-  /** The offset at which its table begins. */
+  /** The offset at which the tool's table begins. */
   readonly from?: number | undefined;
 }
 
-/** What the user has clicked, and the page explains. */
+/** The thing that the user has clicked, which the page explains. */
 export type Selection =
   | ToolSelection
   | { readonly kind: "node"; readonly node: string }
   | { readonly kind: "entry"; readonly node: string; readonly index: number }
-  /** `segment`: as it was when it was clicked. */
+  /** `segment` is the segment as it was at the time of the click. */
   | { readonly kind: "segment"; readonly node: string; readonly segment: SegmentPicture }
   | { readonly kind: "message"; readonly message: MessageRecord };
 
-/** A part of a canvas that explains itself. */
+/** An area of a canvas that has a tooltip, and may be selectable. */
 export interface Spot {
   readonly x: number;
   readonly y: number;

@@ -5,31 +5,33 @@ import type { BrokenRule, FromWorker, Request, ToWorker } from "../sandbox/messa
 import { type Deferred, deferred } from "../../common/promises.ts";
 import type { Shown } from "./address.ts";
 
-/** Where the page has its scene from: simulated nodes, running ones, or a file. */
+/** Where the page gets its scene from: simulated nodes, running nodes, or a file. */
 export interface Source {
   readonly head: SceneHead;
-  /** Does something to the nodes at `atMs`, which is now. */
+  /** Performs an action on the nodes. Its `atMs` is the moment that the page shows. */
   act(action: SandboxAction): void;
-  /** Bytes or a table, as they are at `atMs`; of running nodes, as they are now. */
+  /**
+   * Requests bytes or a table as they are at `atMs`. Running nodes answer with their current state.
+   */
   ask(request: Request, atMs: number): Promise<unknown>;
   /** The logs of running nodes, as they were last listed. */
   readonly logs?: readonly LogSummary[];
-  /** The page is about to show `timeMs`. */
+  /** Announces that the page is about to show `timeMs`. */
   reach(timeMs: number): void;
   close(): void;
 }
 
-/** What a source tells the page, beside what it adds to the history. */
+/** The notifications that a source sends to the page, besides the records that it adds. */
 export interface Listener {
-  /** Something is new. */
+  /** Called when something has changed, so that the page draws again. */
   changed(): void;
   /** The head of the scene arrived: the page may begin to play. */
   opened(head: SceneHead): void;
-  /** One line for the user, and for an error what to do. */
+  /** Called with one line for the user that says what failed and what to do. */
   failed(message: string): void;
-  /** A replay has ended, with this violation or none. */
+  /** Called when a replay has ended, with its first violation if it had one. */
   judged(violation: BrokenRule | undefined): void;
-  /** The scenario is another one, because the user acted. */
+  /** Called when an action of the user has changed the scenario. */
   forked(scenario: Scenario): void;
 }
 
@@ -73,10 +75,11 @@ export class SimulatedSource implements Source {
   act(action: SandboxAction): void {
     if (this.#scenario === undefined) return;
     const { atMs } = action;
-    // What was done later belongs to the run that is left.
+    // Later actions belong to the run that the user is leaving, and are dropped.
     const earlier = this.#scenario.actions.filter((each) => each.atMs <= atMs);
     const scenario = { ...this.#scenario, actions: [...earlier, action] };
-    // The user may act before the run has got there: then the page lacks what is in between.
+    // The user may act before the simulation has reached `atMs`. The page then lacks the time
+    // between.
     const knownMs = Math.min(atMs, this.#history.endMs);
     this.#history.forkAt(knownMs);
     this.#open(scenario, knownMs === 0 ? undefined : knownMs, atMs);
@@ -133,17 +136,17 @@ export class SimulatedSource implements Source {
   }
 }
 
-/** What a page keeps of running nodes. */
+/** How much of the history of running nodes the page keeps. */
 const KEPT_MS = 600_000;
 const LIST_LOGS_EVERY_MS = 2000;
 
-/** Running nodes, or a recording, told by the server that serves the page. */
+/** A source for running nodes or a recording, which the page's server sends. */
 export class ServedSource implements Source {
   head: SceneHead = { balsaScene: 1, verbs: [], isLive: false, title: "" };
   logs: readonly LogSummary[] = [];
   readonly #history: SceneHistory;
   readonly #listener: Listener;
-  /** Names the log in a request. */
+  /** The query string that names the log in a request. */
   readonly #query: string;
   readonly #headers: HeadersInit;
   readonly #closing = new AbortController();
@@ -172,7 +175,7 @@ export class ServedSource implements Source {
     this.#closing.abort();
   }
 
-  /** Reads the stream of records; when it ends too early, asks for it again. */
+  /** Reads the stream of records, and requests it again if it ends too early. */
   async #follow(): Promise<void> {
     while (!this.#closing.signal.aborted) {
       try {
@@ -194,7 +197,7 @@ export class ServedSource implements Source {
         if (response.ok) this.logs = (await response.json()) as readonly LogSummary[];
         this.#listener.changed();
       } catch {
-        // The scene says what is wrong.
+        // The request for the scene reports the same failure.
       }
       await new Promise((resolve) => setTimeout(resolve, LIST_LOGS_EVERY_MS));
     }
@@ -270,7 +273,7 @@ async function* textsOf(body: ReadableStream<Uint8Array>): AsyncGenerator<string
 export class FileSource implements Source {
   readonly head: SceneHead;
 
-  /** @throws Error when the text is no scene */
+  /** @throws Error if the text is not a scene */
   constructor(text: string, history: SceneHistory, listener: Listener) {
     const [first = "", ...lines] = text.split("\n");
     const head = JSON.parse(first) as SceneHead;

@@ -20,12 +20,12 @@ import {
 import { Pen, termColour, type Theme } from "./pen.ts";
 import type { Selection, Spot } from "./selection.ts";
 
-/** The ring round a node is full when it has this long before it campaigns. */
+/** The ring around a node is full when this much time is left before the node campaigns. */
 const FULL_RING_MS = 1000;
 const SEGMENT_LABEL_PX = 118;
-/** Thinner frames would be one grey smear. The table of segments has them. */
+/** Thinner segments would merge into one grey smear, so only the table of segments shows them. */
 const SEGMENT_PX_MIN = 2;
-/** A learner gets the log and has no weight. */
+/** A learner's circle is smaller, because it has no vote. */
 const LEARNER_SCALE = 0.8;
 /** In a smaller circle the text needs smaller letters. */
 const TIGHT_RADIUS = 24;
@@ -35,7 +35,7 @@ const CURSOR_LABEL_PX = 150;
 
 interface Cursor {
   readonly index: number;
-  /** 0: what is committed. Others below it. */
+  /** The row of the cursor. Row 0 shows the commit index, and the other cursors stand below it. */
   readonly row: number;
   readonly label: string;
   readonly fill: string;
@@ -61,7 +61,7 @@ interface Scene {
 export class Stage {
   readonly #canvas: HTMLCanvasElement;
   readonly #axis = new LogAxis();
-  /** What can be pointed at; the last one lies on top. */
+  /** The areas that the user can point at. Later ones lie on top. */
   spots: Spot[] = [];
   lanes: readonly Lane[] = [];
   layout: Layout | undefined;
@@ -70,7 +70,7 @@ export class Stage {
     this.#canvas = canvas;
   }
 
-  /** Returns whether something still moves, although time stands still. */
+  /** Draws the stage. Returns whether an animation is still running and needs another frame. */
   draw(theme: Theme, scene: Scene): boolean {
     const pen = new Pen(this.#canvas, theme);
     const { history, nowMs } = scene;
@@ -111,12 +111,14 @@ export class Stage {
     pen.faded(isDown(view) ? 0.45 : 1, () => {
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
     });
-    // Also those of a node that is down: pale would say that they are not committed.
+    // Entries are not faded on a node that is down, because pale entries mean uncommitted ones.
     this.#drawEntries(pen, axis, lane, scene);
     if (!isDown(view)) this.#drawCursors(pen, axis, lane);
   }
 
-  /** The circle of a node: filled when it leads, dashed when it campaigns, small without a vote. */
+  /**
+   * Draws a node's circle: filled if it leads, dashed if it campaigns, and small if it has no vote.
+   */
   #drawBadge(pen: Pen, layout: Layout, lane: Lane, { nowMs, selected }: Scene): void {
     const { theme } = pen;
     const { node, view, badgeY: y } = lane;
@@ -179,7 +181,7 @@ export class Stage {
       pen
         .box(left + 3, cellY + layout.cellHeight + 2, (width - 6) * share, 1.5, 0)
         .fill(theme.quiet);
-    // What is left of it: the newest record of each key.
+    // The grey bar stands for what compaction has left: the newest record of each key.
     if (state === "compacted")
       pen.box(left + 3, cellY, (width - 6) * share, layout.cellHeight, 3).fill(theme.noTerm, 0.5);
     const size = `entries ${range}, ${bytes} bytes`;
@@ -218,7 +220,9 @@ export class Stage {
     }
   }
 
-  /** Runs of entries that are too thin to be drawn one by one, cut where a segment ends. */
+  /**
+   * Draws the entries that are too thin to be seen singly as bars, which break where segments end.
+   */
   #drawPressed(pen: Pen, axis: LogSpan, { view, cellY }: Lane, end: number): void {
     const { layout } = this;
     const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0, durableIndex = 0 } = view;
@@ -249,7 +253,7 @@ export class Stage {
     }
   }
 
-  /** Small triangles below the log: what is committed, what followers have, where readers are. */
+  /** Draws the triangles below a log, for the commit index, the followers and the readers. */
   #drawCursors(pen: Pen, axis: LogSpan, lane: Lane): void {
     const { ink, quiet } = pen.theme;
     const { node, view } = lane;
@@ -273,7 +277,9 @@ export class Stage {
     this.#drawCursor(pen, axis, lane, { index, row: 1, label, fill: quiet, text });
   }
 
-  /** What the leader knows of the others; two rows where they are close together. */
+  /**
+   * Draws the leader's matchIndex of each follower, in separate rows if they are close together.
+   */
   #drawFollowers(pen: Pen, axis: LogSpan, lane: Lane): void {
     const { peers = [] } = lane.view;
     const positions = new Set(peers.map(({ matchIndex }) => matchIndex).sort((a, b) => a - b));
@@ -338,7 +344,7 @@ interface Cell {
   readonly isSelected: boolean;
 }
 
-/** Dashed outline: received. Pale: synced on this node. Full: committed. */
+/** Draws one entry: with a dashed outline if received, pale if synced, and filled if committed. */
 function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   const { theme } = pen;
   const { view, index, x, y, width, isSelected } = cell;

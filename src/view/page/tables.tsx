@@ -8,7 +8,7 @@ import type { Viewer } from "./viewer.ts";
 
 interface PagerProps {
   readonly viewer: Viewer;
-  /** The offsets at which the other pages begin; absent: there is no such page. */
+  /** The offset at which each other page begins, or undefined if that page does not exist. */
   readonly pages: Readonly<Record<string, number | undefined>>;
   readonly go: (offset: number) => void;
 }
@@ -16,7 +16,7 @@ interface PagerProps {
 function Pager({ viewer, pages, go }: PagerProps) {
   const goTo = (text: string): void => {
     if (/^\d{1,15}$/.test(text)) go(Number(text));
-    else viewer.fail(`"${text}" is no offset: give a whole number`);
+    else viewer.fail(`"${text}" is not an offset: give a whole number`);
   };
   return (
     <>
@@ -166,7 +166,7 @@ export function Segments({ viewer, node, from = 0 }: ToolProps) {
   );
 }
 
-/** `3 to 17`; of a segment without records: `none`. */
+/** Formats the offsets of a segment as `3 to 17`, or as `none` if it has no records. */
 export function offsetsText({ baseOffset, nextOffset }: SegmentPicture): string {
   return nextOffset > baseOffset ? `${baseOffset} to ${nextOffset - 1}` : "none";
 }

@@ -11,7 +11,7 @@ interface Scene {
   readonly history: SceneHistory;
   readonly story: readonly StoryItem[];
   readonly nowMs: number;
-  /** Nothing later is shown. */
+  /** The timeline shows nothing later than this. */
   readonly knownUntilMs: number;
   /** How much time is shown. */
   readonly spanMs: number;
@@ -19,16 +19,20 @@ interface Scene {
 }
 
 const STEPS_MS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000, 60_000];
-/** With more than this, messages would be a carpet. */
+/**
+ * If the timeline shows more time than this, it leaves out the messages, which would be too dense.
+ */
 const MESSAGES_UP_TO_MS = 4000;
-/** Now is at this share of the width. */
+/** The current moment stands at this fraction of the width. */
 const NOW_SHARE = 0.62;
-/** Behind the latest moment there is room for the words about it. */
+/**
+ * The latest moment stands at this fraction of the width at most, which leaves room for its label.
+ */
 const END_SHARE = 0.9;
 /** Room for a time of day. */
 const TICK_LABEL_PX = 50;
 
-/** Who led when, and each message as a line from node to node. */
+/** Draws who led when, and each message as a line from node to node. */
 export class Timeline {
   readonly #canvas: HTMLCanvasElement;
   #fromMs = 0;
@@ -61,7 +65,7 @@ export class Timeline {
     }
     if (spanMs < MESSAGES_UP_TO_MS) this.#drawMessages(pen, history, y);
     const x = this.#x(nowMs);
-    // What comes after now is paler.
+    // The part after the current moment is paler.
     pen.box(x, 16, this.#right - x + 1, pen.height - 16, 0).fill(theme.panel, 0.6);
     const end = this.#x(endMs) + 1;
     if (end < this.#right)
@@ -94,7 +98,7 @@ export class Timeline {
     }
   }
 
-  /** Thick: leads. Thin: runs. Dotted: does not run. */
+  /** Draws a node's line: thick while it leads, thin while it runs, and dotted while it is down. */
   #drawRoles(pen: Pen, history: SceneHistory, node: string, y: number): void {
     const { theme } = pen;
     const periods = history.rolesOf(node);
@@ -140,7 +144,7 @@ export class Timeline {
     });
   }
 
-  /** New leaders and faults, with a few words where there is room. */
+  /** Marks new leaders and faults, with a short label where there is room. */
   #drawMarks(pen: Pen, { story, knownUntilMs }: Scene, y: (node: string) => number): void {
     const { theme } = pen;
     let freeFrom = -Infinity;

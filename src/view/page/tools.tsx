@@ -26,7 +26,7 @@ interface ToolView {
   readonly Body: ComponentType<ToolProps>;
 }
 
-/** What the buttons above the nodes open. */
+/** The panels that the buttons above the nodes open. */
 export const TOOL_VIEWS: Readonly<Record<Tool, ToolView>> = {
   records: { title: "Records", source: "src/runtime/replica/reads/log-reader.ts", Body: Records },
   segments: {
@@ -74,16 +74,16 @@ function Find({ viewer, node }: ToolProps) {
   const asked = viewer.acted("find");
   const isUnderWay = asked?.node === node && (lookup?.timeMs ?? -1) < asked.atMs;
   const { logStartOffset = 0, highWatermark = 0 } = history.at(node, nowMs) ?? {};
-  // A time with a record at or after it.
+  // The form suggests a time that has a record at or after it.
   const suggestedMs = lookup?.found?.timestamp ?? head?.originMs ?? EPOCH_MS;
   const findOffset = (text: string): void => {
     if (/^\d{1,15}$/.test(text)) viewer.find(node, text);
-    else viewer.fail(`"${text}" is no offset: give a whole number`);
+    else viewer.fail(`"${text}" is not an offset: give a whole number`);
   };
   const findTime = (text: string): void => {
     const from = readFromIn(`@${text}`);
     if (typeof from === "object" && "timestamp" in from) viewer.find(node, `@${from.timestamp}`);
-    else viewer.fail(`"${text}" is no time: write it as ${timeText(suggestedMs)}`);
+    else viewer.fail(`"${text}" is not a time: write it as ${timeText(suggestedMs)}`);
   };
   return (
     <>
@@ -144,7 +144,7 @@ function Lookup({ viewer, node, lookup }: ToolProps & { readonly lookup: LookupR
   );
 }
 
-/** More are not read: a long log has a footer for each of its segments. */
+/** Nobody would read more lines, and a long log has one for the footer of each segment. */
 const SHOWN_OPERATIONS = 200;
 
 function Recovery({ viewer, node }: ToolProps) {
@@ -192,7 +192,7 @@ function Recovery({ viewer, node }: ToolProps) {
   );
 }
 
-/** By then the logs that are filled first have compressed or remote segments. */
+/** By this time the sandboxes that start with a filled log have compressed or remote segments. */
 const FILLED_MS = 4000;
 
 const OTHER_LOGS: readonly (readonly [variant: Variant, text: string])[] = [
@@ -210,7 +210,7 @@ function Settings({ viewer, node }: ToolProps) {
     const now = String(settings?.[key] ?? "unlimited");
     const set = (text: string): void => {
       if (/^(\d{1,15}|unlimited)$/.test(text)) viewer.act({ verb: "set", value: `${key}:${text}` });
-      else viewer.fail(`"${text}" is no size: give a number of bytes, or unlimited`);
+      else viewer.fail(`"${text}" is not a size: give a number of bytes, or unlimited`);
     };
     if (!viewer.can("set")) return <Facts rows={[[label, now]]} />;
     return <FieldForm key={now} label={label} button="Set" initial={now} onSubmit={set} />;

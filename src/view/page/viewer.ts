@@ -31,14 +31,16 @@ const SPEED_FACTORS: Readonly<Record<Exclude<Speed, "auto">, number>> = {
 
 /** A new sandbox begins here: shortly before the first election. */
 const SANDBOX_START_MS = 1650;
-/** Running nodes are shown this late, so that what they tell in turn is shown together. */
+/** Running nodes are shown with this delay, so that their reports of one moment appear together. */
 const LIVE_DELAY_MS = 120;
-/** A tab that was in the background does not jump. */
+/**
+ * A frame counts for at most this long, so that a tab which was in the background does not jump.
+ */
 const LONGEST_FRAME_MS = 100;
 const SMALL_STEP_MS = 5;
 const TOKEN_KEY = "balsa-token";
 
-/** All that the page shows, and what the user can do with it. */
+/** The state of the page, and the user's operations on it. */
 export class Viewer {
   readonly history = new SceneHistory();
   shown: Shown = parseAddress("");
@@ -46,31 +48,31 @@ export class Viewer {
   head: SceneHead | undefined;
   nowMs = 0;
   isPlaying = false;
-  /** The latest moment that was shown. Nobody knows yet what a sandbox does after it. */
+  /** The latest moment that was shown. The page hides what a sandbox does after it. */
   #seenMs = 0;
   speed: Speed = "auto";
   selected: Selection | undefined;
   /** One line about what failed. */
   failure: string | undefined;
-  /** Of a replay: the rule that is broken, or that all were kept. */
+  /** The verdict on a replay: the rule that was broken, or that all rules were kept. */
   banner: { readonly text: string; readonly isBroken: boolean } | undefined;
-  /** Something has changed since the page was drawn. */
+  /** True if something has changed since the page was drawn. */
   isDirty = true;
-  /** All lessons, once they are loaded: the page appears without them. */
+  /** All lessons. They are loaded later, so that the page appears sooner. */
   course: readonly Lesson[] | undefined;
   lesson: LessonRun | undefined;
-  /** The learner has answered the question, or the link is of a run that is under way. */
+  /** True once the learner has answered the question, or if the link is to a run in progress. */
   hasBegun = false;
   /** The link that was copied last. */
   copied: string | undefined;
-  /** What the user did last. */
+  /** The user's last action. */
   #acted: SandboxAction | undefined;
   #LessonRun: typeof LessonRun | undefined;
   readonly #answers = new Answers(() => (this.isDirty = true));
   #story: readonly StoryItem[] = [];
   #storyVersion = -1;
   #pace = 0.1;
-  /** Scene time minus the time of this browser, of running nodes. */
+  /** For running nodes, the scene's time minus this browser's time. */
   #liveOffsetMs: number | undefined;
 
   /** Everything that has happened, also after what is shown. */
@@ -86,12 +88,12 @@ export class Viewer {
     return this.shown.source === "sandbox";
   }
 
-  /** The timeline ends here: it must not tell how an election will end. */
+  /** The timeline ends here, so that it does not reveal how an election will end. */
   get knownUntilMs(): number {
     return this.isSandbox ? this.#seenMs : Infinity;
   }
 
-  /** Whether the simulation has not reached what is shown. */
+  /** Whether the simulation has not yet reached the moment that is shown. */
   get isWaiting(): boolean {
     return this.head?.isLive === false && this.nowMs > this.history.endMs;
   }
@@ -143,7 +145,7 @@ export class Viewer {
     this.select(undefined);
   }
 
-  /** Goes to another address, which the browser's Back undoes. */
+  /** Goes to another address. The browser's Back button returns. */
   go(address: string): void {
     history.pushState(null, "", address);
     this.open();
@@ -161,7 +163,7 @@ export class Viewer {
     this.isDirty = true;
     if (isAnother) this.speed = lesson?.speed ?? "auto";
     if (lesson === undefined || this.#LessonRun === undefined) return;
-    // `#lesson=kill` says nothing of the nodes: the lesson does.
+    // An address such as `#lesson=kill` has no scenario, so the lesson supplies its own.
     if (this.isSandbox && !location.hash.includes("seed=")) {
       history.replaceState(null, "", addressOfLesson(lesson));
       return this.open();
@@ -185,7 +187,7 @@ export class Viewer {
     else this.go(`#lesson=${id}&live`);
   }
 
-  /** The learner has answered the question, and does the steps from now on. */
+  /** Records the learner's answer to the question, and begins the steps. */
   begin(answer: number): void {
     this.shown = { ...this.shown, answer };
     this.hasBegun = true;
@@ -209,7 +211,7 @@ export class Viewer {
     try {
       this.source = new FileSource(text, this.history, this.#listener());
     } catch (thrown) {
-      this.fail(`This file is no recording: ${messageOf(thrown)}`);
+      this.fail(`This file is not a recording: ${messageOf(thrown)}`);
     }
   }
 
@@ -222,7 +224,9 @@ export class Viewer {
     return this.head?.verbs.includes(verb) === true;
   }
 
-  /** An action in the past leaves what came after it. */
+  /**
+   * Performs an action. If the page shows the past, the run discards what came after that moment.
+   */
   act(action: Omit<SandboxAction, "atMs">): void {
     if (!this.can(action.verb)) return;
     this.failure = undefined;
@@ -240,7 +244,7 @@ export class Viewer {
     return isRefused || this.failure !== undefined ? undefined : action;
   }
 
-  /** Lets a node look for a record, and shows how it does that. */
+  /** Asks a node to look for a record, and shows the steps that it takes. */
   find(node: string, target: string): void {
     if (this.selected?.kind !== "find") this.select({ kind: "find", node });
     this.act({ verb: "find", node, value: target });
@@ -249,11 +253,13 @@ export class Viewer {
   select(selected: Selection | undefined): void {
     this.selected = selected;
     this.isDirty = true;
-    // It would be gone before anybody has read about it.
+    // The scene pauses, or the message would be gone before the user has read about it.
     if (selected?.kind === "message" && this.isSandbox) this.play(false);
   }
 
-  /** The bytes of an entry or of a segment's ends. `stamp` changes when they may have. */
+  /**
+   * Returns the bytes of an entry or of a segment's ends. `stamp` must change when they may change.
+   */
   bytes(subject: Subject, stamp: string): Answer<readonly StructurePicture[]> {
     return this.#ask("bytes", subject, stamp);
   }
@@ -293,7 +299,7 @@ export class Viewer {
     this.play(false);
   }
 
-  /** To the next or the previous thing that happened. */
+  /** Jumps to the next or the previous item of the story. */
   step(way: 1 | -1): void {
     const times = this.story.map(({ timeMs }) => timeMs + 0.01);
     const next =
@@ -309,7 +315,7 @@ export class Viewer {
     this.seek(this.nowMs + way * SMALL_STEP_MS);
   }
 
-  /** Moves time by one frame. */
+  /** Advances the time by one frame. */
   advance(frameMs: number): void {
     if (this.isPlaying) {
       if (this.head?.isLive === true) this.#followLive();
@@ -321,7 +327,9 @@ export class Viewer {
     this.source?.reach(this.nowMs);
   }
 
-  /** From the last step on, the address is a hand-in. */
+  /**
+   * Once the last step is done, the address links to the finished run, which a student can hand in.
+   */
   #stepDone(): void {
     this.isDirty = true;
     if (this.isSandbox && this.lesson?.isFinished === true)
@@ -339,7 +347,7 @@ export class Viewer {
     this.nowMs = Math.max(this.nowMs, Math.min(next, this.history.endMs));
   }
 
-  /** Slow while votes or entries travel, and faster while nothing but heartbeats does. */
+  /** Returns a slow pace while votes or entries travel, and a faster one during mere heartbeats. */
   #autoPace(): number {
     const near = this.history.messagesBetween(this.nowMs - 2, this.nowMs + 30);
     if (near.some(({ type }) => type.startsWith("RequestVote"))) return 0.015;
@@ -350,7 +358,7 @@ export class Viewer {
     const { endMs } = this.history;
     const clockMs = performance.now();
     const offset = endMs - clockMs;
-    // Records come late, never early: the largest difference is the right one.
+    // Records can arrive late but never early, so the largest difference is the most accurate.
     this.#liveOffsetMs = Math.max(this.#liveOffsetMs ?? -Infinity, offset);
     this.nowMs = Math.max(0, clockMs + this.#liveOffsetMs - LIVE_DELAY_MS);
   }
@@ -373,7 +381,7 @@ export class Viewer {
     };
   }
 
-  /** What the address says goes before what the checkers found. */
+  /** Shows the verdict of the checkers, unless the address already gives a banner and a moment. */
   #judged(violation: BrokenRule | undefined): void {
     const text = violation?.text ?? "In this run every checked promise was kept.";
     this.banner ??= { text, isBroken: violation !== undefined };

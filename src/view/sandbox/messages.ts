@@ -8,8 +8,8 @@ export type Request = Subject | Query;
 /** What the page tells the worker that runs the simulated nodes. */
 export type ToWorker =
   /**
-   * Begin a sandbox, and run it to `untilMs`. With `afterMs` the page knows the scene up to there:
-   * the worker sends only what follows.
+   * Opens a sandbox and runs it to `untilMs`. If `afterMs` is set, the page has the scene up to
+   * that time, and the worker sends only what follows.
    */
   | {
       readonly type: "open";
@@ -18,9 +18,9 @@ export type ToWorker =
       readonly afterMs: number | undefined;
       readonly untilMs: number;
     }
-  /** Run the whole simulation of a seed, as `balsa sim run` does. */
+  /** Runs the whole simulation of a seed, as `balsa sim run` does. */
   | { readonly type: "replay"; readonly run: number; readonly options: RunOptions }
-  /** Run on to `untilMs`. */
+  /** Continues the run up to `untilMs`. */
   | { readonly type: "continue"; readonly untilMs: number }
   | { readonly type: "ask"; readonly id: number; readonly request: Request; readonly atMs: number };
 
@@ -28,7 +28,7 @@ export type ToWorker =
 export type FromWorker =
   | {
       readonly type: "records";
-      /** The run that they belong to: those of an earlier one are dropped. */
+      /** The run that the records belong to. The page drops the records of an earlier run. */
       readonly run: number;
       readonly records: readonly SceneRecord[];
       readonly nowMs: number;

@@ -11,7 +11,7 @@ import type { Request } from "./messages.ts";
  */
 export class Probe {
   readonly #shown: Scenario | RunOptions;
-  /** Stays for the next request while only its disks were read. */
+  /** The last simulation is kept for the next request if only its disks were read. */
   #kept: { readonly simulation: Simulation; readonly atMs: number } | undefined;
   #queue: Promise<unknown> = Promise.resolve();
 

@@ -3,14 +3,16 @@ import type { SandboxAction, Scenario } from "../../sim/sandbox/scenario.ts";
 
 /** A replay of this much simulated time takes about 100 ms. */
 const FIRST_GAP_MS = 5000;
-/** The page may want something else at any moment. */
+/**
+ * The work is cut into slices this long, because the page may send another request at any moment.
+ */
 const SLICE_MS = 200;
-/** Each holds some megabytes. */
+/** The number of spare simulations is limited, because each holds some megabytes. */
 const MAX_SPARES = 8;
 
 interface Spare {
   readonly sandbox: Sandbox;
-  /** Where it waits. */
+  /** The moment at which the simulation waits. */
   readonly atMs: number;
 }
 
@@ -21,20 +23,22 @@ interface Spare {
 export class Spares {
   readonly #scenario: Scenario;
   #spares: Spare[] = [];
-  /** The one that is on its way to its moment. */
+  /** The spare simulation that has not reached its moment yet. */
   #next: Spare | undefined;
   #gapMs = FIRST_GAP_MS;
 
   constructor(scenario: Scenario, earlier?: Spares) {
     this.#scenario = scenario;
     if (earlier === undefined) return;
-    // Those of before the first difference are the same in both scenarios.
+    // Spares that wait before the first difference of the two scenarios are valid for both.
     const fromMs = firstDifference(earlier.#scenario, scenario);
     this.#gapMs = earlier.#gapMs;
     this.#spares = earlier.#spares.filter(({ atMs }) => atMs <= fromMs);
   }
 
-  /** Takes out the latest one that waits at or before `timeMs`, with the later actions planned. */
+  /**
+   * Removes and returns the latest spare at or before `timeMs`, with the later actions scheduled.
+   */
   take(timeMs: number): Sandbox | undefined {
     const found = this.#spares.findLast(({ atMs }) => atMs <= timeMs);
     if (found === undefined) return undefined;
@@ -45,8 +49,8 @@ export class Spares {
   }
 
   /**
-   * Works for a moment on the next one that is missing before `timeMs`. Returns whether there is
-   * more to do.
+   * Runs one slice of the next spare that is missing before `timeMs`. Returns whether there is more
+   * to do.
    */
   async prepare(timeMs: number): Promise<boolean> {
     this.#next ??= this.#begin(timeMs);

@@ -8,14 +8,14 @@ import type { BrokenRule, FromWorker, ToWorker } from "./messages.ts";
 import { Probe } from "./probe.ts";
 import { Spares } from "./spares.ts";
 
-// Runs the simulated nodes beside the page, so that the page stays quick.
+// This worker runs the simulated nodes beside the page, so that the page stays responsive.
 
 /** Nodes refuse calls all the time, and each stack trace costs more than the call. */
 Error.stackTraceLimit = 0;
 
-/** A replay is shown while it still runs. */
+/** Records are sent in batches of this size, so that a replay is shown while it still runs. */
 const BATCH = 500;
-/** Between two slices the page may change its mind. */
+/** The work is cut into slices this long, between which new requests of the page are handled. */
 const SLICE_MS = 200;
 
 let run = 0;
@@ -35,7 +35,7 @@ function flush(nowMs: number): void {
   records = [];
 }
 
-/** Runs the sandbox to where the page wants it; then prepares for the next fork. */
+/** Runs the sandbox as far as the page wants, and then prepares spares for the next fork. */
 async function work(): Promise<void> {
   if (isWorking) return;
   isWorking = true;
@@ -77,7 +77,7 @@ async function replay(options: RunOptions): Promise<void> {
   probe = new Probe(options);
   records = [];
   const mine = run;
-  // Faults and checkers are not needed in the sandbox.
+  // This is loaded late, because the sandbox needs neither faults nor checkers.
   const { runSimulation } = await import("../../sim/run.ts");
   let simulated: Simulation | undefined;
   const violation = await runSimulation(options, {}, (simulation) => {

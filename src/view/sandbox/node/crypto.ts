@@ -1,4 +1,4 @@
-// What the storage uses of Node's crypto, for the browser: SHA-256, and it must not wait.
+// This replaces Node's crypto in the browser. The storage needs only a synchronous SHA-256.
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 

@@ -1,2 +1,3 @@
-// What the client uses of Node's events, for the browser, which has no limit for listeners.
+// This replaces the one function of Node's events that the client uses. Browsers have no such
+// limit.
 export function setMaxListeners(): void {}

@@ -1,10 +1,10 @@
-// What Node gives every program, for the browser. `scripts/build-page.mjs` adds an import of this
-// file to each module that uses one of its names.
+// These are Node's globals, for the browser. `scripts/build-page.mjs` adds an import of this file
+// to each module that uses one of its names.
 import { Buffer } from "buffer/";
 
 export { Buffer };
 
-// What tsc makes of `using` needs these symbols, and some browsers lack them.
+// The code that tsc emits for `using` needs these symbols, and some browsers lack them.
 for (const name of ["dispose", "asyncDispose"])
   if (!(name in Symbol)) Object.defineProperty(Symbol, name, { value: Symbol(`Symbol.${name}`) });
 
@@ -46,7 +46,7 @@ for (let tick = 0; tick < TICKS_OF_A_MESSAGE; tick++) port1.addEventListener("me
 port1.addEventListener("message", postAgain);
 port1.start();
 
-/** The package's own `equals` refuses an array that is no Buffer; Node's does not. */
+/** The `buffer` package's `equals` refuses a plain Uint8Array, which Node's accepts. */
 function equals(this: Buffer, other: Uint8Array): boolean {
   return Buffer.compare(this, other) === 0;
 }

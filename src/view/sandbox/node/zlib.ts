@@ -1,10 +1,10 @@
-// What the storage uses of Node's zlib, for the browser. The bytes are the same.
+// This replaces the parts of Node's zlib that the storage uses, and produces the same bytes.
 import { deflateRaw, inflateRaw } from "pako";
 import { crc32Short } from "../../../common/crc32.ts";
 
 export function crc32(bytes: Uint8Array, seed = 0): number {
   const { buffer, byteOffset, length } = bytes;
-  // So does Node's, whatever the seed.
+  // Node's crc32 also returns 0 for empty input, whatever the seed.
   if (length === 0) return 0;
   return crc32Short(new DataView(buffer, byteOffset, length), 0, length, seed);
 }

@@ -27,17 +27,18 @@ import { identify, type ProcessIdentity, readText, verdictOn } from "./node-proc
 const WITHDRAWAL_PATIENCE_MS = 10_000;
 const POLL_MS = 10;
 
-/** The longest path of a socket on macOS and the BSDs, less a slash and the name of a claim. */
+/** The longest socket path on macOS and the BSDs, minus a slash and the name of a claim. */
 const MAX_SOCKET_BASE_BYTES = 103 - 40;
 
-/** The file system has no sockets. */
+/** The error codes which mean that the file system does not support sockets. */
 const NO_SOCKETS: ReadonlySet<string> = new Set([
   ...["EPERM", "ENOTSUP", "EOPNOTSUPP", "ENOSYS", "EINVAL", "ENAMETOOLONG"],
 ]);
 
 /**
- * Locks `directory` for this process. `LOCK` names the owner, for messages and for programs that
- * know no claims. If the file system has no sockets, `LOCK` and the old name are the whole lock.
+ * Locks `directory` for this process. The file `LOCK` names the owner, for error messages and for
+ * older programs that do not know claims. If the file system does not support sockets, the lock
+ * consists only of `LOCK` and the old name (see {@link takeOldName}).
  */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const file = path.join(directory, LOCK_FILE);
@@ -52,17 +53,19 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
     oldName = await takeOldName(directory, claimed);
     const holder = await readHolder(file);
     if (holder !== undefined) {
-      // A process that cannot be seen has the old name: a stranger, or the first version in another
-      // container, which has written `LOCK`.
+      // If an invisible process holds the old name, it is either an unrelated process, or the first
+      // version of Balsa in another container, which has written `LOCK`.
       const elsewhere = claimed && oldName === undefined && (await mayBeElsewhere(holder));
       const verdict = await verdictOn(holder);
       if (elsewhere || verdict === "running") throw inUse(directory, holder.pid);
-      // A holder with a claim is dead when no process listens there, whichever has its pid now.
+      // A holder that had a claim is dead if nothing listens on it, even if its pid has been
+      // reused.
       if (verdict === "unknown" && !(claimed && holder.claimed))
-        throw inUse(directory, holder.pid, `if that is no node of Balsa, remove ${file}`);
+        throw inUse(directory, holder.pid, `if that is not a Balsa node, remove ${file}`);
     }
     await writeHolder(file, directory, claimed);
-    // The first version reads `LOCK` after it took the old name: it finds it now, or is found here.
+    // The first version takes the old name and then reads `LOCK`. So either it sees our `LOCK`, or
+    // this second attempt sees it.
     oldName ??= await takeOldName(directory, claimed);
   } catch (error) {
     await releaseAll();
@@ -87,7 +90,8 @@ function inUse(
 }
 
 /**
- * Claims the directory; returns the function that withdraws the claim, or nothing without sockets.
+ * Claims the directory. Returns a function that withdraws the claim, or undefined if the file
+ * system does not support sockets.
  */
 async function claim(directory: string): Promise<(() => Promise<void>) | undefined> {
   const { socketBase, forget } = await shortPathTo(directory);
@@ -102,7 +106,7 @@ async function claim(directory: string): Promise<(() => Promise<void>) | undefin
     };
     try {
       name = await makeVisible(directory, name, random);
-      // Some shared folders of virtual machines have sockets to which nobody can connect.
+      // Some shared folders of virtual machines allow creating sockets, but not connecting to them.
       if ((await connectError(path.join(socketBase, name))) === undefined) {
         await outlastOthers(directory, socketBase, name);
         return withdraw;
@@ -118,7 +122,10 @@ async function claim(directory: string): Promise<(() => Promise<void>) | undefin
   }
 }
 
-/** A path to the directory that is short enough for sockets. It works until `forget` is called. */
+/**
+ * Returns a path to the directory that is short enough for sockets. It is valid until `forget` is
+ * called.
+ */
 async function shortPathTo(
   directory: string,
 ): Promise<{ socketBase: string; forget: () => Promise<void> }> {
@@ -135,7 +142,7 @@ async function shortPathTo(
   return { socketBase: link, forget: () => fs.unlink(link).catch(() => undefined) };
 }
 
-/** Gives a claim a larger number than all others have, so that later processes withdraw at once. */
+/** Renames a claim to a number above all other claims, so that later processes withdraw at once. */
 async function makeVisible(directory: string, hidden: string, random: string): Promise<string> {
   const numbers = (await claimsIn(directory)).map((name) => Number(name.split(".")[1]) || 0);
   const number = String(Math.max(0, ...numbers) + 1).padStart(10, "0");
@@ -143,14 +150,14 @@ async function makeVisible(directory: string, hidden: string, random: string): P
   try {
     await fs.rename(path.join(directory, hidden), path.join(directory, name));
   } catch (error) {
-    // Another process saw it before it listened, and removed it as a dead one.
+    // Another process saw the socket before it was listening, and removed it as dead.
     if (codeOf(error) === "ENOENT") throw inUse(directory, undefined);
     await failing("rename", path.join(directory, hidden), Promise.reject(error));
   }
   return name;
 }
 
-/** Resolves when no other claim is alive; throws when this one must be withdrawn. */
+/** Resolves when no other claim is alive. Throws if this claim must be withdrawn. */
 async function outlastOthers(directory: string, socketBase: string, name: string): Promise<void> {
   const endMs = performance.now() + WITHDRAWAL_PATIENCE_MS;
   for (;;) {
@@ -158,7 +165,7 @@ async function outlastOthers(directory: string, socketBase: string, name: string
     for (const other of await claimsIn(directory)) {
       if (other === name) continue;
       const code = await connectError(path.join(socketBase, other));
-      // Dead for good, because names are never used again.
+      // A refused claim stays dead, because names are never reused.
       if (code === "ECONNREFUSED") await fs.unlink(path.join(directory, other)).catch(() => {});
       else if (code === "EACCES") throw ioError("connect to", path.join(directory, other), code);
       else if (code !== "ENOENT") living.push(other);
@@ -166,7 +173,7 @@ async function outlastOthers(directory: string, socketBase: string, name: string
     if (living.length === 0) return;
     if (living.some((other) => other < name) || performance.now() > endMs) {
       const holder = await readHolder(path.join(directory, LOCK_FILE));
-      // It may be left from before, or be a number of another container.
+      // The pid in `LOCK` may be stale or belong to another container.
       const isThis = holder !== undefined && (await verdictOn(holder)) === "running";
       throw inUse(directory, isThis ? holder.pid : undefined);
     }
@@ -179,7 +186,10 @@ async function claimsIn(directory: string): Promise<readonly string[]> {
   return names.filter((name) => name.startsWith(CLAIM_PREFIX));
 }
 
-/** Shows that this process is alive; `undefined` where the file system has no sockets. */
+/**
+ * Listens on a socket to show that this process is alive. Returns undefined if the file system does
+ * not support sockets.
+ */
 async function listen(directory: string, name: string): Promise<net.Server | undefined> {
   const server = await listenOn(name);
   if (typeof server !== "string") return server;
@@ -187,9 +197,10 @@ async function listen(directory: string, name: string): Promise<net.Server | und
   throw ioError("lock", directory, server);
 }
 
-/** A server on the socket, or the code of the error. */
+/** Returns a server that listens on the socket, or the error code if that fails. */
 function listenOn(name: string): Promise<net.Server | string> {
-  // A connection proves enough, even if too many files are open to accept it: errors are ignored.
+  // Errors in accepting are ignored. A connection proves that this process is alive, even if too
+  // many files are open to accept it.
   const server = net.createServer((connection) => connection.destroy());
   return new Promise((resolve) => {
     server.on("error", (error) => resolve(codeOf(error) ?? error.message));
@@ -201,7 +212,7 @@ function close(server: net.Server): Promise<void> {
   return new Promise((resolve) => server.close(() => resolve()));
 }
 
-/** The error of a connection to the socket; `undefined` when a process listens. */
+/** Connects to the socket. Returns the error code, or undefined if a process is listening. */
 function connectError(name: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = net.connect(name, () => {
@@ -213,10 +224,11 @@ function connectError(name: string): Promise<string | undefined> {
 }
 
 /**
- * Takes the abstract socket by which the first version locked a directory, so that it does not
- * start beside this process. Any process on the machine can take that name, so it counts only if
- * its owner could write in the directory. Absent: a stranger has it, which stops the first version
- * as well.
+ * Takes the "old name", the abstract socket that the first version of Balsa used as its lock, so
+ * that the first version cannot start beside this process. Any process on the machine can take the
+ * name, so its owner counts only if it could write to the directory.
+ * @returns undefined outside Linux, or if an unrelated process has the name. Such a process also
+ *   keeps the first version from starting.
  */
 async function takeOldName(directory: string, claimed: boolean): Promise<net.Server | undefined> {
   if (process.platform !== "linux") return undefined;
@@ -236,14 +248,14 @@ async function takeOldName(directory: string, claimed: boolean): Promise<net.Ser
   }
 }
 
-/** The inode of the abstract socket; `undefined` when no process has the name any more. */
+/** Returns the inode of the abstract socket, or undefined if no process has the name any more. */
 function inodeOfAbstract(name: string, table: string): string | undefined {
-  // The name is the last column; "@" stands for the bytes of 0 before and behind it.
+  // The name is in the last column, and "@" stands for the zero bytes before and after it.
   const line = table.split("\n").find((each) => each.replace(/@+$/, "").endsWith(` @${name}`));
   return line?.split(/\s+/)[6];
 }
 
-/** The process of one of these users that has the socket. */
+/** Returns the pid of the process that has the socket open, if it belongs to one of `users`. */
 async function ownerOfSocket(
   inode: string,
   users: ReadonlySet<number | undefined>,
@@ -265,11 +277,11 @@ const CLAIMED = "claimed";
 
 /** The owner of a directory. */
 interface Holder extends ProcessIdentity {
-  /** Whether it had a claim. The first version had none. */
+  /** Whether the owner had a claim. The first version of Balsa did not use claims. */
   readonly claimed: boolean;
 }
 
-/** Absent where there is no `LOCK`, or one that a crash left half written. */
+/** Reads `LOCK`. Returns undefined if the file is missing or a crash left it half written. */
 async function readHolder(file: string): Promise<Holder | undefined> {
   let text: string;
   try {

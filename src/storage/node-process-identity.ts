@@ -6,13 +6,19 @@ import { codeOf } from "./disk/file-system.ts";
 /** Identifies a process even after its pid is used again. */
 export interface ProcessIdentity {
   readonly pid: number;
-  /** Clock ticks after boot on Linux, else the date that `ps` prints. Absent: not known. */
+  /**
+   * The start time: clock ticks since boot on Linux, and elsewhere the date that `ps` prints.
+   * Undefined if it is unknown.
+   */
   readonly startedAt: string | undefined;
-  /** The boot from which the ticks count; absent where there is no `/proc`. */
+  /** The id of the boot from which the ticks count. Undefined on systems without `/proc`. */
   readonly bootId: string | undefined;
 }
 
-/** `unknown`: a process has the pid, and nothing proves or disproves that it is the same one. */
+/**
+ * Whether a recorded process still runs. `unknown` means that a process has the pid, but it cannot
+ * be determined whether it is the same process.
+ */
 export type ProcessVerdict = "running" | "gone" | "unknown";
 
 const PS_PATIENCE_MS = 10_000;
@@ -22,7 +28,7 @@ export async function identify(pid: number): Promise<ProcessIdentity> {
   return { pid, startedAt, bootId };
 }
 
-/** Whether the recorded process still runs. A paused one does, a zombie does not. */
+/** Checks whether the recorded process still runs. A paused process does, and a zombie does not. */
 export async function verdictOn(recorded: ProcessIdentity): Promise<ProcessVerdict> {
   const { pid } = recorded;
   if (!exists(pid)) return "gone";
@@ -38,7 +44,7 @@ export async function verdictOn(recorded: ProcessIdentity): Promise<ProcessVerdi
 }
 
 function exists(pid: number): boolean {
-  // Other numbers address groups of processes.
+  // Zero and negative numbers would address process groups.
   if (!Number.isInteger(pid) || pid <= 0) return false;
   try {
     return process.kill(pid, 0);
@@ -55,7 +61,7 @@ async function inspectProcess(
   return { startedAt, bootId, isZombie: state?.startsWith("Z") ?? false };
 }
 
-/** Empty where the system does not show the process. */
+/** The state and start time of a process. Both are missing if the system does not show it. */
 type StateAndStart = readonly (string | undefined)[];
 
 async function askProc(pid: number): Promise<StateAndStart> {
@@ -78,7 +84,7 @@ async function askPs(pid: number): Promise<StateAndStart> {
   }
 }
 
-/** The text of a file of `/proc`; `undefined` where there is none. */
+/** Reads a file in `/proc`. Returns undefined if it cannot be read. */
 export function readText(file: string): Promise<string | undefined> {
   return fs.readFile(file, "utf8").catch(() => undefined);
 }

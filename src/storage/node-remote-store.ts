@@ -4,14 +4,17 @@ import { FatalError } from "../common/errors.ts";
 import { nodeFileSystem } from "./node-file-system.ts";
 import { FolderStore, type RemoteStore } from "./remote/remote-store.ts";
 
-/** A location of this kind needs the packages below. */
+/** A location with this prefix needs the packages in `PACKAGES`. */
 const S3_LOCATION = "s3://";
 const PACKAGES = "@aws-sdk/client-s3 @aws-sdk/lib-storage";
 
-/** An upload keeps one part in memory. */
+/** The size of one part of an upload. An upload keeps one part in memory at a time. */
 const PART_BYTES = 8 << 20;
 
-/** The store at `remote.storage.location`. @throws FatalError("config") when it cannot be used */
+/**
+ * Opens the store at `remote.storage.location`.
+ * @throws FatalError("config") if the store cannot be used.
+ */
 export async function openRemoteStore(location: string): Promise<RemoteStore> {
   if (location.startsWith(S3_LOCATION)) return openS3Store(location);
   const store = new FolderStore(nodeFileSystem, location);
@@ -19,10 +22,13 @@ export async function openRemoteStore(location: string): Promise<RemoteStore> {
   return store;
 }
 
-/** Lines of the log may still be on their way to a file. */
+/** How long to wait for the last log lines to reach their file before the process kills itself. */
 const LAST_LINES_MS = 200;
 
-/** Node.js lets its threads finish before it exits, and one that waits for a share may never. */
+/**
+ * Kills the process if a call to the shared folder hangs. Node.js waits for its threads before it
+ * exits, and a thread that is blocked on a network share may never finish.
+ */
 function endDespite(store: FolderStore): void {
   if (!store.hangs) return;
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LAST_LINES_MS);
@@ -82,8 +88,8 @@ async function openS3Store(location: string): Promise<RemoteStore> {
 }
 
 /**
- * The same client, whose requests end with `abortSignal`. `Upload` needs this: its own `abort`
- * leaves the request under way open.
+ * Wraps a client so that `abortSignal` aborts its requests. `Upload` needs this, because its own
+ * `abort` leaves the current request open.
  */
 function endingWith(client: Sdk.S3Client, abortSignal: AbortSignal | undefined): Sdk.S3Client {
   if (abortSignal === undefined) return client;
@@ -91,7 +97,7 @@ function endingWith(client: Sdk.S3Client, abortSignal: AbortSignal | undefined):
   return Object.assign(Object.create(client) as Sdk.S3Client, { send });
 }
 
-/** The object ends before the range begins. */
+/** The HTTP status for a range that begins after the end of the object. */
 const RANGE_NOT_SATISFIABLE = 416;
 
 function statusOf(thrown: unknown): number | undefined {

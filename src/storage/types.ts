@@ -5,85 +5,101 @@ import type { EntryType, ProducerStamp } from "../common/frame.ts";
 import type { NamedLog } from "../common/log-id.ts";
 import type { EntryId } from "../raft/types.ts";
 
-/** Names a segment; the file name is made from these integers only. */
+/** Identifies a segment. Its file name is built from these integers only. */
 export interface SegmentRef {
   readonly baseOffset: Offset;
   readonly firstIndex: LogIndex;
 }
 
-/** One voter of the cluster: a name and the disk that goes with it. */
+/** A voter of the cluster: a node id and the id of that node's disk. */
 export interface Voter {
   readonly nodeId: NodeId;
   readonly diskId: string;
 }
 
-/** Whose disk this is. `cluster` is absent until the cluster bootstrap. */
+/**
+ * The node and cluster that a disk belongs to. `cluster` is undefined until the cluster bootstrap.
+ */
 export interface DiskIdentity {
   readonly nodeId: NodeId;
   readonly diskId: string;
   readonly cluster: ClusterIdentity | undefined;
-  /** Why the disk has a new id: it lost data that it had acknowledged. Absent: it has the first. */
+  /**
+   * Why the disk got a new id, which happens when it loses acknowledged data. Undefined if the disk
+   * still has its first id.
+   */
   readonly forgot?: string | undefined;
-  /** Why no node may start here: the cluster goes on from another directory. */
+  /**
+   * If set, the reason why no node may start here: the cluster continues from another directory.
+   */
   readonly retired?: string | undefined;
-  /** The disk has a list of named logs. */
+  /** True if the disk has a list of named logs. */
   readonly hasLogs?: true | undefined;
-  /** In the directory of a named log. Its disk id is then that of the data directory above it. */
+  /**
+   * Set only in the directory of a named log, whose disk id is that of the enclosing data
+   * directory.
+   */
   readonly log?: NamedIdentity | undefined;
 }
 
-/** Which named log a directory holds, and how that began. */
+/** The named log that a directory holds, and that log's initial configuration. */
 export interface NamedIdentity extends NamedLog {
-  /** Who should lead, until an entry says it. */
+  /** The preferred leaders, until an entry in the log names others. */
   readonly preferred: readonly NodeId[];
-  /** The fields of its first settings. */
+  /** The log's initial settings. */
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
 export interface ClusterIdentity {
   readonly clusterId: string;
   readonly voters: readonly Voter[];
-  /** Every voter has answered with this cluster id, so elections may begin. */
+  /** Whether every voter has confirmed this cluster id, so that elections may begin. */
   readonly formed: boolean;
-  /** The cluster version at its founding; absent: the first. */
+  /** The cluster version when the cluster was founded. Undefined means the first version. */
   readonly initialVersion?: number | undefined;
-  /** Chain value before entry 1; absent: {@link initialChain} computes it from the founders. */
+  /**
+   * The chain value before entry 1. If undefined, {@link initialChain} computes it from the
+   * founders.
+   */
   readonly firstChain?: number | undefined;
 }
 
 /** What a node records to recognise a disk that lost data, its own or another's. */
 export interface KnownDisks {
-  /** The cluster version, as far as this node has applied the log. The rule holds from 2 on. */
+  /**
+   * The cluster version, as far as this node has applied the log. Disks are compared from version 2
+   * on.
+   */
   readonly clusterVersion: number;
-  /** For each other voter: what its disk held. */
+  /** The disk mark of each other voter: what its disk is known to have held. */
   readonly marks: ReadonlyMap<NodeId, DiskMark>;
   /**
-   * For each voter that this disk has not been compared with: what this disk held before the first
-   * start since then. A later start must not hide that an earlier one began with too little.
+   * What this disk held before a start, for each voter that it has not been compared with since.
+   * The value from the earliest such start is kept, so that a later start cannot hide a loss.
    */
   readonly before: ReadonlyMap<NodeId, DiskProgress>;
 }
 
-/** Term, vote and manifest in one record. */
+/** The term, the vote and the manifest, which says which segments must exist. */
 export interface HardStateRecord {
   readonly currentTerm: Term;
   readonly votedFor: NodeId | undefined;
-  /** Grows by one at every boot, before anything is sent. */
+  /** The number of starts. It grows by one at every start, before the node sends anything. */
   readonly incarnation: number;
-  /** Oldest segment that must exist; absent before the log's first entry. */
+  /** The oldest segment that must exist. Undefined before the log's first entry. */
   readonly firstSegment: SegmentRef | undefined;
   readonly activeSegment: SegmentRef | undefined;
   /** The last entry of the newest durable snapshot. Entries up to it may be removed. */
   readonly snapshot: EntryId | undefined;
-  /** The compacted log reaches up to here; 0 before the first compaction. */
+  /** The last index that the compacted log covers, or 0 before the first compaction. */
   readonly compactedTo: LogIndex;
-  /** The log is being reset to `snapshot`: the segments do not count any more. */
+  /** Set while the log is being reset to `snapshot`. The old segments are then ignored. */
   readonly reset: LogStart | undefined;
-  /** The journal is in use: it may have entries that no segment has. */
+  /** Whether the journal is in use, and so may hold entries that no segment has. */
   readonly journal: boolean;
 }
 
-/** What a frame that follows an entry must continue. */
+/** The state of the log after an entry, which the next frame must continue. */
 export interface LogEnd {
   readonly last: EntryId;
   readonly nextOffset: Offset;
@@ -92,19 +108,19 @@ export interface LogEnd {
   readonly segmentFirstIndex: LogIndex;
 }
 
-/** The end of the log: what the next frame must continue. */
+/** The end of the log, with the state of the last segment that decides when to roll. */
 export interface LogTail extends LogEnd {
   readonly segmentBytes: number;
   readonly segmentFirstTimestamp: number;
   readonly segmentHasRecords: boolean;
-  /** The last entry is `control: roll`: the next one starts a segment. */
+  /** Whether the last entry is `control: roll`, so that the next entry starts a segment. */
   readonly rollRequested: boolean;
 }
 
 /** The settings that decide where segments end; replicated by a `control: settings` entry. */
 export interface RollSettings {
   readonly segmentBytes: number;
-  /** Absent: segments do not roll by age. */
+  /** The age at which a segment rolls. If undefined, segments do not roll by age. */
   readonly segmentMs: number | undefined;
 }
 
@@ -126,23 +142,23 @@ export interface FrameRun {
   readonly byteLength: number;
 }
 
-/** `remote`: only the remote store has it. */
+/** The state of a segment. `remote` means that only the remote store has it. */
 export type SegmentState = "active" | "closed" | "sealed" | "remote";
 
 export interface SegmentStatus {
   readonly file: string;
   readonly state: SegmentState;
   readonly baseOffset: Offset;
-  /** Offset after its last record. */
+  /** The offset after the segment's last record. */
   readonly nextOffset: Offset;
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly bytes: number;
   readonly firstTimestamp: number;
   readonly lastTimestamp: number;
-  /** Size of its file on this disk if it is compressed; absent: `bytes`. */
+  /** The size of the compressed file on this disk. Undefined if the file is not compressed. */
   readonly storedBytes?: number | undefined;
-  /** Of a compacted file: the key that encrypts it; absent: it is plain. */
+  /** The id of the key that encrypts a compacted file. Undefined for other or unencrypted files. */
   readonly keyId?: string | undefined;
 }
 
@@ -170,18 +186,20 @@ export interface FaultyEntry extends EntryId {
 /** Whether a log holds an entry that another node needs. */
 export type Possession =
   | { readonly kind: "have"; readonly frame: Uint8Array }
-  /** The log, synced or not, ends before it, or has another term there. */
+  /** The log, including its unsynced entries, ends before the entry or has another term there. */
   | { readonly kind: "dontHave" }
-  /** Its copy is corrupt, or has another chain under the same index and term. */
+  /**
+   * The log's copy is corrupt, has been trimmed, or has another chain at the same index and term.
+   */
   | { readonly kind: "haveFaulty" };
 
 /** Receives the events of the log, never during a call to it. */
 export interface LogListener {
-  /** Every entry up to `last` is written, synced, and has its synced index entry. */
+  /** Called when every entry up to `last` is durable, in its segment or in the journal. */
   persisted(last: EntryId): void;
   /** A write or sync failed, or corruption cannot be repaired. The process must stop. */
   failed(error: FatalError): void;
-  /** A read or the scrubber found corrupt entries, which are in `faulty` now. */
+  /** A read or the scrubber has found corrupt entries. The log's `faulty` already lists them. */
   corruptionFound(entries: readonly FaultyEntry[]): void;
   /** A file of a sealed segment was written again from intact or repaired entries. */
   segmentRebuilt(segment: SegmentStatus, what: string): void;
@@ -192,13 +210,13 @@ export interface LogListener {
 /** The start of a log: the entry before the first one held. */
 export interface LogStart {
   readonly last: EntryId;
-  /** Offset of the next record. */
+  /** The offset of the first record after `last`. */
   readonly nextOffset: Offset;
   readonly chain: number;
   readonly timestamp: number;
 }
 
-/** A checkpoint: the end of a sealed segment, and the small state there, opaque to the storage. */
+/** A checkpoint: the end of a sealed segment, and the state at that point as opaque bytes. */
 export interface Checkpoint {
   readonly start: LogStart;
   readonly state: Uint8Array;
@@ -208,6 +226,6 @@ export interface CheckpointStatus {
   readonly file: string;
   readonly index: LogIndex;
   readonly bytes: number;
-  /** Why it cannot be used; absent while it is intact as far as is known. */
+  /** Why the checkpoint cannot be used. Undefined unless it is known to be corrupt. */
   readonly corruption: string | undefined;
 }

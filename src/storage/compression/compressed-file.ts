@@ -138,7 +138,7 @@ async function lastHead(
 }
 
 function ofLaterVersion({ path: file }: File, byte: number): Error {
-  return unknownVersion({ file, byte }, "the file is compressed, by a head");
+  return unknownVersion({ file, byte }, "the compressed file has a head");
 }
 
 /**

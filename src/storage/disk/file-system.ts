@@ -91,7 +91,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, fix: string]>> 
   EPERM: ["not permitted", "let the user that runs the node own it, or use another directory"],
   EROFS: ["the file system is read-only", "mount it writable, or use another directory"],
   ENOENT: ["it does not exist", "put it back, or choose another directory"],
-  EEXIST: ["it exists already", "find out who made it, and move it away"],
+  EEXIST: ["it exists already", "find out what created it, and move it away"],
   ENOTDIR: ["part of the path is not a directory", "choose another directory"],
   EISDIR: ["it is a directory", "move it away"],
   EMFILE: ["too many files are open", "raise the limit (ulimit -n), then start the node again"],

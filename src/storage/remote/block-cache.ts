@@ -6,18 +6,18 @@ import { join } from "../disk/layout.ts";
 export const DEFAULT_REMOTE_CACHE_BYTES = 256 << 20;
 /** Objects are fetched in blocks of this size. */
 export const BLOCK_BYTES = 1 << 20;
-/** Blocks that are fetched before a reader that reads on needs them. */
+/** The number of blocks that are prefetched for a sequential reader. */
 const BLOCKS_AHEAD = 4;
-/** So many objects are remembered with the block that was read last. */
+/** The number of objects for which the cache remembers the last block read. */
 const MAX_FOLLOWED = 64;
 
 interface BlockCacheOptions {
   readonly fileSystem: FileSystem;
-  /** Only this cache writes there. What an earlier process left is deleted. */
+  /** The directory that only this cache writes to. Files from an earlier process are deleted. */
   readonly directory: string;
-  /** Bytes on the disk, for this cache and those of the other logs. */
+  /** The limit on disk space, which the caches of all logs share. */
   readonly budget: Budget;
-  /** Whether the disk has space for so many bytes more. */
+  /** Whether the disk has room for `bytes` more bytes. */
   readonly hasRoomFor: (bytes: number) => Promise<boolean>;
   /** Fetches `length` bytes of an object, fewer only at its end. */
   readonly fetch: (object: string, position: number, length: number) => Promise<Uint8Array>;
@@ -29,18 +29,18 @@ interface KeptBlock {
 }
 
 /**
- * Blocks of remote objects, on this node's disk. Readers verify what they get, so nothing here is
- * synced, and a block that cannot be written or read is fetched again.
+ * Caches blocks of remote objects on this node's disk. Readers verify the data, so the cache never
+ * syncs. A block that cannot be written or read is fetched again.
  */
 export class BlockCache implements Holder {
   readonly #options: BlockCacheOptions;
-  /** By object and number; the order is that of the last use. */
+  /** The cached blocks by object and block number, least recently used first. */
   readonly #kept = new Map<string, KeptBlock>();
   readonly #fetching = new Map<string, Promise<Uint8Array>>();
-  /** The block of each object that was read last. */
+  /** The number of the last block read from each object. */
   readonly #followed = new Map<string, number>();
   #prepared: Promise<void> | undefined;
-  /** Changes of the directory happen one after the other. */
+  /** Serializes changes to the directory. */
   #changing = Promise.resolve();
   #closed = false;
   #bytes = 0;
@@ -50,7 +50,7 @@ export class BlockCache implements Holder {
     this.#options = options;
   }
 
-  /** Bytes on the disk. */
+  /** The number of bytes that the cache occupies on disk. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -74,13 +74,13 @@ export class BlockCache implements Holder {
     return filled;
   }
 
-  /** Drops the blocks of an object: one of them is corrupt. */
+  /** Drops all blocks of an object, after a reader has found corruption in it. */
   async forget(object: string): Promise<void> {
     for (const key of [...this.#kept.keys()])
       if (key.startsWith(`${object} `)) await this.#drop(key);
   }
 
-  /** Gives all space back: the disk is full. */
+  /** Deletes all blocks, to free space when the disk is full. */
   clear(): Promise<void> {
     return this.#closed ? this.#changing : this.#inTurn(() => this.#dropAll());
   }
@@ -90,12 +90,12 @@ export class BlockCache implements Holder {
   }
 
   async #dropAll(): Promise<void> {
-    // What an earlier process left takes space, too.
+    // Also delete the files that an earlier process left.
     await this.#ready().catch(unlessDiskFails);
     for (const key of [...this.#kept.keys()]) await this.#drop(key);
   }
 
-  /** Nothing is written any more when it resolves. Blocks that still arrive are not kept. */
+  /** Resolves when the cache has stopped writing. Blocks that arrive later are not stored. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#changing;
@@ -120,7 +120,7 @@ export class BlockCache implements Holder {
     return found.length;
   }
 
-  /** A reader that goes on where it was will soon need the next blocks. */
+  /** Prefetches the next blocks if the object is being read sequentially. */
   #readAhead(object: string, number: number, size: number): void {
     const before = this.#followed.get(object);
     this.#followed.delete(object);
@@ -132,7 +132,7 @@ export class BlockCache implements Holder {
     if (before === undefined || number < before || number > before + 1) return;
     for (let next = number + 1; next <= number + BLOCKS_AHEAD; next++)
       if (next * BLOCK_BYTES < size && !this.#kept.has(`${object} ${next}`))
-        // Whoever needs the block sees the error.
+        // A prefetch error is ignored here. A reader that needs the block will get it.
         this.#fetch(object, next).catch(() => undefined);
   }
 
@@ -171,7 +171,9 @@ export class BlockCache implements Holder {
     budget.report(this, this.#bytes);
   }
 
-  /** Tried again after a failure: the disk may be full at first. */
+  /**
+   * Prepares the directory once. Retries after a failure, because the disk may be full at first.
+   */
   #ready(): Promise<void> {
     this.#prepared ??= this.#prepare().catch((thrown: unknown) => {
       this.#prepared = undefined;
@@ -196,7 +198,7 @@ export class BlockCache implements Holder {
   }
 }
 
-/** A cache may fail: what it has lost is fetched again. */
+/** Ignores disk errors, because whatever the cache loses is fetched again. */
 function unlessDiskFails(thrown: unknown): undefined {
   if (!(thrown instanceof FatalError)) throw thrown;
   return undefined;

@@ -18,15 +18,15 @@ import type { BlockCache } from "./block-cache.ts";
 import { checkpointPosition, footerOf, MAX_CHECKPOINT_BYTES, objectFile } from "./remote-object.ts";
 import type { RemoteStore } from "./remote-store.ts";
 
-/** So many objects are remembered with what their footer says. */
+/** The number of objects whose layout, as read from their footer, is cached. */
 const MAX_KNOWN_FILES = 1024;
 
 /** Reads the segments that the remote store holds. */
 export class RemoteLog {
-  /** Absent: this node has none, and refuses to read old records. */
+  /** The remote store. If this node has none, it refuses to read old records. */
   readonly store: RemoteStore | undefined;
   readonly #cache: BlockCache | undefined;
-  /** As the committed entries name them, oldest first. */
+  /** Returns the remote segments that the committed entries record, oldest first. */
   readonly #segments: () => readonly RemoteSegment[];
   readonly #reader: CompactedLogReader;
   readonly #files = new Map<string, IndexedFile>();
@@ -43,7 +43,7 @@ export class RemoteLog {
     this.#cache = cache;
   }
 
-  /** Writes nothing to this node's disk any more when it resolves. */
+  /** Resolves when the cache has stopped writing to this node's disk. */
   async close(): Promise<void> {
     await this.#cache?.close();
   }
@@ -64,9 +64,9 @@ export class RemoteLog {
 
   /**
    * Reads frames from the record at `offset` on, which the store must hold.
-   * @param next the entry after those of an earlier read that ended at `offset`: it may have no
-   *   records, and then lies in an earlier segment than the record
-   * @throws LogError UNAVAILABLE when the store does not answer, or gives what is no such object
+   * @param next The entry at which an earlier read that ended at `offset` continues. That entry may
+   *   have no records, and may then be in an earlier segment than the record.
+   * @throws LogError UNAVAILABLE if the store does not answer, or the object is missing or corrupt.
    */
   async read(offset: Offset, maxBytes: number, next?: LogIndex): Promise<CompactedRun> {
     const { segment, frames } = await this.#frames(offset, maxBytes, next);
@@ -75,23 +75,23 @@ export class RemoteLog {
   }
 
   /**
-   * The frame of entry `index`, which the store must hold. @throws as `read`
-   * @param near its base offset, from where it is found with one small read
+   * Reads the frame of entry `index`, which the store must hold. Throws like `read`.
+   * @param near The entry's base offset, which lets one small read find the frame.
    */
   async frameOf(index: LogIndex, near: Offset): Promise<Uint8Array> {
     const { frames } = await this.#frames(near, 1, index);
     return Buffer.concat(frames.run.chunks);
   }
 
-  /** The entry that holds the record at `offset`. @throws as `read` */
+  /** Finds the entry that holds the record at `offset`. Throws like `read`. */
   async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
     const { segment, frames } = await this.#frames(offset, 1, undefined, trail);
     return locationOf({ name: segment.object }, frames);
   }
 
   /**
-   * The first record stamped at or after `timestamp`, from the segment of entry `from` on; absent:
-   * the store has none. @throws as `read`
+   * Finds the first record with a timestamp at or after `timestamp`, starting in the segment of
+   * entry `from`. Returns undefined if the store has no such record. Throws like `read`.
    */
   async locateTime(
     timestamp: number,
@@ -108,7 +108,7 @@ export class RemoteLog {
     return undefined;
   }
 
-  /** The sealed file that an object begins with, past the cache. */
+  /** Opens the sealed segment at the start of an object as a file, bypassing the cache. */
   fileOf({ object, bytes }: RemoteSegment): Pick<File, "path" | "read" | "size"> {
     const store = this.#needStore();
     return {
@@ -125,8 +125,8 @@ export class RemoteLog {
   }
 
   /**
-   * The file of the checkpoint before entry `firstIndex`, which begins a segment; absent: the store
-   * has none.
+   * Fetches the checkpoint file for the state before entry `firstIndex`, which begins a segment.
+   * Returns undefined if the store does not have it.
    */
   async checkpointBefore(firstIndex: LogIndex): Promise<Uint8Array | undefined> {
     const segment = this.#segments().find((one) => one.firstIndex === firstIndex);
@@ -138,7 +138,7 @@ export class RemoteLog {
     return this.#needStore().get(segment.object, position, MAX_CHECKPOINT_BYTES);
   }
 
-  /** Deletes what is in the cache: the disk is almost full. */
+  /** Empties the cache, to free space when the disk is almost full. */
   async freeSpace(): Promise<void> {
     await this.#cache?.clear();
   }
@@ -173,7 +173,10 @@ export class RemoteLog {
     return { segment, frames };
   }
 
-  /** Reads again from the store when something is corrupt: it may have been the cache. */
+  /**
+   * Runs `read` on a segment's object. If it finds corruption, fetches the data from the store
+   * again and retries once, because only the cached copy may be corrupt.
+   */
   async #using<T>(
     segment: RemoteSegment,
     trail: LookupTrail | undefined,

@@ -22,9 +22,12 @@ import type { SegmentStatus } from "../types.ts";
 import type { RemoteStore } from "./remote-store.ts";
 
 /**
- * An object is a sealed `.log` file, byte for byte; then index entries as in compacted files, the
- * `k`-th for the frame that holds byte `k * INDEX_ENTRY_INTERVAL_BYTES`; then the checkpoint before
- * the first entry, with which a backup can begin. A log's first segment has none.
+ * Describes the layout of a remote object, which has three parts:
+ * - The sealed `.log` file, byte for byte.
+ * - Index entries as in compacted files. Entry `k` locates the frame that holds byte `k *
+ *   INDEX_ENTRY_INTERVAL_BYTES`.
+ * - The checkpoint before the first entry, from which a backup can start. The first segment of a
+ *   log has none.
  */
 export function objectFile(object: string, bytes: number, footer: Footer): IndexedFile {
   const { frameBytes, prevChain } = footer;
@@ -32,12 +35,12 @@ export function objectFile(object: string, bytes: number, footer: Footer): Index
   return { name: object, frameBytes, rows, rowsAt: bytes, prevChain };
 }
 
-/** The place of the checkpoint. */
+/** Returns the position of the checkpoint in an object. */
 export function checkpointPosition({ rowsAt = 0, rows }: IndexedFile): number {
   return rowsAt + rows * COMPACTED_INDEX_ENTRY_BYTES;
 }
 
-/** What a footer repeats of its segment. */
+/** The fields that must be equal in a footer and in its segment's status. */
 const SAME = [
   "firstIndex",
   "lastIndex",
@@ -48,8 +51,8 @@ const SAME = [
 ] as const;
 
 /**
- * The footer of a sealed file or an object, if it is that of this segment.
- * @throws FileCorruption when it is not
+ * Reads the footer of a sealed file or an object.
+ * @throws FileCorruption if the footer is corrupt or belongs to another segment.
  */
 export async function footerOf(
   file: ReadableFile,
@@ -63,10 +66,13 @@ export async function footerOf(
   return footer;
 }
 
-/** Longer than any checkpoint: a store gives what there is. */
+/**
+ * The length to request for a checkpoint. No checkpoint is longer, and the store returns only the
+ * bytes that exist.
+ */
 export const MAX_CHECKPOINT_BYTES = 256 << 20;
 
-/** Bytes that are read back at once. */
+/** The size of each read when an upload is read back. */
 const PIECE_BYTES = 4 << 20;
 
 /**
@@ -108,10 +114,11 @@ export async function upload(
 }
 
 /**
- * Reads a whole object: checksums and chain of its frames, the SHA-256 that the log names, and what
- * follows the sealed file.
- * @param sealedFile the part of the object that is one
- * @throws FileCorruption when anything is not as it was written; LogError when the store fails
+ * Verifies a whole object: the checksums and chain of its frames, the SHA-256 that the log records,
+ * the index entries and the checkpoint.
+ * @param sealedFile The part of the object that is the sealed `.log` file.
+ * @throws FileCorruption if the object is corrupt.
+ * @throws LogError if the store fails.
  */
 export async function verifyObject(
   store: RemoteStore,
@@ -137,7 +144,7 @@ export async function verifyObject(
   throw new FileCorruption(object, position + found.byte, `its checkpoint: ${found.reason}`);
 }
 
-/** The pieces of a sealed file, whose frames are verified and noted in `index`. */
+/** Yields a sealed file in pieces. Verifies its frames and adds them to `index`. */
 async function* sealedParts(
   source: ReadableFile,
   bytes: number,
@@ -173,7 +180,7 @@ class IndexWriter {
   readonly #count: number;
   #chain: number;
   #next = 0;
-  /** The newest frame. */
+  /** The index entry for the most recently added frame. */
   #last: CompactedIndexEntry | undefined;
 
   constructor({ rows, prevChain = 0 }: IndexedFile) {
@@ -183,7 +190,9 @@ class IndexWriter {
     this.#chain = prevChain;
   }
 
-  /** Frames at these places of a piece that begins at `position`. */
+  /**
+   * Adds the frames at the positions `frames` in `view`, which begins at `position` in the file.
+   */
   add(view: DataView, position: number, frames: readonly number[]): void {
     for (const at of frames) {
       this.#writeUpTo(position + at);
@@ -202,7 +211,9 @@ class IndexWriter {
     return this.#rows;
   }
 
-  /** Index entries whose byte lies before `position` belong to the newest frame. */
+  /**
+   * Writes the pending index entries for bytes before `position`. They all point to the last frame.
+   */
   #writeUpTo(position: number): void {
     if (this.#last === undefined) return;
     for (; this.#next < this.#count; this.#next++) {

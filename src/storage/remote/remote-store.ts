@@ -7,45 +7,51 @@ import { readAt, removeIfPresent, replaceFile } from "../disk/files.ts";
 import { directoryOf, join } from "../disk/layout.ts";
 
 /**
- * Where old segments are kept. All nodes use the same one. A name is written once, and never again
- * after it was deleted. Any call may fail, or never answer. `signal` says that nobody waits for the
- * call any more.
+ * The store for old segments, which all nodes share. Each name is written only once, and is not
+ * reused after deletion. Any call may fail or never answer. `signal` tells the store that the
+ * caller has stopped waiting.
  */
 export interface RemoteStore {
-  /** For messages; without credentials. */
+  /** The location of the store for use in messages, without credentials. */
   readonly place: string;
-  /** Stores an object of `bytes`. It may exist afterwards although this rejects. */
+  /**
+   * Stores an object of `bytes` bytes. The object may exist afterwards even if the call rejects.
+   */
   put(
     name: string,
     content: AsyncIterable<Uint8Array>,
     bytes: number,
     signal?: AbortSignal,
   ): Promise<void>;
-  /** `length` bytes from `position`, fewer only at the end. Absent: there is no such object. */
+  /**
+   * Reads `length` bytes from `position`, or fewer at the end of the object. Returns undefined if
+   * the object does not exist.
+   */
   get(
     name: string,
     position: number,
     length: number,
     signal?: AbortSignal,
   ): Promise<Uint8Array | undefined>;
-  /** Also resolves when there is no such object. */
+  /** Deletes an object. Also succeeds if the object does not exist. */
   delete(name: string, signal?: AbortSignal): Promise<void>;
-  /** The names in the folder of one log, without those in the folders below it. */
+  /** Lists the names in the folder of one log, excluding the contents of subfolders. */
   list(folder: string, signal?: AbortSignal): Promise<readonly string[]>;
 }
 
-/** A store that has not answered by then counts as away. */
+/** A store that does not answer within this time counts as unavailable. */
 const ANSWER_MS = 10_000;
 
-/** A call to a share that works is faster. */
+/** A call to a network share that takes longer than this counts as hung. */
 const HANGS_MS = 1000;
 
-/** An object gets its name when it is complete. */
+/** The suffix of an object that is being written. The object is renamed when it is complete. */
 const PART = ".part";
 
 /**
- * Keeps objects as files in a folder that all nodes share. It is never created: in a share that is
- * not mounted it does not exist, and nothing may be written in its place.
+ * Keeps objects as files in a folder that all nodes share. The store never creates that folder. A
+ * missing folder may mean that the share is not mounted, and objects must then not be written to
+ * the local disk instead.
  */
 export class FolderStore implements RemoteStore {
   readonly place: string;
@@ -88,7 +94,7 @@ export class FolderStore implements RemoteStore {
     const path = join(this.place, name);
     await this.#needFolder();
     if ((await this.#fileSystem.list(directoryOf(path))) === undefined) return;
-    // Without its unfinished file, an upload that still runs cannot complete.
+    // Deleting the unfinished file keeps an upload that is still running from completing.
     for (const one of [path + PART, path]) await removeIfPresent(this.#fileSystem, one);
     await this.#fileSystem.syncDirectory(directoryOf(path));
   }
@@ -106,8 +112,8 @@ export class FolderStore implements RemoteStore {
 }
 
 /**
- * A share that hangs blocks a thread for each call under way, and the node's own disk needs those
- * threads: so there is only one such call.
+ * Runs one call to the network share at a time. If the share hangs, each pending call blocks a
+ * thread, and the node needs those threads for its own disk.
  */
 class ShareCalls {
   readonly #clock: Pick<Clock, "nowMs">;
@@ -118,12 +124,15 @@ class ShareCalls {
     this.#clock = clock;
   }
 
-  /** How long the call under way lasts. */
+  /** How long the current call has been running. */
   get lastsMs(): number {
     return this.#clock.nowMs() - this.#startedMs;
   }
 
-  /** After a call that hung, those behind it fail: nobody waits for them any more. */
+  /**
+   * Queues a call. If it is still queued after `ANSWER_MS`, it fails without running, because its
+   * caller has stopped waiting.
+   */
   run<T>(call: () => Promise<T>): Promise<T> {
     const endMs = this.#clock.nowMs() + ANSWER_MS;
     return this.runAnyway(async () => {
@@ -176,15 +185,15 @@ async function write(content: AsyncIterable<Uint8Array>, file: File): Promise<vo
   }
 }
 
-/** An upload may be slower: so many bytes in a millisecond, and it is in time. */
+/** The slowest upload rate that does not time out, in bytes per millisecond. */
 const SLOWEST_UPLOAD = 256;
 
-/** After this time an upload is given up. */
+/** Returns the timeout for an upload of `bytes` bytes. */
 export function uploadMs(bytes: number): number {
   return ANSWER_MS + Math.ceil(bytes / SLOWEST_UPLOAD);
 }
 
-/** The same store, whose calls end in time, and fail with a LogError that names the place. */
+/** Wraps a store so that its calls time out, and fail with a LogError that names the store. */
 export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteStore {
   const { place } = store;
   const within = <T>(ms: number, call: (signal: AbortSignal) => Promise<T>): Promise<T> =>
@@ -199,7 +208,7 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
       const late = new AbortController();
       const cancel = scheduler.after(ms, () => {
         fail(`did not answer within ${ms / 1000} seconds`);
-        // A call that hangs would keep one of the store's few connections for ever.
+        // Abort the call, or it would occupy one of the store's few connections forever.
         late.abort();
       });
       call(late.signal)

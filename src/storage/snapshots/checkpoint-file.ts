@@ -24,7 +24,7 @@ import type { Checkpoint, LogStart } from "../types.ts";
 const CHECKPOINT_HEADER_BYTES = 56;
 const CHECKPOINT_SUM_BYTES = 32;
 const CHECKPOINT_VERSION = 1;
-/** Limits what is read of a file that should be small. */
+/** A checkpoint should be small, so a file above this size counts as corrupt and is not read. */
 const MAX_CHECKPOINT_BYTES = 256 << 20;
 
 const MAGIC = Buffer.from("BALSACKP");
@@ -34,7 +34,9 @@ const NUMBERS_AT = 16;
 const CHAIN_AT = 48;
 const ZERO_AT = 52;
 
-/** A decoded file; `newer`: a later version wrote it. */
+/**
+ * The result of decoding a checkpoint file. `newer` means that a later version of Balsa wrote it.
+ */
 type CheckpointFile =
   | { readonly kind: "valid"; readonly checkpoint: Checkpoint }
   | { readonly kind: "newer"; readonly version: number }
@@ -108,12 +110,12 @@ export function checkpointName(index: LogIndex): string {
   return `${String(index).padStart(20, "0")}.checkpoint`;
 }
 
-/** Names a checkpoint while it is written. */
+/** Returns the temporary name that a checkpoint has while it is being written. */
 export function unfinishedName(name: string): string {
   return `${name}${TMP_SUFFIX}`;
 }
 
-/** The index in a checkpoint's name; absent: it is the name of something else. */
+/** Returns the index in a checkpoint's name, or undefined if `name` is not such a name. */
 export function parseCheckpointName(name: string): LogIndex | undefined {
   const [, digits, unfinished] = NAME.exec(name) ?? [];
   const index = Number(digits);
@@ -125,7 +127,7 @@ export function isUnfinishedCheckpoint(name: string): boolean {
   return name.endsWith(TMP_SUFFIX) && NAME.test(name);
 }
 
-/** The bytes of a checkpoint file, decoded. */
+/** The bytes of a checkpoint file, and the result of decoding them. */
 export interface ReadCheckpoint {
   readonly bytes: Uint8Array;
   readonly found: CheckpointFile;
@@ -150,14 +152,14 @@ export async function readCheckpoint(
   return { bytes, found: { kind: "corrupt", byte: 16, reason } };
 }
 
-/** Why a file cannot be used; absent: it is intact. */
+/** Returns the reason why a checkpoint file cannot be used, or undefined if it is intact. */
 export function faultIn(found: CheckpointFile): string | undefined {
   if (found.kind === "valid") return undefined;
   if (found.kind === "corrupt") return `byte ${found.byte}: ${found.reason}`;
   return `byte 8: format version ${found.version}, which this program does not know`;
 }
 
-/** Absent: the file is larger than any checkpoint. */
+/** Reads the whole file. Returns undefined if it is larger than any checkpoint can be. */
 function readWhole(fileSystem: FileSystem, path: string): Promise<Uint8Array | undefined> {
   return withFile(fileSystem, path, "read", async (file) => {
     const size = await file.size();

@@ -16,23 +16,23 @@ import {
   unfinishedName,
 } from "./checkpoint-file.ts";
 
-/** Checkpoints read at the same time: a long log has one for each segment. */
+/** The number of checkpoints that are read concurrently. A long log has one for each segment. */
 const LOOKS_AT_ONCE = 16;
 
-/** Whether there is a checkpoint of that entry, and no corruption in it is known. */
+/** Whether a checkpoint exists at `index` and is not known to be corrupt. */
 export function isIntact(checkpoints: Pick<CheckpointStore, "list">, index: LogIndex): boolean {
   return checkpoints.list().some((one) => one.index === index && one.corruption === undefined);
 }
 
 /**
- * The checkpoints in `snapshots/`. A corrupt one is never reported as absent. The first save makes
- * the directory.
+ * Stores the checkpoints in `snapshots/`. A corrupt checkpoint is never reported as missing. The
+ * first save creates the directory.
  */
 export class CheckpointStore {
   readonly directory: string;
   readonly #fileSystem: FileSystem;
   readonly #known = new Map<LogIndex, CheckpointStatus>();
-  /** All work runs one job after the other: no file is deleted while it is read. */
+  /** Runs one job at a time, so that no file is deleted while it is being read. */
   readonly #jobs = new Sequencer();
   #failure: { readonly cause: unknown } | undefined;
 
@@ -42,8 +42,8 @@ export class CheckpointStore {
   }
 
   /**
-   * Verifies every checkpoint, and deletes what an interrupted save left.
-   * @param notes receives one sentence for each thing that was found
+   * Verifies every checkpoint, and deletes the files that interrupted saves have left.
+   * @param notes Receives one sentence for each problem that was found.
    */
   static async open(
     fileSystem: FileSystem,
@@ -68,19 +68,19 @@ export class CheckpointStore {
       await fileSystem.unlink(join(directory, name));
       notes.push(`removed ${join(directory, name)}: a checkpoint that was not finished`);
     }
-    // The hard state is about to rely on these names, which may be in the page cache only. So may
-    // the name of the directory.
+    // The hard state is about to rely on these file names and on the directory's name. Sync them,
+    // because they may exist only in the page cache.
     await fileSystem.syncDirectory(directory);
     await fileSystem.syncDirectory(directoryOf(directory));
     return store;
   }
 
-  /** Oldest first. */
+  /** Lists the checkpoints, oldest first. */
   list(): readonly CheckpointStatus[] {
     return [...this.#known.values()].sort((a, b) => a.index - b.index);
   }
 
-  /** The newest intact one with an index of at most `atMost`. */
+  /** Reads the newest intact checkpoint with an index of at most `atMost`. */
   newest(atMost: LogIndex): Promise<Checkpoint | undefined> {
     return this.#jobs.run(async () => {
       for (const { index } of [...this.list()].reverse()) {
@@ -92,7 +92,10 @@ export class CheckpointStore {
     });
   }
 
-  /** @returns absent when there is none at `index`. @throws LogError CORRUPT naming the file. */
+  /**
+   * Reads the checkpoint at `index`. Returns undefined if there is none.
+   * @throws LogError CORRUPT with the file's name, if the checkpoint is corrupt.
+   */
   read(index: LogIndex): Promise<Checkpoint | undefined> {
     return this.#jobs.run(async () => {
       if (!this.#known.has(index)) return undefined;
@@ -101,7 +104,10 @@ export class CheckpointStore {
     });
   }
 
-  /** The file's bytes, verified: what InstallSnapshot sends. @throws LogError CORRUPT. */
+  /**
+   * Returns the verified bytes of a checkpoint file, which InstallSnapshot sends.
+   * @throws LogError CORRUPT if the file is corrupt, or UNAVAILABLE if it does not exist.
+   */
   readFile(index: LogIndex): Promise<Uint8Array> {
     return this.#jobs.run(async () => {
       if (this.#known.has(index)) return (await this.#intact(index)).bytes;
@@ -109,17 +115,20 @@ export class CheckpointStore {
     });
   }
 
-  /** Durable when it resolves. Replaces a corrupt one of the same index. */
+  /** Saves a checkpoint durably. Replaces a corrupt checkpoint with the same index. */
   save(checkpoint: Checkpoint): Promise<void> {
     return this.#jobs.run(() => this.#writing(() => this.#save(checkpoint)));
   }
 
-  /** Removes all but those that `keeps`; corrupt ones stay until one of their index is saved. */
+  /**
+   * Deletes the checkpoints for which `keeps` returns false. A corrupt checkpoint stays until a
+   * save replaces it.
+   */
   prune(keeps: (index: LogIndex) => boolean): Promise<void> {
     return this.#jobs.run(() => this.#writing(() => this.#prune(keeps)));
   }
 
-  /** Waits for the work under way. */
+  /** Waits for all pending jobs. */
   close(): Promise<void> {
     return this.#jobs.run(() => Promise.resolve());
   }
@@ -172,7 +181,7 @@ export class CheckpointStore {
     if (going.length > 0) await this.#fileSystem.syncDirectory(this.directory);
   }
 
-  /** After a failed write, every later one fails as well. */
+  /** Runs a write. After one write has failed, every later write fails too. */
   async #writing(work: () => Promise<void>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.cause;
     try {

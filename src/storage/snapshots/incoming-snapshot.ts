@@ -20,25 +20,28 @@ import {
 
 const CONTENT = "incoming";
 const META = "incoming.meta";
-/** The most that is sent again after a crash. Each record costs three syncs. */
+/**
+ * Progress is recorded after this many bytes, which limits what must be sent again after a crash.
+ * Recording it costs three syncs.
+ */
 const RECORD_EVERY_BYTES = 16 << 20;
 const COPY_BYTES = 1 << 20;
 
 interface Staging {
   readonly offer: IncomingOffer;
   readonly file: File;
-  /** Over everything written. */
+  /** The running hash of all bytes written so far. */
   readonly hash: Hash;
   bytes: number;
   recordedBytes: number;
-  /** Set by `finish`, which has verified everything. */
+  /** The table of parts. `finish` sets it after verifying the whole snapshot. */
   contents: SnapshotContents | undefined;
 }
 
 /**
- * A snapshot that is being received, in `snapshots/`: `incoming` has its content so far, and
- * `incoming.meta` says how much of it is synced, so that a transfer continues after a crash. Calls
- * must come one after the other.
+ * A snapshot that is being received into `snapshots/`. The file `incoming` holds the content so
+ * far, and `incoming.meta` records how much of it is synced, so that a transfer can resume after a
+ * crash. Calls must not overlap.
  */
 export class IncomingSnapshot {
   readonly #fileSystem: FileSystem;
@@ -52,7 +55,7 @@ export class IncomingSnapshot {
     this.#recordEveryBytes = recordEveryBytes;
   }
 
-  /** Verifies what an earlier process has staged, and deletes what is of no use. */
+  /** Verifies what an earlier process has staged, and deletes whatever cannot be resumed. */
   static async open(
     fileSystem: FileSystem,
     directory: string,
@@ -67,7 +70,9 @@ export class IncomingSnapshot {
     return incoming;
   }
 
-  /** What is here already of an offer. */
+  /**
+   * The offer that is being staged, and the number of bytes received. Undefined if there is none.
+   */
   get staged(): { readonly offer: IncomingOffer; readonly bytes: number } | undefined {
     const { offer, bytes } = this.#staging ?? {};
     return offer === undefined || bytes === undefined ? undefined : { offer, bytes };
@@ -84,7 +89,7 @@ export class IncomingSnapshot {
     await this.discard();
     await this.#fileSystem.makeDirectory(this.#directory);
     const file = await this.#fileSystem.open(join(this.#directory, CONTENT), "create");
-    // The name must be durable before a record says that there is content.
+    // The file's name must be durable before `incoming.meta` refers to its content.
     await this.#fileSystem.syncDirectory(this.#directory);
     const hash = createHash("sha256");
     this.#staging = { offer, file, hash, bytes: 0, recordedBytes: 0, contents: undefined };
@@ -93,7 +98,8 @@ export class IncomingSnapshot {
 
   /**
    * Writes the next piece.
-   * @throws LogError STORAGE_FULL (nothing is staged any more) | FatalError("io")
+   * @throws LogError STORAGE_FULL if the disk is full. The staged data is then deleted.
+   * @throws FatalError("io") if the disk fails.
    */
   async write(position: number, bytes: Uint8Array): Promise<void> {
     const staging = this.#current();
@@ -111,8 +117,9 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Syncs the snapshot, and compares the bytes on the disk with the offer.
-   * @throws LogError CORRUPT (nothing is staged any more) | STORAGE_FULL | FatalError("io")
+   * Syncs the snapshot, and verifies the bytes on disk against the offer.
+   * @throws LogError CORRUPT or STORAGE_FULL. The staged data is then deleted.
+   * @throws FatalError("io") if the disk fails.
    */
   async finish(): Promise<readonly PlacedPart[]> {
     const staging = this.#current();
@@ -133,7 +140,8 @@ export class IncomingSnapshot {
 
   /**
    * Copies parts of the finished snapshot into separate files, and syncs them.
-   * @throws LogError CORRUPT | STORAGE_FULL (nothing is staged any more) | FatalError("io")
+   * @throws LogError CORRUPT or STORAGE_FULL. The staged data is then deleted.
+   * @throws FatalError("io") if the disk fails.
    */
   async extract(parts: readonly PlacedPart[]): Promise<readonly StagedFile[]> {
     const staging = this.#current();
@@ -141,7 +149,7 @@ export class IncomingSnapshot {
     await this.#withRoom(async () => {
       for (const [at, part] of parts.entries()) {
         const path = join(this.#directory, `${CONTENT}.${at}`);
-        // The disk may return other bytes than those that were verified.
+        // Check the hash again, because the disk may return different bytes on this second read.
         if ((await this.#copy(staging.file, part, path)) !== part.sha256) {
           await this.discard();
           throw new LogError("CORRUPT", `${part.name} of the snapshot has changed on this disk`);
@@ -171,7 +179,10 @@ export class IncomingSnapshot {
     return this.#staging;
   }
 
-  /** Deletes what is staged if the disk is full: the log needs the space more. */
+  /**
+   * Runs `work`. If the disk is full, deletes the staged data, because the log needs the space
+   * more.
+   */
   async #withRoom(work: () => Promise<void>): Promise<void> {
     try {
       await work();
@@ -182,7 +193,7 @@ export class IncomingSnapshot {
     }
   }
 
-  /** Syncs the content before the record that says how much there is. */
+  /** Syncs the content, and then records its length in `incoming.meta`. */
   async #record(staging: Staging): Promise<void> {
     const { offer, bytes, hash, file } = staging;
     if (bytes === staging.recordedBytes) return;
@@ -205,7 +216,7 @@ export class IncomingSnapshot {
     const hash = createHash("sha256");
     const whole = await hashOfFile(file, 0, bytes, hash);
     if (!whole || hash.copy().digest("hex") !== prefixHash) return file.close();
-    // Bytes after the recorded ones may be anything.
+    // Bytes beyond the recorded length may not have been synced, so discard them.
     await file.truncate(bytes);
     this.#staging = { offer, file, hash, bytes, recordedBytes: bytes, contents: undefined };
   }
@@ -229,7 +240,7 @@ export class IncomingSnapshot {
     return undefined;
   }
 
-  /** Resolves with the SHA-256 of what it has copied. */
+  /** Copies one part into a new file, and returns the SHA-256 of the copied bytes. */
   #copy(from: File, { position, bytes }: PlacedPart, path: string): Promise<string> {
     return withFile(this.#fileSystem, path, "create", async (file) => {
       const hash = createHash("sha256");
@@ -243,7 +254,10 @@ export class IncomingSnapshot {
     });
   }
 
-  /** Deletes the record first, durably, because content without a record does not count. */
+  /**
+   * Deletes staged files. `incoming.meta` is deleted first, and durably, because content without it
+   * is ignored.
+   */
   async #remove(which: (name: string) => boolean): Promise<void> {
     const names = (await this.#fileSystem.list(this.#directory)) ?? [];
     const ours = names.filter((name) => isOfIncoming(name) && which(name));

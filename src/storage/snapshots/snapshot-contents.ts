@@ -59,7 +59,10 @@ export function hashOfContents(table: Uint8Array): string {
   return createHash("sha256").update(table).digest("hex");
 }
 
-/** Bytes before the first file; `head` has the first {@link CONTENTS_HEAD_BYTES}. */
+/**
+ * Returns the number of bytes before the first file, or undefined if `head` is invalid. `head`
+ * holds the first {@link CONTENTS_HEAD_BYTES} bytes of the content.
+ */
 export function tableBytesOf(head: Uint8Array): number | undefined {
   const buffer = Buffer.from(head.buffer, head.byteOffset, head.length);
   if (buffer.length < CONTENTS_HEAD_BYTES || buffer.toString("latin1", 0, 8) !== MAGIC)
@@ -69,7 +72,9 @@ export function tableBytesOf(head: Uint8Array): number | undefined {
   return CONTENTS_HEAD_BYTES + length;
 }
 
-/** Decodes `bytes`, which end with the table; absent: they are not a valid table. */
+/**
+ * Decodes `bytes`, which must end where the table ends. Returns undefined if the table is invalid.
+ */
 export function decodeContents(bytes: Uint8Array): SnapshotContents | undefined {
   if (tableBytesOf(bytes) !== bytes.length) return undefined;
   const parts: PlacedPart[] = [];
@@ -93,7 +98,7 @@ function listIn(body: Uint8Array): readonly unknown[] {
   }
 }
 
-/** Checks a part of another node, whose name becomes a file name here. */
+/** Validates a part that another node has sent. Its name will become a file name on this node. */
 function isPart(value: unknown): value is ContentPart {
   if (!isPlainObject(value)) return false;
   const { name, bytes, sha256 } = value;

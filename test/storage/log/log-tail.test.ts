@@ -160,12 +160,12 @@ describe("the frames after an entry", () => {
   it("continue its chain, index, offset, term, time and segment", () => {
     expect(faultOf({})).toBeUndefined();
     expect(faultOf({}, undefined, SEED + 1)).toBe("frames continue the tail's chain");
-    expect(faultOf({ index: LogIndex(11) })).toBe("indexes have no gaps (I1)");
-    expect(faultOf({ baseOffset: Offset(21) })).toBe("offsets have no gaps (I2)");
+    expect(faultOf({ index: LogIndex(11) })).toBe("indexes have no gaps");
+    expect(faultOf({ baseOffset: Offset(21) })).toBe("offsets have no gaps");
     expect(faultOf({ term: Term(3) })).toBe("terms never fall");
     expect(faultOf({ timestamp: 499 })).toBe(FALLS);
-    expect(faultOf({ recordCount: 1 })).toBe("only data has records (I3)");
-    expect(faultOf({ type: "data" })).toBe("only data has records (I3)");
+    expect(faultOf({ recordCount: 1 })).toBe("only data has records");
+    expect(faultOf({ type: "data" })).toBe("only data has records");
     expect(faultOf({ segmentFirstIndex: LogIndex(10) })).toBeUndefined();
     const segment = "an entry continues or starts a segment";
     expect(faultOf({ segmentFirstIndex: LogIndex(9) })).toBe(segment);

@@ -147,7 +147,7 @@ describe("a log", () => {
       1,
       [data(3)],
     );
-    expect(() => log.append(astray)).toThrow(/I2/);
+    expect(() => log.append(astray)).toThrow(/offsets have no gaps/);
   });
 
   it("removes the files of an unfinished roll, with a note", async () => {

@@ -18,24 +18,29 @@ import { TRANSPORT_TYPES } from "./peer-transport.ts";
 import { type RequestKind, requestKind } from "./requests.ts";
 import { type AdapterPorts, type InitMessage, RunningNode } from "./running-node.ts";
 
-/** Messages that other nodes may send before this one got its `init`. */
+/** The most messages from other nodes that this node keeps before it has received its `init`. */
 const MAX_EARLY = 1024;
 /** Most clients wait for five seconds, and ignore a later answer. */
 const ANSWER_WITHIN_MS = 4000;
-/** At the end of the input there is no network: requests that need other nodes cannot end. */
+/**
+ * How long a node of a cluster waits for open requests after its input ends. The network ends with
+ * the input, so requests that need other nodes cannot complete.
+ */
 const END_WITHIN_MS = 1000;
 
 const BETWEEN_NODES: ReadonlySet<unknown> = new Set([...TRANSPORT_TYPES, ASK, ANSWER]);
 
-/** A request that waits for its turn. One of the two functions is called, once. */
+/** A request that waits for its turn. Exactly one of its two functions is called, once. */
 interface Request {
-  /** Default: `ANSWER_WITHIN_MS`. */
+  /** The time allowed for the answer. If omitted, it is `ANSWER_WITHIN_MS`. */
   readonly withinMs?: number | undefined;
   readonly answer: (endMs: number) => Promise<void>;
   readonly tooLate: () => void;
 }
 
-/** A node of the workbench: reads and writes lines. No input ends it. */
+/**
+ * A node of the Maelstrom workbench, which reads and writes JSON lines. Bad input never stops it.
+ */
 export class MaelstromNode {
   readonly #ports: AdapterPorts;
   readonly #order: RequestOrder;
@@ -84,7 +89,10 @@ export class MaelstromNode {
     await running?.close();
   }
 
-  /** Answers after `init_ok`, and each client in the order of its requests. */
+  /**
+   * Answers a request. Answers follow `init_ok`, and each client gets them in the order of its
+   * requests.
+   */
   async #answer(message: WorkbenchMessage): Promise<void> {
     if (message.type === "init") return this.#answerInit(message);
     const kind = requestKind(message.type);
@@ -107,9 +115,9 @@ export class MaelstromNode {
   }
 
   /**
-   * Runs a request in its turn. On a lone node every request gets the full time from its turn on,
-   * so that a long script can be piped in. Elsewhere its time begins when it arrives, and a request
-   * whose turn comes too late is not executed.
+   * Runs a request in its turn. In a cluster of one node, the time limit starts with the request's
+   * turn, so that a long script can be piped in. In a larger cluster, it starts when the request
+   * arrives, and a request whose turn comes too late is not executed.
    */
   async #inTurn(lanes: readonly string[], waits: boolean, request: Request): Promise<void> {
     await this.#initialised;
@@ -199,7 +207,9 @@ export class MaelstromNode {
     if (nodeId !== undefined && dest !== nodeId) throw malformed(`this is ${nodeId}, not ${dest}`);
   }
 
-  /** False if the sender is not another node of the cluster. */
+  /**
+   * Handles a message from another node. Returns false if the sender is not a peer in this cluster.
+   */
   #takeFromNode(message: WorkbenchMessage): boolean {
     const running = this.#running;
     if (running === undefined) {
@@ -237,10 +247,13 @@ export class MaelstromNode {
   }
 }
 
-/** Names of nodes are used in paths. */
+/** Node names are restricted because they are used in paths. */
 const NAME = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
 
-/** Reads `init`. @throws WorkbenchError */
+/**
+ * Reads this node's name and the names of all nodes from an `init` message.
+ * @throws WorkbenchError
+ */
 function readMembership(body: Body): InitMessage {
   const nodeId = textField(body, "node_id");
   const nodeIds = textsField(body, "node_ids");
@@ -256,19 +269,19 @@ function readMembership(body: Body): InitMessage {
 const PATIENCE_MS = 1000;
 
 /**
- * Executes the requests of a lane one after the other. After `PATIENCE_MS` the next one begins
- * anyway, because the client may have given up.
+ * Executes the requests of a lane (a named queue, such as that of one client) one after the other.
+ * After `PATIENCE_MS` the next request begins anyway, because the client may have given up.
  */
 export class RequestOrder {
   readonly #scheduler: Scheduler;
-  /** By lane: resolves when the request after the last one may begin. */
+  /** For each lane, a promise that resolves when the next request may begin. */
   readonly #last = new Map<string, Promise<void>>();
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;
   }
 
-  /** Runs `answer` after the last one in each of `lanes`. `answer` never rejects. */
+  /** Runs `answer` after the previous request in each of `lanes`. `answer` must not reject. */
   async run(lanes: readonly string[], answer: () => Promise<void>): Promise<void> {
     const earlier = Promise.all(lanes.flatMap((lane) => this.#last.get(lane) ?? []));
     let answered = Promise.resolve();

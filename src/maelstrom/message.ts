@@ -3,12 +3,12 @@ import type { LogError } from "../common/errors.ts";
 /** The payload of a message: `type`, `msg_id` in requests, and other fields. */
 export type Body = Readonly<Record<string, unknown>>;
 
-/** A message of the workbench: `{src, dest, body}`, one JSON object a line. */
+/** A message of the workbench. Each line holds one JSON object of the form `{src, dest, body}`. */
 export interface WorkbenchMessage {
   readonly src: string;
   readonly dest: string;
   readonly type: string;
-  /** Absent if the sender expects no answer. */
+  /** Undefined if the sender expects no answer. */
   readonly msgId: number | undefined;
   readonly body: Body;
 }
@@ -50,7 +50,7 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** A whole number that is exact and not negative. */
+/** Returns whether the value is a safe integer that is not negative. */
 export function isWhole(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
@@ -59,7 +59,7 @@ function isName(value: unknown): value is string {
   return typeof value === "string" && value !== "";
 }
 
-/** Undefined if the text is not JSON. */
+/** Returns undefined if the text is not JSON. */
 export function parseJson(line: string): unknown {
   try {
     return JSON.parse(line);
@@ -68,7 +68,10 @@ export function parseJson(line: string): unknown {
   }
 }
 
-/** Any JSON value, also `null`. @throws WorkbenchError if the field is missing */
+/**
+ * Returns the field, which may be any JSON value, including `null`.
+ * @throws WorkbenchError if the field is missing
+ */
 export function anyField(body: Body, name: string): unknown {
   const value = body[name];
   if (value === undefined) throw malformed(`"${name}" is missing`);
@@ -82,7 +85,7 @@ export function textField(body: Body, name: string): string {
   return value;
 }
 
-/** A whole number, 0 or more. @throws WorkbenchError */
+/** @throws WorkbenchError unless the field is a whole number, 0 or more */
 export function wholeField(body: Body, name: string): number {
   const value = anyField(body, name);
   if (!isWhole(value)) throw malformed(`"${name}" must be a whole number, 0 or more`);
@@ -97,7 +100,10 @@ export function textsField(body: Body, name: string): readonly string[] {
   return value;
 }
 
-/** An object from key to offset, as pairs. @throws WorkbenchError */
+/**
+ * Reads a field that maps keys to offsets, and returns its pairs.
+ * @throws WorkbenchError
+ */
 export function offsetsField(body: Body, name: string): readonly (readonly [string, number])[] {
   const value = anyField(body, name);
   if (!isObject(value)) throw malformed(`"${name}" must be an object of offsets by key`);
@@ -137,22 +143,25 @@ export class WorkbenchError extends Error {
   }
 }
 
-/** The request cannot be understood: nothing was done. */
+/** Returns the error for a request that cannot be understood. Nothing was done. */
 export function malformed(message: string): WorkbenchError {
   return new WorkbenchError(CODES.malformedRequest, message);
 }
 
-/** Try again: nothing was done, since there was no leader, no majority, or no room. */
+/**
+ * Returns the error for a request that found no leader, no majority or no room. Nothing was done,
+ * and the client may retry.
+ */
 export function unavailable(message: string): WorkbenchError {
   return new WorkbenchError(CODES.temporarilyUnavailable, message);
 }
 
-/** The outcome is not known. */
+/** Returns the error for a request whose outcome is unknown. */
 export function undecided(message: string): WorkbenchError {
   return new WorkbenchError(CODES.timeout, message);
 }
 
-/** An append that was refused for good. Only for errors whose outcome is `failed`. */
+/** Converts the error of a refused append. Use it only for errors whose outcome is `failed`. */
 export function refused(error: LogError): WorkbenchError {
   if (error.retryable) return unavailable(error.message);
   if (error.code === "RECORD_TOO_LARGE" || error.code === "INVALID_ARGUMENT")

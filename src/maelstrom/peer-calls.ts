@@ -4,7 +4,7 @@ import type { Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import { type Body, isObject } from "./message.ts";
 
-/** Sends a body to another node. It may be late or lost. */
+/** Sends a body to another node. The message may be delayed or lost. */
 export type SendToNode = (to: NodeId, body: Body) => void;
 
 /** Answers a call of another node. An error is sent back as text. */
@@ -15,17 +15,17 @@ interface Asked {
   readonly answer: Deferred<Body>;
 }
 
-/** Calls that may wait for an answer at a time. */
+/** The most calls that may wait for an answer at the same time. */
 const MAX_ASKED = 4096;
-/** Calls that are remembered, so that a duplicate is not executed again. */
+/** The number of incoming calls that are remembered, so that a duplicate is not executed again. */
 const MAX_HEARD = 4 * MAX_ASKED;
 
 export const ASK = "balsa_ask";
 export const ANSWER = "balsa_answer";
 
 /**
- * Calls between nodes. Their ids contain the session, so that an answer to an earlier process never
- * matches a call of this one.
+ * Makes and answers calls between nodes. A call's id contains the session, so an answer to an
+ * earlier process never matches a call of this process.
  */
 export class PeerCalls {
   readonly #send: SendToNode;
@@ -37,7 +37,7 @@ export class PeerCalls {
   #count = 0;
   #closed = false;
 
-  /** `session` is different for every process. */
+  /** `session` must be different for every process. */
   constructor(session: string, send: SendToNode, scheduler: Scheduler) {
     this.#session = session;
     this.#send = send;
@@ -49,7 +49,9 @@ export class PeerCalls {
     this.#answerers.set(what, answerer);
   }
 
-  /** @throws LogError (rejects) UNAVAILABLE: no answer in time, or the peer cannot answer */
+  /**
+   * @throws LogError (rejects) UNAVAILABLE if the peer cannot answer, or does not answer in time
+   */
   ask(peer: NodeId, what: string, question: Body, timeoutMs: number): Promise<Body> {
     if (this.#closed || this.#asked.size >= MAX_ASKED)
       return Promise.reject(new LogError("UNAVAILABLE", `${peer} cannot be asked`));
@@ -66,7 +68,7 @@ export class PeerCalls {
     });
   }
 
-  /** Handles a message of another node; false if it is neither a call nor an answer. */
+  /** Handles a message from another node. Returns false if it is neither a call nor an answer. */
   received(from: NodeId, body: Body): boolean {
     if (body["type"] === ASK) this.#answerTo(from, body);
     else if (body["type"] === ANSWER) this.#answered(from, body);

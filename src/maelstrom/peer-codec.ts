@@ -15,7 +15,7 @@ import type {
 } from "../transport/peer-transport.ts";
 import { type Body, isObject } from "./message.ts";
 
-/** A message as JSON: the same fields, with bytes as base64. */
+/** Converts a message to JSON with the same fields. Bytes become base64. */
 export function toJson(message: object): Body {
   return Object.fromEntries(Object.entries(message).map(([name, value]) => [name, json(value)]));
 }
@@ -39,7 +39,7 @@ function notUnderstood(reason: string): LogError {
   return new LogError("INVALID_ARGUMENT", `a message between nodes is not understood: ${reason}`);
 }
 
-/** A schema for every field of a type: the compiler reports a missing one. */
+/** A schema for every field of a type, so that the compiler reports a missing field. */
 type Fields<T> = { readonly [Name in keyof T]-?: z.ZodType<T[Name]> };
 
 function schemaOf<T>(fields: Fields<T>): z.ZodType<T> {
@@ -73,7 +73,7 @@ const RAFT_FIELDS: RaftFields = {
     leaderId: text,
     prevLogIndex: index,
     prevLogTerm: term,
-    // They are in the frames beside the message.
+    // The entries travel in the frames that accompany the message.
     entries: z.array(z.never()).default([]),
     configurations: z.undefined().optional(),
     leaderCommit: index,
@@ -110,7 +110,7 @@ export function raftToJson({ message, frames, prevChain, clockMs }: PeerMessage)
   return toJson({ message: { ...message, entries: undefined }, prevChain, frames, clockMs });
 }
 
-/** @throws LogError INVALID_ARGUMENT if it is not a message, or names another sender */
+/** @throws LogError INVALID_ARGUMENT if the body is not a Raft message, or names another sender */
 export function raftFromJson(from: NodeId, body: Body): PeerMessage {
   const message = fromJson(raftMessage, body["message"]);
   const clockMs = fromJson(whole.optional(), body["clockMs"]);
@@ -121,7 +121,7 @@ export function raftFromJson(from: NodeId, body: Body): PeerMessage {
   return { message, ...fromJson(framesBeside, body), clockMs };
 }
 
-/** Without the name: the `src` of the message is the right one. */
+/** The node id is omitted because the message's `src` is authoritative. */
 const identity = schemaOf<Omit<PeerIdentity, "nodeId">>({
   diskId: text,
   clusterId: text.optional(),
@@ -174,7 +174,7 @@ export const pieceRequest = schemaOf<PieceRequest>({
   position: whole,
 });
 
-/** `has: false` where the node does not have the whole file. */
+/** The answer has `has: false` if the node does not have the whole file. */
 export const pieceAnswer: z.ZodType<{ has: false } | ({ has: true } & FilePiece)> =
   z.discriminatedUnion("has", [
     z.object({ has: z.literal(false) }),

@@ -47,14 +47,17 @@ interface JsonPeerTransportPorts {
  */
 export class JsonPeerTransport implements PeerTransport {
   readonly #ports: JsonPeerTransportPorts;
-  /** Followers to which this node sends entries, and leaders that send it entries. */
+  /**
+   * `#outgoing` holds the followers to which this node sends entries, and `#incoming` the leaders
+   * from which it receives entries.
+   */
   readonly #outgoing = new Set<NodeId>();
   readonly #incoming = new Set<NodeId>();
   readonly #snapshots: JsonSnapshotStreams;
   #handler: PeerHandler | undefined;
   #closed = false;
 
-  /** `session` is different for every process. */
+  /** `session` must be different for every process. */
   constructor(session: string, ports: JsonPeerTransportPorts) {
     this.#ports = ports;
     this.#snapshots = new JsonSnapshotStreams(session, {
@@ -143,7 +146,7 @@ export class JsonPeerTransport implements PeerTransport {
     return handshakeFromJson(peer, answer);
   }
 
-  /** The workbench has no addresses: it delivers by name. */
+  /** The address is a node name, because the workbench delivers by name. */
   contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake> {
     return this.meet(address, ours, timeoutMs);
   }
@@ -187,7 +190,7 @@ export class JsonPeerTransport implements PeerTransport {
     return this.#handler.identity();
   }
 
-  /** Calls the handler later, not within its own call. */
+  /** Calls the handler asynchronously, so that it is never re-entered. */
   #later(call: (handler: PeerHandler) => void): void {
     this.#ports.scheduler.defer(() => {
       if (this.#handler !== undefined && !this.#closed) call(this.#handler);
@@ -195,5 +198,5 @@ export class JsonPeerTransport implements PeerTransport {
   }
 }
 
-/** Types of the messages that transports send each other outside of calls. */
+/** The types of the messages that transports send each other outside of calls. */
 export const TRANSPORT_TYPES: ReadonlySet<unknown> = new Set([RAFT, STREAM_CLOSED, SNAPSHOT]);

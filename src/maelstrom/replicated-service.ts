@@ -6,8 +6,8 @@ import { type Body, unavailable, undecided, WorkbenchError } from "./message.ts"
 import { type Command, encodeCommand, type StateMachines } from "./state-machines.ts";
 
 /**
- * The state machines for one request: commands go through the log, reads use ReadIndex. Each call
- * ends at `endMs` at the latest.
+ * Gives one request access to the state machines. Commands go through the log, and reads use
+ * ReadIndex. Each call ends by `endMs`.
  */
 export class ReplicatedService {
   readonly #node: Pick<AdaptedNode, "replica">;
@@ -31,9 +31,9 @@ export class ReplicatedService {
   }
 
   /**
-   * Appends a command through the leader and returns its result when it is applied here. It is sent
-   * again only if it is certainly not in the log.
-   * @throws WorkbenchError (rejects) an indefinite one if the command may be in the log
+   * Appends a command through the leader, and returns its result once this node has applied it. The
+   * command is sent again only if it is certainly not in the log.
+   * @throws WorkbenchError (rejects) with an indefinite code if the command may be in the log
    */
   async carryOut(command: Command): Promise<Body> {
     const { id, result: applied } = this.#applier.expectCommand();
@@ -53,8 +53,8 @@ export class ReplicatedService {
   }
 
   /**
-   * The state machines, with all commands that were acknowledged before this call.
-   * @throws WorkbenchError 11 (rejects) if there is no majority
+   * Returns the state machines once they include all commands acknowledged before this call.
+   * @throws WorkbenchError (rejects) with code 11 if there is no majority
    */
   async current(): Promise<StateMachines> {
     const barrier = this.#patience.untilAccepted(this.#endMs, async () => {

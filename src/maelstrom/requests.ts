@@ -11,7 +11,7 @@ import {
 import type { ReplicatedService } from "./replicated-service.ts";
 import type { SegmentListing } from "./segment-listing.ts";
 
-/** What a request needs. */
+/** The deadline and the services that the handler of a request needs. */
 export interface RequestContext {
   readonly endMs: number;
   readonly service: ReplicatedService;
@@ -20,22 +20,25 @@ export interface RequestContext {
 
 /** One type of request. */
 export interface RequestKind {
-  /** Requests of one lane are executed in order, also those of different clients. */
+  /** Requests of the same lane are executed in order, even if they come from different clients. */
   readonly lane?: string;
-  /** The answer does not need the log, so there is no wait for a leader. */
+  /** True if the answer does not need the log, so the request does not wait for a leader. */
   readonly atOnce?: boolean;
-  /** The time for the answer, if its clients wait less than five seconds. */
+  /** The time allowed for the answer. It is set if clients wait for less than five seconds. */
   readonly withinMs?: number;
-  /** The fields of the answer, beside `type` (the request's, and `_ok`). Rejects: WorkbenchError */
+  /**
+   * Returns the fields of the answer other than `type`, which is the request's type plus `_ok`.
+   * @throws WorkbenchError (rejects)
+   */
   readonly answer: (context: RequestContext, body: Body) => Promise<Body>;
 }
 
 type RequestTable = Readonly<Record<string, RequestKind>>;
 
-/** Clients of `lin-kv` wait one second. The rest of it is for the network, 100 ms each way. */
+/** Clients of `lin-kv` wait for one second. This leaves 100 ms each way for the network. */
 const LIN_KV_WITHIN_MS = 800;
 
-/** The `lin-kv` workload: writes and `cas` through the log, reads by ReadIndex. */
+/** The `lin-kv` workload. Writes and `cas` go through the log, and reads use ReadIndex. */
 const linKvRequests: RequestTable = {
   read: {
     withinMs: LIN_KV_WITHIN_MS,
@@ -60,10 +63,10 @@ const linKvRequests: RequestTable = {
   },
 };
 
-/** Most messages of one key in one `poll_ok`. */
+/** The most messages of one key in one `poll_ok`. */
 const POLL_LIMIT = 1000;
 
-/** The `kafka` workload: keys as logs. */
+/** The `kafka` workload, in which each key has its own log. */
 const kafkaRequests: RequestTable = {
   send: {
     answer: async ({ service }, body) => {
@@ -98,10 +101,10 @@ const kafkaRequests: RequestTable = {
   },
 };
 
-/** One client's request may depend on what another one did before. */
+/** These requests share a lane, because a request may depend on what another client did before. */
 const lane = "segments";
 
-/** The segment exercise: shows how small segments fill and are sealed. */
+/** The segment exercise, which shows how small segments fill and are sealed. */
 const segmentRequests: RequestTable = {
   wal_segment_config: {
     lane,
@@ -144,7 +147,7 @@ const REQUESTS: RequestTable = {
   ...segmentRequests,
 };
 
-/** The requests of this type; undefined if it is not supported. */
+/** Returns how to handle requests of this type, or undefined if the type is not supported. */
 export function requestKind(type: string): RequestKind | undefined {
   return Object.hasOwn(REQUESTS, type) ? REQUESTS[type] : undefined;
 }

@@ -83,7 +83,7 @@ export class RunningNode {
     return running;
   }
 
-  /** The context of a request that must be answered by `endMs`. */
+  /** Returns the context for a request that must be answered by `endMs`. */
   contextUntil(endMs: number): RequestContext {
     const service = new ReplicatedService(
       this.#node,
@@ -95,7 +95,7 @@ export class RunningNode {
     return { service, segments: this.#segments, endMs };
   }
 
-  /** Handles a message of another node; false if its type is not known. */
+  /** Handles a message from another node. Returns false if its type is unknown. */
   received(from: NodeId, body: Body): boolean {
     if (this.#calls.received(from, body)) return true;
     if (!TRANSPORT_TYPES.has(body["type"])) return false;
@@ -128,14 +128,14 @@ function nodeOptions({ nodeId, nodeIds }: InitMessage, ports: AdapterPorts): Nod
   };
 }
 
-/** What a node needs whose network is standard input and output. */
+/** The ports of a node that uses standard input and output as its network. */
 export interface AdapterPorts extends Omit<NodePorts, "transport"> {
   /** Writes one line to standard output. */
   readonly write: (line: string) => void;
   /** Logs a problem that has no answer in the protocol. */
   readonly complain: (problem: string) => void;
-  /** Called when `init` has named the node. */
+  /** The node calls this when `init` has told it its name. */
   readonly named: (nodeId: string) => void;
-  /** The data directory of the node with this name. */
+  /** Returns the data directory of the node with this name. */
   readonly dataDirectoryOf: (nodeId: string) => string;
 }

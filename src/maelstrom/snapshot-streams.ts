@@ -27,24 +27,24 @@ interface Stream {
 }
 
 /**
- * Snapshots over the workbench's network. The messages of each direction are numbered, because they
- * may overtake each other: `{stream, side, number, say | end}`.
+ * Transfers snapshots over the workbench's network. The messages of each direction are numbered,
+ * because they may overtake each other. They have the form `{stream, side, number, say | end}`.
  */
 export class JsonSnapshotStreams {
   readonly #ports: SnapshotStreamPorts;
   readonly #session: string;
   readonly #sending = new Map<string, Stream>();
-  /** By peer. A new transfer of a peer replaces its earlier one. */
+  /** The incoming transfer from each peer. A peer's new transfer replaces its earlier one. */
   readonly #receiving = new Map<NodeId, Stream & { readonly id: string }>();
   #count = 0;
 
-  /** `session` is different for every process. */
+  /** `session` must be different for every process. */
   constructor(session: string, ports: SnapshotStreamPorts) {
     this.#session = session;
     this.#ports = ports;
   }
 
-  /** @throws LogError (rejects) when the peer does not take it */
+  /** @throws LogError (rejects) if the peer does not accept the snapshot */
   install(peer: NodeId, source: SnapshotSource, signal: AbortSignal): Promise<void> {
     const id = `${this.#session}.${this.#count++}`;
     const send = this.#sender(peer, id, "sender");
@@ -70,7 +70,7 @@ export class JsonSnapshotStreams {
     return sending.finished;
   }
 
-  /** Handles a message of a peer that was checked. */
+  /** Handles a message from a peer that the caller has already validated. */
   received(from: NodeId, handler: PeerHandler, body: Body): void {
     const { stream: id, side, number } = body;
     if (typeof id !== "string" || !isWhole(number)) return;
@@ -122,7 +122,9 @@ export class JsonSnapshotStreams {
   }
 }
 
-/** An invalid message ends its transfer, not the node. */
+/**
+ * Passes a `LogError` to `refuse`, so that an invalid message ends its transfer and not the node.
+ */
 function guarded(work: () => void, refuse: (error: LogError) => void): void {
   try {
     work();
@@ -132,12 +134,12 @@ function guarded(work: () => void, refuse: (error: LogError) => void): void {
   }
 }
 
-/** Messages that may wait for an earlier one; a transfer has fewer on their way. */
+/** The most messages that may wait for an earlier one. A transfer has fewer than this in flight. */
 const MAX_WAITING = 1024;
 
 /**
- * Delivers numbered messages in order. After a lost one nothing is delivered, until the transfer
- * times out.
+ * Delivers numbered messages in order. If a message is lost, nothing more is delivered and the
+ * transfer times out.
  */
 class InOrder<T> {
   readonly #deliver: (item: T) => void;

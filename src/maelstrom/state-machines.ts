@@ -59,16 +59,19 @@ const commandSchema = z.discriminatedUnion("op", [
 
 export type Command = z.infer<typeof commandSchema>;
 
-/** A command with the id for which a request waits. */
+/** A command with the id by which its request waits for the result. */
 interface NamedCommand {
-  /** Unique in the log: node, process, number. */
+  /** The id consists of the node, the process and a counter, so it is unique in the log. */
   readonly id: string;
   readonly command: Command;
 }
 
 const decoder = new TextDecoder();
 
-/** The payload of an entry with this one record. @throws WorkbenchError if it is too large */
+/**
+ * Encodes the command as the payload of an entry with one record.
+ * @throws WorkbenchError if the command is too large
+ */
 export function encodeCommand({ id, command }: NamedCommand): Uint8Array {
   const value = Buffer.from(JSON.stringify({ id, ...command }));
   const payload = encodeRecordBatch([{ key: undefined, value, headers: [] }]);
@@ -80,7 +83,7 @@ export function encodeCommand({ id, command }: NamedCommand): Uint8Array {
   }
 }
 
-/** Undefined if the record is not a command: other clients may append, too. */
+/** Returns undefined if the record is not a command, because other clients may also append. */
 export function decodeCommand(value: Uint8Array | undefined): NamedCommand | undefined {
   if (value === undefined) return undefined;
   const fields = parseJson(decoder.decode(value));
@@ -89,11 +92,11 @@ export function decodeCommand(value: Uint8Array | undefined): NamedCommand | und
   return { id: fields["id"], command };
 }
 
-/** `lin-kv`: values by key, both any JSON. */
+/** The state of the `lin-kv` workload. Keys and values may be any JSON. */
 class KeyValueStore {
   readonly #values = new Map<string, unknown>();
 
-  /** @throws WorkbenchError 20 when there is no such key */
+  /** @throws WorkbenchError with code 20 if the key does not exist */
   read(key: unknown): unknown {
     const name = canonicalJson(key);
     if (!this.#values.has(name)) throw noSuchKey(name);
@@ -105,7 +108,9 @@ class KeyValueStore {
     return {};
   }
 
-  /** @throws WorkbenchError 20 | 22 */
+  /**
+   * @throws WorkbenchError with code 20 if the key does not exist, or 22 if its value is not `from`
+   */
   compareAndSet(key: unknown, from: unknown, to: unknown): Body {
     const current = canonicalJson(this.read(key));
     const expected = canonicalJson(from);
@@ -119,10 +124,13 @@ function noSuchKey(name: string): WorkbenchError {
   return new WorkbenchError(CODES.keyDoesNotExist, `there is no key ${name}`);
 }
 
-/** `[offset, message]`, as `poll_ok` has them. */
+/** One message with its offset, in the form that `poll_ok` uses. */
 type OffsetMessage = readonly [offset: number, message: unknown];
 
-/** `kafka`: a log for each key, with offsets 0, 1, 2 …, and a committed offset. */
+/**
+ * The state of the `kafka` workload. Each key has a log with offsets 0, 1, 2 …, and a committed
+ * offset.
+ */
 export class KeyedLogs {
   readonly #logs = new Map<string, unknown[]>();
   readonly #committed = new Map<string, number>();
@@ -134,7 +142,7 @@ export class KeyedLogs {
     return { offset: (log?.length ?? 1) - 1 };
   }
 
-  /** At most `limit` messages of one key, from `offset` on. */
+  /** Returns at most `limit` messages of one key, starting at `offset`. */
   poll(key: string, offset: number, limit: number): readonly OffsetMessage[] {
     const found = this.#logs.get(key)?.slice(offset, offset + limit) ?? [];
     return found.map((message, at) => [offset + at, message]);
@@ -169,7 +177,7 @@ export class ValueLog {
     this.#values.push({ offset, value });
   }
 
-  /** At most `limit` values from `offset` on, in order. */
+  /** Returns at most `limit` values in order, starting at `offset`. */
   read(offset: number, limit: number): readonly LoggedValue[] {
     const values = this.#values;
     const first = countHolding(values.length, (at) => (values[at]?.offset ?? 0) < offset);
@@ -177,7 +185,7 @@ export class ValueLog {
   }
 }
 
-/** JSON with sorted keys, so that equal values have equal text. */
+/** Returns JSON with sorted keys, so that equal values have equal text. */
 export function canonicalJson(value: unknown): string {
   return JSON.stringify(sorted(value));
 }

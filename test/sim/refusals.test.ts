@@ -14,7 +14,7 @@ async function meet(nodes: number, faults: string, causes: readonly string[]): P
   expect([...missing]).toEqual([]);
 }
 
-describe("faults that so few nodes cannot survive", { timeout: 120_000 }, () => {
+describe("faults that a cluster of one or two nodes cannot survive", { timeout: 120_000 }, () => {
   it("make a single node refuse with CORRUPT, until its files are restored", async () => {
     await meet(1, "bit-rot,kill", ["lost records", "stopped log"]);
   });

@@ -20,7 +20,10 @@ const MEMBERS_SEEDS = Math.ceil(SEEDS / 3);
 const NAMES_SEEDS = Math.ceil(SEEDS / 8);
 const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 1);
 
-/** They come in seed 119, in one of 700 simulations, and in one of several thousand (33850). */
+/**
+ * These states occur in seed 119, in one of 700 simulations, and in one of several thousand (seed
+ * 33850).
+ */
 const TOO_RARE = ["unprovable", "fenced", "deposedLeader"].map((name) => `client.producer.${name}`);
 
 /** Seeds that once found a bug. */
@@ -313,7 +316,7 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(await runSimulation({ ...DEFAULT_RUN, ...options }))).toEqual([]);
   });
 
-  it("ends no node because the footer of a sealed segment has rotted (seed 10400027)", async () => {
+  it("halts no node over the corrupt footer of a sealed segment (seed 10400027)", async () => {
     const result = await run(10_400_027, "everything");
     expect(violationsOf(result)).toEqual([]);
     expect(result.halts.filter(({ kind }) => kind === "corruption")).toEqual([]);
@@ -402,7 +405,7 @@ describe("a simulation of three nodes", () => {
     for (let seed = 1; seed <= 20 && violations.length === 0; seed++)
       violations.push(
         ...violationsOf(
-          // Without compactions, which would repeat nonces, too.
+          // Compactions are off, because they would repeat nonces too.
           await run(seed, "encrypted", {
             ports: withOneRandomValue,
             maintenance: false,
@@ -456,7 +459,8 @@ describe("a simulation of three nodes", () => {
         {
           maintenance: true,
           segmentBytes: 1024,
-          // Longer than any simulation: nothing may be deleted by age, whatever clocks show.
+          // This is longer than any simulation, so nothing may be deleted by age, whatever the
+          // clocks show.
           settings: { cleanupPolicy: "delete", retentionMs: 86_400_000 },
         },
       );

@@ -16,7 +16,7 @@ async function firstFailure(): Promise<RunResult> {
 }
 
 describe("shrinking", () => {
-  it("leaves a smaller simulation in which the same check still fails", async () => {
+  it("finds a smaller simulation in which the same check still fails", async () => {
     const failure = await firstFailure();
     const steps: ShrinkStep[] = [];
     const smallest = await shrink(failure.options, {
@@ -31,7 +31,7 @@ describe("shrinking", () => {
     expect(steps.some(({ kept }) => kept)).toBe(true);
   });
 
-  it("has nothing to do where nothing fails", async () => {
+  it("does nothing when the run does not fail", async () => {
     expect(await shrink({ ...DEFAULT_RUN, seed: 3, faultsMs: 500 }, { maxRuns: 5 })).toBe(
       undefined,
     );

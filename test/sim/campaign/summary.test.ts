@@ -28,13 +28,13 @@ describe("a summary of many runs", () => {
     expect(RARE_STATE_NAMES.length).toBeGreaterThanOrEqual(60);
   });
 
-  it("adds up, failures in the order of their seeds, whichever came first", () => {
+  it("adds up runs and sorts their failures by seed", () => {
     const sum = addUp(addUp(EMPTY_SUMMARY, found(9)), found(4));
     expect(sum).toMatchObject({ seeds: 2, violations: 2, rareStates: { "log.truncated": 13 } });
     expect(sum.failures.map(({ seed }) => seed)).toEqual([4, 9]);
   });
 
-  it("says what was never reached", () => {
+  it("lists the rare states that no run reached", () => {
     const never = neverReached(found(1));
     expect(never).not.toContain("log.truncated");
     expect(never).toContain("election.split");

@@ -9,7 +9,7 @@ import { DEFAULT_RUN } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
 
 describe("a trace file", () => {
-  it("holds all that is needed to live through the simulation again, line by line", async () => {
+  it("holds everything needed to replay the simulation line by line", async () => {
     const options = { ...DEFAULT_RUN, seed: 12, faultsMs: 3000 };
     const file = traceFileOf(await runSimulation(options));
     const read = readTrace(writeTrace(file));
@@ -18,11 +18,11 @@ describe("a trace file", () => {
     expect(firstDifference(read.lines, again.lines)).toBe(undefined);
   });
 
-  it.each(["", "{", "[]", '{"balsaTrace":2}'])("is not made of %j", (head) => {
+  it.each(["", "{", "[]", '{"balsaTrace":2}'])("cannot be read from %j", (head) => {
     expect(() => readTrace(`${head}\n`)).toThrow("not that of a trace");
   });
 
-  it("tells where two differ, and which one ended first", () => {
+  it("shows where it differs from another trace, and which one ended first", () => {
     expect(firstDifference(["a", "b"], ["a", "c"])).toMatchObject({ line: 2, actual: "c" });
     expect(firstDifference(["a"], ["a", "b"])).toMatchObject({ line: 2, expected: "(the end)" });
   });

@@ -21,7 +21,7 @@ function acknowledged(trace: TraceBuilder, upTo: number, ofTerm: number): TraceB
   return trace.add(99, "n1", ofTerm, "append.acknowledged", { upTo, ofTerm });
 }
 
-describe("durability", () => {
+describe("the durability check", () => {
   it("counts a majority without the leader", () => {
     const trace = new TraceBuilder();
     for (const node of NODES) trace.append(1, node, 1, 1, 5);
@@ -77,7 +77,7 @@ describe("durability", () => {
     expect(messages(acknowledged(trace, 3, 1)).length).toBe(1);
   });
 
-  it("needs a majority before and after a change while it is under way", () => {
+  it("requires a majority of the old and the new voters during a change", () => {
     const changing = (holders: readonly string[]) => {
       const trace = new TraceBuilder();
       const facts = { index: 1, voters: "n1, n4, n5", outgoing: "n1, n2, n3" };
@@ -90,7 +90,7 @@ describe("durability", () => {
     expect(changing(["n1", "n2", "n4"])).toBe(0);
   });
 
-  // A snapshot that was confirmed before it was on the disk.
+  // This is what happens when a node confirms a snapshot before it is on the disk.
   it("reports a node that starts without entries that it had synced", () => {
     const restarted = (faults: readonly Fault[]) => {
       const trace = new TraceBuilder().append(1, "n2", 1, 1, 3).sync(2, "n2", 1, 3);
@@ -112,7 +112,7 @@ describe("durability", () => {
     expect(messages(trace)).toEqual([]);
   });
 
-  describe("of a follower that lost data", () => {
+  describe("when a follower has lost data", () => {
     const forgot = new TraceBuilder().add(9, "n1", 2, "peer.forgot", {
       peer: "n2",
       matchIndex: 5,
@@ -123,7 +123,7 @@ describe("durability", () => {
         .length;
     };
 
-    it("does not count it any more in that leader's term", () => {
+    it("does not count the follower any more in that leader's term", () => {
       const trace = new TraceBuilder();
       for (const node of ["n1", "n2"]) trace.append(1, node, 2, 1, 3).sync(2, node, 2, 3);
       expect(messages(acknowledged(trace, 3, 2))).toEqual([]);
@@ -144,13 +144,13 @@ describe("durability", () => {
       expect(again("n3", 2)).toEqual([]);
     });
 
-    it("reports it when only other nodes had faults", () => {
+    it("reports the loss if only other nodes had faults", () => {
       expect(blamed([])).toBe(1);
       expect(blamed([{ kind: "bit-rot", atMs: 1, untilMs: 1, mayHalt: ["n3"] }])).toBe(1);
       expect(blamed([{ kind: "power-loss", atMs: 1, untilMs: 8, stopped: ["n2"] }])).toBe(1);
     });
 
-    it("reports a node that takes its intact disk for one that lost data", () => {
+    it("reports a node that wrongly believes that its disk lost data", () => {
       const facts = { reason: "n1 knows better" };
       const trace = new TraceBuilder().add(9, "n2", 2, "disk.forgot", facts).events;
       const accused = (faults: readonly Fault[]) => {

@@ -4,7 +4,7 @@ import { HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
 import { bruteForceExplains } from "./support/brute-force.ts";
 import { smallHistories } from "./support/small-histories.ts";
 
-/** CASES=1000000 npx vitest run test/sim/checkers/exact.test.ts looks longer. */
+/** To try more cases, run `CASES=1000000 npx vitest run test/sim/checkers/exact.test.ts`. */
 const CASES = Number(process.env["CASES"] ?? 60_000);
 
 describe("the history checks", () => {
@@ -19,7 +19,7 @@ describe("the history checks", () => {
       expect({ found: violations.length > 0, violations }).toMatchObject({ found: !explained });
     });
     fc.assert(property, { numRuns: CASES });
-    // Both verdicts were asked for often enough, and so was the rule of real time by itself.
+    // The cases must cover both verdicts often enough, and also the real-time rule on its own.
     expect(verdicts.explained).toBeGreaterThan(CASES / 8);
     expect(verdicts.impossible).toBeGreaterThan(CASES / 8);
     expect(verdicts.byRealTimeAlone).toBeGreaterThan(CASES / 50);

@@ -16,7 +16,7 @@ function written(): TraceBuilder {
   return trace.append(2, "n1", 1, 1, 3).append(3, "n2", 1, 1, 3).append(3, "n3", 1, 1, 2);
 }
 
-describe("leader-completeness", () => {
+describe("the leader-completeness check", () => {
   it("finds a missing entry whose commit an older leader learns only later", () => {
     const n2 = written().add(5, "n2", 2, "election.won").commit(6, "n1", 1, 3);
     expect(messages(n2)).toEqual([]);

@@ -4,7 +4,7 @@ import type { AppendOperation } from "../../../src/sim/observations/history.ts";
 import { longHistory } from "./support/long-history.ts";
 import { rounds } from "../../support/seed.ts";
 
-/** A million in `npm run fuzz`. */
+/** `npm run fuzz` raises this to a million. */
 const OPERATIONS = Number(process.env["OPERATIONS"] ?? rounds(200_000));
 
 describe("a long history", () => {
@@ -21,7 +21,7 @@ describe("a long history", () => {
     );
   });
 
-  it("of that length does not hide a single wrong offset", () => {
+  it("does not hide a single wrong offset", () => {
     const record = longHistory(OPERATIONS / 10);
     const appends: AppendOperation[] = [...record.appends];
     const at = appends.findLastIndex(({ outcome }) => outcome === "acknowledged");

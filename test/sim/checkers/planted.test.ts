@@ -18,12 +18,12 @@ describe("the checks", () => {
     expect(distinct(({ sentence }) => sentence)).toBe(42);
   });
 
-  it("have a planted violation each", () => {
+  it("each have a planted violation", () => {
     const planted = new Set(PLANTED.map(({ check }) => check));
     expect([...planted].sort()).toEqual(ALL_CHECKS.map(({ name }) => name).sort());
   });
 
-  it.each(PLANTED)("$check alone finds that $title", ({ check, plant, message }) => {
+  it.each(PLANTED)("include $check, which alone finds that $title", ({ check, plant, message }) => {
     const { violations } = judge(plant());
     expect([...new Set(violations.map((violation) => violation.name))]).toEqual([check]);
     expect(violations.map((violation) => violation.message).join("\n")).toContain(message);

@@ -21,7 +21,7 @@ function messages(record: RunRecord): readonly string[] {
   return stability.violations(record).map(({ message }) => message);
 }
 
-describe("stability", () => {
+describe("the stability check", () => {
   it("counts a node as unreachable when one direction of its link is cut", () => {
     expect(messages(leads([{ kind: "cut", atMs: 1000, untilMs: 1201, cut: ALONE }]))).toEqual([
       "n1 leads term 1 for more than 200 ms without reaching a quorum",
@@ -55,8 +55,8 @@ describe("stability", () => {
     expect(messages(leads([{ ...cut, untilMs: 4500 }, slow])).length).toBe(1);
   });
 
-  it("accepts a leader that receives messages delayed before", () => {
-    // Seed 203747: an answer came 1.9 s after delays were over, and what was sent later behind it.
+  it("accepts a leader that receives messages which an earlier fault delayed", () => {
+    // Seed 203747: an answer arrived 1.9 s after the delays had ended, and held up later messages.
     const cut = { kind: "one-way-out", atMs: 1000, untilMs: 4000, cut: ALONE };
     const delay = { kind: "delay", atMs: 800, untilMs: 950, hinders: true };
     expect(messages(leads([cut, { ...delay, lingersMs: 3000 }]))).toEqual([]);
@@ -67,7 +67,7 @@ describe("stability", () => {
     expect(messages(leads([{ kind: "kill", atMs: 1000, stopped: ["n1", "n2"] }]))).toEqual([]);
   });
 
-  describe("of a leader that a majority hears", () => {
+  describe("while a majority hears the leader", () => {
     const cut = { kind: "pair-cut", atMs: 3000, untilMs: 3900, cut: [{ from: "n1", to: "n2" }] };
     const blamed = (faults: readonly Fault[], atMs = 3800) => {
       const trace = new TraceBuilder()
@@ -78,7 +78,7 @@ describe("stability", () => {
       return messages({ ...goodRun(), appends: [], trace, faults }).filter(needless).length;
     };
 
-    it("reports a node that starts an election because it does not hear it", () => {
+    it("reports a node that starts an election because it does not hear the leader", () => {
       expect(blamed([cut])).toBe(1);
     });
 
@@ -95,7 +95,7 @@ describe("stability", () => {
     });
   });
 
-  describe("of a lasting one-way cut", () => {
+  describe("during a lasting one-way cut", () => {
     const stuck = (fault: Partial<Fault>): RunRecord => {
       const run = goodRun();
       const one = { kind: "one-way cut", atMs: 3000, untilMs: 6000, ...fault };
@@ -110,13 +110,13 @@ describe("stability", () => {
       expect(messages(stuck({ cut: oneWay })).length).toBe(1);
     });
 
-    it("requires none when no two nodes are connected", () => {
+    it("requires no progress when no two nodes are connected", () => {
       const ring = [...oneWay, { from: "n1", to: "n2" }, { from: "n2", to: "n3" }];
       const blamed = messages(stuck({ cut: ring })).filter((each) => each.includes("one-way"));
       expect(blamed).toEqual([]);
     });
 
-    it("requires none during a fault that hinders progress", () => {
+    it("requires no progress while another fault hinders it", () => {
       expect(messages(stuck({ cut: oneWay, hinders: true }))).toEqual([]);
     });
 

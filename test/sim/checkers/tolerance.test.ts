@@ -4,7 +4,10 @@ import type { ReadOperation, RunRecord } from "../../../src/sim/observations/his
 import { type BreakableRun, goodRun } from "./support/good-run.ts";
 import { TraceBuilder } from "./support/trace-builder.ts";
 
-/** What is strange and yet allowed: a check too strict is worth as little as a blind one. */
+/**
+ * These runs are strange but allowed. A check that is too strict is as useless as one that misses
+ * bugs.
+ */
 describe("no check fails", () => {
   const expectFine = (change: (run: BreakableRun) => RunRecord | void): void => {
     const run = goodRun();
@@ -42,7 +45,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a key and its old deletion are gone", () => {
+  it("when a key and its old tombstone are gone", () => {
     expectFine((run) => {
       const [, , , d] = run.appends;
       if (d !== undefined) run.appends[3] = { ...d, deletes: [true] };
@@ -69,7 +72,7 @@ describe("no check fails", () => {
   });
 
   it("when the log begins within an entry that one node has compacted", () => {
-    // Seed 209334: a record below the log start was held against the node that had let it go.
+    // Seed 209334: a node was blamed for lacking a record below the log start that it had deleted.
     expectFine((run) => {
       run.trace.push(
         ...new TraceBuilder().add(6500, "n2", 2, "log.trimmed", { logStartOffset: 2 }).events,
@@ -85,7 +88,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a snapshot takes the place of a node's log", () => {
+  it("when a snapshot replaces a node's log", () => {
     expectFine((run) => {
       run.trace.push(
         ...new TraceBuilder()
@@ -95,7 +98,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a wiped node begins its incarnations again", () => {
+  it("when a wiped node counts its incarnations from the start again", () => {
     expectFine((run) => {
       run.faults.push({ kind: "wipe", atMs: 6500, wiped: ["n3"] });
       run.trace.push(
@@ -126,7 +129,7 @@ describe("no check fails", () => {
     expectFine((run) => ({ ...run, retention: { orders, trims, sizes: [] } }));
   });
 
-  it("when an append of unknown outcome turns out to be written, long after", () => {
+  it("when an append of unknown outcome is written much later", () => {
     expectFine((run) => {
       const late = { index: 7, term: 2, chain: 702, baseOffset: 5, values: ["x"] };
       for (const log of run.logs) log.entries.push(late);

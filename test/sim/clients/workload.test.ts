@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { Pace } from "../../../src/sim/clients/workload.ts";
 
-/** The longest pause at every tenth of a second of a minute. */
+/** Samples the longest pause every tenth of a second, for one minute. */
 function pauses(seed: number): readonly number[] {
   const clock = { nowMs: 0 };
   const pace = new Pace(seededRandom(seed), clock);

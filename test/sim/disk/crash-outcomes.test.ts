@@ -6,7 +6,10 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const read = (disk: SimDisk, path: string) =>
   disk.files().includes(path) ? new TextDecoder().decode(disk.readFile(path)) : "absent";
 
-/** Everything that some crash at some boundary leaves of `path`, beside what had been promised. */
+/**
+ * Returns every content of `path` that a crash at any boundary can leave, with what had been
+ * promised.
+ */
 async function residues(
   run: (fileSystem: FileSystem, promised: string[]) => Promise<void>,
   path: string,
@@ -48,7 +51,7 @@ describe("crash outcomes", () => {
     expect(new Set(after.map((residue) => residue.found))).toEqual(new Set(["new", "absent"]));
   });
 
-  it("show nothing but what was promised where every order is kept", async () => {
+  it("keep every promise when the syncs are in the right order", async () => {
     const found = await residues(async (fileSystem, promised) => {
       const file = await fileSystem.open("d/g", "create");
       await file.write([bytes("new")], 0);
@@ -97,7 +100,7 @@ describe("crash outcomes", () => {
     expect(outcomes.map((outcome) => read(outcome.disk, "f"))).toContain("nnnnoooo");
   });
 
-  it("leave the disk that they fork as it was", async () => {
+  it("leave the original disk unchanged", async () => {
     const disk = new SimDisk();
     disk.put("f", bytes("old"));
     const file = await disk.mount().open("f", "write");
@@ -109,7 +112,7 @@ describe("crash outcomes", () => {
   });
 });
 
-describe("every boundary", () => {
+describe("a run at every boundary", () => {
   it("names the operation and stops the run there", async () => {
     const seen: string[] = [];
     const run = async (fileSystem: FileSystem, notes: string[]) => {

@@ -13,7 +13,7 @@ import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (content: Uint8Array) => new TextDecoder().decode(content);
 
-/** A disk with `d/f` on it, durable, holding `content`. */
+/** Returns a disk with the synced file `d/f`, which holds `content`. */
 function diskWith(content: string): SimDisk {
   const disk = new SimDisk();
   disk.put("d/f", bytes(content));
@@ -71,7 +71,7 @@ describe("a file on the simulated disk", () => {
     expect(text(disk.readFile("d/f"))).toBe("ab..");
   });
 
-  it("does not count a sync that was under way when the power went", async () => {
+  it("does not count a sync that was under way when the power failed", async () => {
     const disk = diskWith("old");
     const file = await disk.mount().open("d/f", "write");
     await file.write([bytes("new")], 0);
@@ -81,7 +81,7 @@ describe("a file on the simulated disk", () => {
     expect(text(disk.readFile("d/f"))).toBe("old");
   });
 
-  it("lets a later write survive an earlier one", async () => {
+  it("can keep a later write and lose an earlier one", async () => {
     const disk = diskWith("....");
     const file = await disk.mount().open("d/f", "write");
     await file.write([bytes("aa")], 0);
@@ -90,7 +90,7 @@ describe("a file on the simulated disk", () => {
     expect(text(disk.readFile("d/f"))).toBe("..bb");
   });
 
-  it("brings back what a truncate that was not synced had cut", async () => {
+  it("regains the bytes that an unsynced truncation had cut", async () => {
     const disk = diskWith("abcdef");
     const file = await disk.mount().open("d/f", "write");
     await file.truncate(2);
@@ -117,7 +117,7 @@ describe("a file on the simulated disk", () => {
     expect(disk.readFile("d/f").length).toBe(size);
   });
 
-  it("harms no byte beside a torn write", async () => {
+  it("keeps every byte outside a torn write intact", async () => {
     const disk = diskWith("left.....right");
     await writeTo(disk.mount(), "-----", 4, false);
     const arrived = () => false;
@@ -178,7 +178,7 @@ describe("a name on the simulated disk", () => {
     expect(text(kept.readFile("d/f"))).toBe("content");
   });
 
-  it("is refused when it is there already, or is not there", async () => {
+  it("cannot be created if it exists, or used if it does not", async () => {
     const fileSystem = diskWith("").mount();
     await expect(fileSystem.open("d/f", "create")).rejects.toThrow(
       "cannot create d/f: it exists already (EEXIST)",
@@ -190,7 +190,7 @@ describe("a name on the simulated disk", () => {
     expect(await fileSystem.list("e")).toBeUndefined();
   });
 
-  it("of a new directory is durable once makeDirectory is done", async () => {
+  it("is durable for a new directory once makeDirectory has returned", async () => {
     const disk = new SimDisk();
     await disk.mount().makeDirectory("data/n1/log");
     disk.crash(ALL_LOST);
@@ -198,8 +198,8 @@ describe("a name on the simulated disk", () => {
   });
 });
 
-describe("an incarnation", () => {
-  it("never hears of its calls again once it is dead, and changes nothing more", async () => {
+describe("a process on the simulated disk", () => {
+  it("gets no more answers and changes nothing once it is dead", async () => {
     const disk = diskWith("old");
     const fileSystem = disk.mount();
     const file = await fileSystem.open("d/f", "write");
@@ -213,7 +213,7 @@ describe("an incarnation", () => {
     expect(text(disk.readFile("d/f"))).toBe("new");
   });
 
-  it("leaves its unsynced writes to the next, which may still lose them", async () => {
+  it("leaves its unsynced writes to the next process, which may still lose them", async () => {
     const disk = diskWith("old");
     await writeTo(disk.mount(), "new", 0, false);
     disk.kill();
@@ -222,7 +222,7 @@ describe("an incarnation", () => {
     expect(text(disk.readFile("d/f"))).toBe("old");
   });
 
-  it("keeps others out of a directory for as long as it lives", async () => {
+  it("keeps a directory locked for as long as it lives", async () => {
     const disk = new SimDisk();
     await disk.mount().lock("data/n1");
     await expect(disk.mount().lock("data/n1")).rejects.toThrow("data/n1 is in use");
@@ -284,8 +284,8 @@ describe("an incarnation", () => {
   });
 });
 
-describe("a fault", () => {
-  it("makes one sync fail: later ones succeed, but the bytes never reach the device", async () => {
+describe("a disk fault", () => {
+  it("makes one sync fail, and later syncs do not write its bytes to the device", async () => {
     const disk = diskWith("old");
     const file = await disk.mount().open("d/f", "write");
     disk.fault({ operation: "sync", path: /f$/, effect: "fail" });
@@ -352,19 +352,19 @@ describe("a disk with timing", () => {
     return { took, content: text(disk.readFile("d/f")) };
   }
 
-  it("takes its time, the same for the same seed", async () => {
+  it("takes the same time for the same seed", async () => {
     expect(await run(7, false)).toEqual(await run(7, false));
     expect(await run(7, false)).not.toEqual(await run(8, false));
   });
 
-  it("is slow where a fault says so", async () => {
+  it("is slow when a fault slows it", async () => {
     expect((await run(7, true)).took).toBeGreaterThanOrEqual(500);
     expect((await run(7, false)).took).toBeLessThan(10);
   });
 });
 
 describe("a disk at rest", () => {
-  it("can be looked at, patched, flipped, cut and forked", () => {
+  it("can be inspected, patched, flipped, cut and forked", () => {
     const disk = diskWith("abc");
     const fork = disk.fork();
     disk.patch("d/f", 1, bytes("XY"));

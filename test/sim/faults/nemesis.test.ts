@@ -43,7 +43,7 @@ describe("the nemesis", () => {
   });
 
   /** If the new leader counted the old answer, acknowledged records would be lost. */
-  it("moves leadership while an old answer is on its way, and no entry is discarded", async () => {
+  it("moves leadership while a stale answer is in flight, and no entry is discarded", async () => {
     const options = { ...DEFAULT_RUN, nodes: 5, seed: 3, faultsMs: 12_000, faults: "old-denial" };
     const { faults, rareStates, violations } = await runSimulation(options);
     expect(violations).toEqual([]);

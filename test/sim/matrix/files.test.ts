@@ -15,14 +15,17 @@ import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { delegating } from "../../support/delegating-transport.ts";
 
-/** Files of the log one place in so many; identity, hard state and reserve more seldom. */
+/**
+ * The tests sample one in this many positions of a log file, and fewer in the identity, hard state
+ * and reserve.
+ */
 const EVERY_IN_LOG = 211;
 const EVERY_ELSEWHERE = 1999;
 const EVERY_BESIDE = 211;
 
 /**
- * Flips that once failed: the nodes that corruption in an entry other than data made halt, because
- * it was met while the log was read at boot, before the core had started.
+ * Regression cases. Corruption in an entry without records made a node halt when it was found while
+ * the log was read at the start, before the core was running.
  */
 const WITH_A_STORY = [27, 109];
 
@@ -37,16 +40,16 @@ function sampleOf(image: ClusterImage, kind: FileCorruptionKind): readonly Infli
 }
 
 describe("corruption of files beside the log, and of compressed ones", () => {
-  /** Corruption to each file, and what may become of it. */
+  /** The corruption of each file, with its allowed outcomes. */
   const ALLOWED: readonly [ImageKind, RegExp, readonly FileOutcome[]][] = [
-    // Nothing on the disk says any more what the log was when it began: another node does.
+    // Only another node still knows the state of the log at its start.
     ["trimmed", /0{18}13\.checkpoint$/, ["repaired"]],
     ["trimmed", /0{18}(?:26|39)\.checkpoint$/, ["repaired"]],
     ["compacted", /\.checkpoint$/, ["repaired"]],
-    // The first read or round of the scrubber meets it; the footer and the length, the start.
+    // The first read or scrub finds this corruption. The start finds a wrong footer or length.
     ["compacted", /\.compacted$/, ["repaired"]],
     ["compacted", /\.manifest$/, ["repaired"]],
-    // A segment that is compressed is repaired as one that is not, and may be compressed again.
+    // A compressed segment is repaired like a plain one, and may be compressed again.
     ["compressed", /(?:0{20}|0{18}11)\.log$/, ["repaired"]],
   ];
 
@@ -69,9 +72,9 @@ describe("corruption of files beside the log, and of compressed ones", () => {
     5 * 60_000,
   );
 
-  it("is judged when the client's last append has been answered", async () => {
-    // The simulation was stopped with an append on its way once; it rolled a segment, and one of
-    // two nodes had sealed the one before: "…61.log is not the same on n2 and n3".
+  it("is checked only after the client's last append has been answered", async () => {
+    // Stopping the simulation with an append in flight could roll a segment that only one of two
+    // nodes then sealed: "…61.log is not the same on n2 and n3".
     const image = await prepareImage("compacted");
     const file = `data/snapshots/${"27".padStart(20, "0")}.manifest`;
     const number = faultsOf(image, "n1", "flip").findIndex(
@@ -87,7 +90,7 @@ describe("corruption of files beside the log, and of compressed ones", () => {
     ["trimmed", /0{18}13\.checkpoint$/],
     ["compacted", /\.compacted$/],
     ["compacted", /\.manifest$/],
-  ] as const)("is noticed where it stays: %s %s", async (kind, file) => {
+  ] as const)("is noticed when it is not repaired: %s %s", async (kind, file) => {
     const image = await prepareImage(kind);
     const fetchPiece = () => Promise.resolve(undefined);
     const ports: SimulationOptions["ports"] = (_nodeId, given) => ({
@@ -145,7 +148,7 @@ describe("corruption of the files of one node", () => {
       const { cells, clean, repaired, halt, failures } = countFiles(results);
       expect(failures).toEqual([]);
       expect(clean + repaired + halt).toBe(cells);
-      // What a node knows of other disks is asked for again, so half of them need no repair.
+      // A node requests the disk marks of other nodes again, so half of these cases need no repair.
       expect(repaired).toBeGreaterThanOrEqual(cells / 2);
     },
     5 * 60_000,

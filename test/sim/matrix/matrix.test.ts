@@ -15,9 +15,9 @@ import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 const CORNERS = [0, 0b111, 0b111_000_000_000, 0b011_011_011_011, 0b001_010_100_001, PATTERNS - 1];
 
 /**
- * Patterns whose traces showed a repair that waited a second for a peer that was still booting,
- * although another one had answered, and that was told twice. (They failed for a fault of the
- * harness: its client went on appending after it had been told to rest.)
+ * Regression patterns. In their traces a repair waited a second for a peer that was still starting
+ * although another had answered, and the repair was reported twice. They failed because the test's
+ * client kept appending after it was told to stop.
  */
 const WITH_A_STORY = [516, 30];
 

@@ -14,7 +14,7 @@ function damaged(image: ClusterImage): RestartedCluster {
   return cluster;
 }
 
-/** Disk operations of the corrupt node until its log is whole. */
+/** Counts the disk operations of the corrupt node until its log is repaired. */
 async function operationsOfRepair(image: ClusterImage): Promise<number> {
   const cluster = damaged(image);
   const { simulation } = cluster;
@@ -25,7 +25,7 @@ async function operationsOfRepair(image: ClusterImage): Promise<number> {
 }
 
 describe("power loss during a repair", () => {
-  it("loses nothing, at whatever operation of the disk it strikes", async () => {
+  it("loses nothing, whichever disk operation it interrupts", async () => {
     const image = await prepareImage();
     const operations = await operationsOfRepair(image);
     expect(operations).toBeGreaterThan(10);

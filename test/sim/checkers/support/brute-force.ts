@@ -14,11 +14,11 @@ interface Search {
 }
 
 /**
- * Whether some order of single steps explains the run: each operation takes effect at one moment
- * between its call and its answer; an append of unknown outcome at any moment after its call, or
- * never; one that failed never. A batch is added at the end of one log; a linearizable read sees
- * all of it; in the end it is the log that the nodes hold. Tries all orders: for a handful of
- * operations.
+ * Returns true if some order of single steps explains the run. Each operation takes effect at one
+ * moment between its call and its answer. An append of unknown outcome takes effect at any moment
+ * after its call or never, and a failed append never does. A batch is added at the end of the log,
+ * a linearizable read sees the whole log, and the final log must be the one that the nodes hold.
+ * The search tries all orders, so it suits only a handful of operations.
  */
 export function bruteForceExplains({ appends, reads, logs }: RunRecord): boolean {
   const linearizable = reads.filter(
@@ -38,7 +38,7 @@ function explains(log: readonly string[], added: number, read: number, search: S
   const asking = left(reads, read);
   const mustBeDone = waiting.filter(([, { outcome }]) => outcome === "acknowledged");
   if (mustBeDone.length === 0 && asking.length === 0 && log.join() === final.join()) return true;
-  // Who was answered must take effect before anybody who was called after that answer.
+  // An answered operation must take effect before any operation that was called after that answer.
   const firstAnswer = Math.min(
     ...mustBeDone.map(([, { settledMs }]) => settledMs ?? Infinity),
     ...asking.map(([, { settledMs }]) => settledMs ?? Infinity),

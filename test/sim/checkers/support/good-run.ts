@@ -42,10 +42,10 @@ export const PROGRAMS = { deliveries: [], imports: [], printed: [], surprises: [
 export const PROMPT = { heartbeatIntervalMs: 100, appendMs: 3, readMs: 3, commitMs: 25 };
 
 /**
- * Term 1: n1 leads, appends `a` and the batch `b c`, is cut off with `x` on its disk alone, and
- * steps down. Term 2: n2 leads, appends `d`; n1 comes back and lets go of `x`; a link is lost one
- * way for long, and `e` gets through all the same. `f` is refused. `a` and `d` have the same key,
- * and a reader meets a compacted log.
+ * Returns a correct run. In term 1, n1 leads, appends `a` and the batch `b c`, is cut off while
+ * only its disk has `x`, and steps down. In term 2, n2 leads and appends `d`, and n1 returns and
+ * truncates `x`. One link is cut one way for a long time, but `e` is still acknowledged. `f` is
+ * refused. `a` and `d` have the same key, and a reader reads a compacted log.
  */
 export function goodRun(): BreakableRun {
   return {

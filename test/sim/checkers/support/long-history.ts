@@ -19,7 +19,10 @@ interface Growing {
   nowMs: number;
 }
 
-/** A run that went well, of `count` operations that overlap: six of ten append, the rest read. */
+/**
+ * Returns a correct run of `count` overlapping operations. Six in ten are appends, and the rest are
+ * reads.
+ */
 export function longHistory(count: number): RunRecord {
   const random = seededRandom(1);
   const run: Growing = {
@@ -42,7 +45,9 @@ export function longHistory(count: number): RunRecord {
   return { nodes: NODES, appends, reads, logs, sealed: [], trace: [] };
 }
 
-/** Each node's log is read by itself: equal values, but not the same strings in memory. */
+/**
+ * Each node's log is read separately, so its values are equal but are different strings in memory.
+ */
 function readBack(entry: ReadEntry): ReadEntry {
   const values = entry.values.map((value) => Buffer.from(value).toString("latin1"));
   return { ...entry, values };

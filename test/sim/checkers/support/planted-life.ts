@@ -65,7 +65,7 @@ function compacted(change: (run: BreakableRun) => void): () => RunRecord {
   });
 }
 
-/** Lies about logs whose segments come and go. */
+/** Planted violations in logs whose segments are deleted or compacted. */
 export const LIFE: readonly Planted[] = [
   {
     check: "retention",

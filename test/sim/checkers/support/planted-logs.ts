@@ -50,7 +50,7 @@ function withGroupAt(next: number, snapshotEnd = 0): () => RunRecord {
   };
 }
 
-/** What can go wrong with named logs. */
+/** Planted violations in named logs. */
 export const LOGS: readonly Planted[] = [
   {
     check: "names",

@@ -6,7 +6,7 @@ function members(index: number, voters: string, others: TraceFacts = {}) {
   return [END, "n2", 2, "members.changed", { index, voters, ...others }] as const;
 }
 
-/** Wrong changes of the members. */
+/** Planted violations in membership changes. */
 export const MEMBERS: readonly Planted[] = [
   {
     check: "members",

@@ -6,19 +6,19 @@ import type {
   RunRecord,
 } from "../../../../src/sim/observations/history.ts";
 
-/** What is drawn for one operation of a run that goes well. */
+/** The random choices for one operation of a correct run. */
 interface Drawn {
   readonly kind: "append" | "unknown" | "failed" | "read";
   readonly size: number;
-  /** How long before its effect it was called, and how long after it was answered. */
+  /** How long before its effect the operation was called, and how long after it the answer came. */
   readonly before: number;
   readonly after: number;
-  /** How much time passes until the next one takes effect. */
+  /** The time until the next operation takes effect. */
   readonly pause: number;
   readonly from: number;
 }
 
-/** A change after which a run may be impossible, or may not. */
+/** A change to a run, which may or may not make the run impossible. */
 interface Perturbation {
   readonly kind: (typeof PERTURBATIONS)[number];
   readonly at: number;
@@ -41,7 +41,7 @@ const PERTURBATIONS = [
   "other outcome",
 ] as const;
 
-/** Drawn more often: what only the rule of real time can notice. */
+/** The changes that only the real-time rule can notice are drawn more often. */
 const IN_TIME = ["all of it later", "all of it earlier", "all of it later", "other order"] as const;
 
 const drawn: fc.Arbitrary<Drawn> = fc.record({
@@ -59,7 +59,10 @@ const perturbation: fc.Arbitrary<Perturbation> = fc.record({
   by: fc.integer({ min: 1, max: 6 }),
 });
 
-/** Runs of at most seven operations: lived through one after another, then perturbed or not. */
+/**
+ * Generates runs of at most seven operations, which are executed in order and then sometimes
+ * perturbed.
+ */
 export const smallHistories: fc.Arbitrary<RunRecord> = fc
   .tuple(fc.array(drawn, { minLength: 1, maxLength: 7 }), fc.array(perturbation, { maxLength: 3 }))
   .map(([operations, perturbations]) => {
@@ -86,7 +89,7 @@ function live(operations: readonly Drawn[]): Run {
     const [invokedMs, settledMs] = [nowMs - before, nowMs + after];
     const log = entries.flatMap(({ values }) => values);
     const values = Array.from({ length: size }, (_, i) => `v${number}-${i}`);
-    // What is unknown was written when `from` is even.
+    // An append of unknown outcome was written if `from` is even.
     const written = kind === "append" || (kind === "unknown" && from % 2 === 0);
     const client = `c${number}`;
     if (kind === "read") {
@@ -149,7 +152,7 @@ function moved(operation: AppendOperation | ReadOperation | undefined, byMs: num
   return { invokedMs: invokedMs + byMs, settledMs: settledMs + byMs };
 }
 
-/** Everybody was told what fits the log; only the times may contradict it now. */
+/** All answers agree with the log, so only their times can contradict it. */
 function tellAsItLies(run: Run, batches: readonly (readonly string[])[]): void {
   const log = batches.flat();
   for (const append of [...run.appends])
@@ -162,7 +165,7 @@ function tellAsItLies(run: Run, batches: readonly (readonly string[])[]): void {
     }
 }
 
-/** Never an answer before its call: no driver writes that down. */
+/** No answer may precede its call, because no driver records such a history. */
 function replace(
   { appends, reads }: Run,
   operation: AppendOperation | ReadOperation | undefined,

@@ -135,7 +135,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     this.#options = options;
     this.#slice = new TimeSlice(options);
     this.#embedded = options.embedded ?? { savedTo: 0, isLost: false };
-    this.#stopWatching = options.node.onChange(() => {
+    this.#stopWatching = options.node.defaultLog.onChange(() => {
       this.#dueAt = undefined;
       this.#leadership.abort();
       this.#leadership = new AbortController();
@@ -181,7 +181,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     await this.#within(timeoutMs, async (signal) => {
       while (!signal.aborted)
         try {
-          const { highWatermark } = await node.replica().reader.offsets("linearizable");
+          const { highWatermark } = await node.defaultLog.replica().reader.offsets("linearizable");
           if (highWatermark === 0) return;
           return await this.#applied.wait(Offset(highWatermark - 1), { signal });
         } catch (thrown) {
@@ -207,7 +207,9 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     while (!this.#isStopped)
       try {
         const { signal } = this.#leadership;
-        const answer = await node.replica().reader.read(this.#position, READ_BYTES, "local");
+        const answer = await node.defaultLog
+          .replica()
+          .reader.read(this.#position, READ_BYTES, "local");
         this.#readError = undefined;
         this.#logStart = Math.max(answer.logStartOffset, answer.compactedTo ?? 0);
         if (this.#position < this.#logStart) {
@@ -220,7 +222,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         await this.#save();
         if (this.#position < answer.highWatermark) continue;
         if (this.#isOlder) await this.#checkLost();
-        await node.replica().reader.waitBeyond(this.#position, { signal });
+        await node.defaultLog.replica().reader.waitBeyond(this.#position, { signal });
       } catch (thrown) {
         if (thrown instanceof MachineError) {
           this.stop();
@@ -256,7 +258,9 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const logStart = this.#logStart;
     // A snapshot is committed before the trim that needs it, but this node may not have it yet.
     if (this.#search?.logStart !== logStart) {
-      const { highWatermark } = await this.#options.node.replica().reader.offsets("linearizable");
+      const { highWatermark } = await this.#options.node.defaultLog
+        .replica()
+        .reader.offsets("linearizable");
       this.#search = { logStart, end: highWatermark };
     }
     if (this.#position < this.#search.end) return;
@@ -337,7 +341,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const isDue = this.#bytesSinceSnapshot >= Math.max(snapshotEveryBytes, bytes);
     if (this.#isSaving || this.#isOlder || this.#isStopped) return;
     if (!isMissing && !isDue && covered === this.#logStart) return;
-    const { nextOffset, raft } = node.status();
+    const { nextOffset, raft } = node.defaultLog.status();
     if (raft?.role !== "leader") return;
     const next = this.#next;
     let content: Uint8Array | undefined;
@@ -357,7 +361,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     try {
       // Only what this node has read again is certain to be complete for all others.
       if (content !== undefined) await this.#applied.wait(await this.#append(covered, content));
-      await node.replica().maintenance.trim(Offset(this.#newest.covered));
+      await node.defaultLog.replica().maintenance.trim(Offset(this.#newest.covered));
     } catch {
       if (!this.#isStopped) await pause(scheduler, SAVE_AGAIN_MS);
     }
@@ -373,7 +377,9 @@ export class ReplicatedState<Result> implements StateNode<Result> {
       const headers = [snapshotHeader(covered, id, piece, pieces)];
       const payload = encodeRecordBatch([{ key: undefined, value, headers }]);
       const ack = await new Promise<AppendAck | LogError>((settle) =>
-        node.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
+        node.defaultLog
+          .replica()
+          .proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
       );
       if (ack instanceof LogError) throw ack;
       if (piece + 1 === pieces) return ack.offset;

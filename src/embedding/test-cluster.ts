@@ -545,7 +545,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   #describe(): string {
     const { seed, hosts } = this.#simulation;
     const states = hosts.map(({ nodeId, node, process }) => {
-      const { role = "starting", currentTerm = 0 } = node?.status().raft ?? {};
+      const { role = "starting", currentTerm = 0 } = node?.defaultLog.status().raft ?? {};
       return process.alive ? `${nodeId} ${role} in term ${currentTerm}` : `${nodeId} down`;
     });
     for (const { name, state } of this.#programs) states.push(`${name} ${state}`);

@@ -3,7 +3,7 @@ import { FatalError, LogError } from "../common/errors.ts";
 import { type Frame, frameLength } from "../common/frame.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { deferred, type Deferred } from "../common/promises.ts";
-import type { NodeApi } from "../runtime/node-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 import { frameRecords, iterateFrames } from "../wire/records/frame-records.ts";
 import { type CommandResult, decodeCommand, StateMachines } from "./state-machines.ts";
 
@@ -12,7 +12,7 @@ const READ_BYTES = 1 << 20;
 /** Interval between reads while the log cannot be read. */
 const RETRY_MS = 10;
 
-type LocalNode = Pick<NodeApi, "replica">;
+type AppliedLog = Pick<LogApi, "replica">;
 
 interface CatchUp {
   readonly upTo: Offset;
@@ -25,7 +25,7 @@ interface CatchUp {
  */
 export class CommandApplier {
   readonly machines = new StateMachines();
-  readonly #node: LocalNode;
+  readonly #log: AppliedLog;
   readonly #scheduler: Scheduler;
   readonly #fail: (error: FatalError) => void;
   /** Beginning of the ids of this process's commands; unique in the log. */
@@ -38,12 +38,12 @@ export class CommandApplier {
   #stopped = false;
 
   constructor(
-    node: LocalNode,
+    log: AppliedLog,
     scheduler: Scheduler,
     fail: (error: FatalError) => void,
     session: string,
   ) {
-    this.#node = node;
+    this.#log = log;
     this.#scheduler = scheduler;
     this.#fail = fail;
     this.#session = session;
@@ -88,7 +88,7 @@ export class CommandApplier {
   async #follow(): Promise<void> {
     while (!this.#stopped) {
       try {
-        const { reader } = this.#node.replica();
+        const { reader } = this.#log.replica();
         await reader.waitBeyond(this.#next);
         const { run } = await reader.read(this.#next, READ_BYTES, "local");
         const [only, ...more] = run.chunks;

@@ -1,7 +1,7 @@
 import type { NodeId } from "../common/brand.ts";
 import { ERROR_CODES, type ErrorCode, LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
-import type { NodeApi } from "../runtime/node-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import { countRecords } from "../wire/records/record-batch.ts";
 import { type Body, isWhole, refused, unavailable } from "./message.ts";
@@ -9,7 +9,7 @@ import type { PeerCalls } from "./peer-calls.ts";
 import { base64, fromJson, toJson } from "./peer-codec.ts";
 
 /** The part of a node that this adapter uses. */
-export type AdaptedNode = Pick<NodeApi, "replica" | "nodeId" | "status">;
+export type AdaptedLog = Pick<LogApi, "replica" | "nodeId" | "status">;
 
 /** The result of one attempt: done, refused without effect, or not known. */
 export type Attempt = "done" | "unknown" | LogError;
@@ -19,11 +19,11 @@ const ANSWER_TIMEOUT_MS = 5000;
 
 /** Executes operations of the leader: here, or by a call to the node that leads. */
 export class LeaderCalls {
-  readonly #node: AdaptedNode;
+  readonly #log: AdaptedLog;
   readonly #calls: PeerCalls;
 
-  constructor(node: AdaptedNode, calls: PeerCalls) {
-    this.#node = node;
+  constructor(log: AdaptedLog, calls: PeerCalls) {
+    this.#log = log;
     this.#calls = calls;
     calls.answer("append", async (_, question) => {
       const payload = fromJson(base64, question["payload"]);
@@ -56,8 +56,8 @@ export class LeaderCalls {
     here: () => Promise<Attempt>,
     there: (leader: NodeId) => Promise<Attempt>,
   ): Promise<Attempt> {
-    const { nodeId } = this.#node;
-    const leaderId = this.#node.status().raft?.leaderId;
+    const { nodeId } = this.#log;
+    const leaderId = this.#log.status().raft?.leaderId;
     // Without a known leader this node refuses the operation itself, with the reason.
     return leaderId === undefined || leaderId === nodeId ? here() : there(leaderId);
   }
@@ -65,7 +65,7 @@ export class LeaderCalls {
   async #appendHere(payload: Uint8Array): Promise<Attempt> {
     const batch = { payload, recordCount: 1, producer: undefined };
     try {
-      const { proposals } = this.#node.replica();
+      const { proposals } = this.#log.replica();
       const result = await new Promise((settle) => proposals.append(batch, settle));
       return result instanceof LogError ? attemptOf(result) : "done";
     } catch (thrown) {
@@ -75,7 +75,7 @@ export class LeaderCalls {
 
   async #changeHere(changes: Partial<LogSettings>): Promise<Attempt> {
     try {
-      await this.#node.replica().maintenance.changeSettings(changes);
+      await this.#log.replica().maintenance.changeSettings(changes);
       return "done";
     } catch (thrown) {
       return attemptOf(LogError.from(thrown));
@@ -118,12 +118,12 @@ const RETRY_EVERY_MS = 25;
 
 /** Waits for changes of the node's state, with time limits. */
 export class Patience {
-  readonly #node: Pick<NodeApi, "healthy" | "onChange">;
+  readonly #log: Pick<LogApi, "healthy" | "onChange">;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
 
-  constructor(node: Pick<NodeApi, "healthy" | "onChange">, clock: Clock, scheduler: Scheduler) {
-    this.#node = node;
+  constructor(log: Pick<LogApi, "healthy" | "onChange">, clock: Clock, scheduler: Scheduler) {
+    this.#log = log;
     this.#clock = clock;
     this.#scheduler = scheduler;
   }
@@ -147,7 +147,7 @@ export class Patience {
   /** Resolves when the node is healthy, or after `limitMs`. */
   async untilHealthy(limitMs: number): Promise<void> {
     const endMs = this.#clock.nowMs() + limitMs;
-    while (!this.#node.healthy && this.#clock.nowMs() < endMs)
+    while (!this.#log.healthy && this.#clock.nowMs() < endMs)
       await this.#change(endMs - this.#clock.nowMs());
   }
 
@@ -168,7 +168,7 @@ export class Patience {
         resolve();
       };
       const cancel = this.#scheduler.after(limitMs, end);
-      const stop = this.#node.onChange(end);
+      const stop = this.#log.onChange(end);
     });
   }
 }

@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
 import type { CommandApplier } from "./command-applier.ts";
-import type { AdaptedNode, Attempt, LeaderCalls, Patience } from "./leader-calls.ts";
+import type { AdaptedLog, Attempt, LeaderCalls, Patience } from "./leader-calls.ts";
 import { type Body, unavailable, undecided, WorkbenchError } from "./message.ts";
 import { type Command, encodeCommand, type StateMachines } from "./state-machines.ts";
 
@@ -10,20 +10,20 @@ import { type Command, encodeCommand, type StateMachines } from "./state-machine
  * ReadIndex. Each call ends by `endMs`.
  */
 export class ReplicatedService {
-  readonly #node: Pick<AdaptedNode, "replica">;
+  readonly #log: Pick<AdaptedLog, "replica">;
   readonly #applier: CommandApplier;
   readonly #leader: LeaderCalls;
   readonly #patience: Patience;
   readonly #endMs: number;
 
   constructor(
-    node: Pick<AdaptedNode, "replica">,
+    log: Pick<AdaptedLog, "replica">,
     applier: CommandApplier,
     leader: LeaderCalls,
     patience: Patience,
     endMs: number,
   ) {
-    this.#node = node;
+    this.#log = log;
     this.#applier = applier;
     this.#leader = leader;
     this.#patience = patience;
@@ -68,7 +68,7 @@ export class ReplicatedService {
   }
 
   async #offsets(): Promise<LogOffsets> {
-    return this.#node.replica().reader.offsets("linearizable");
+    return this.#log.replica().reader.offsets("linearizable");
   }
 
   /** Sets `segment.bytes`. @throws WorkbenchError (rejects) */

@@ -53,10 +53,15 @@ export class RunningNode {
     this.#node = node;
     this.#transport = transport;
     this.#calls = calls;
-    this.#applier = new CommandApplier(node, scheduler, ports.halt, `${node.nodeId}.${session}`);
-    this.#leader = new LeaderCalls(node, calls);
-    this.#patience = new Patience(node, clock, scheduler);
-    this.#segments = new SegmentListing(node, this.#applier, this.#patience, clock);
+    this.#applier = new CommandApplier(
+      node.defaultLog,
+      scheduler,
+      ports.halt,
+      `${node.nodeId}.${session}`,
+    );
+    this.#leader = new LeaderCalls(node.defaultLog, calls);
+    this.#patience = new Patience(node.defaultLog, clock, scheduler);
+    this.#segments = new SegmentListing(node.defaultLog, this.#applier, this.#patience, clock);
     this.ready = this.#patience.untilHealthy(FORMED_WITHIN_MS);
     this.#applier.start();
   }
@@ -86,7 +91,7 @@ export class RunningNode {
   /** Returns the context for a request that must be answered by `endMs`. */
   contextUntil(endMs: number): RequestContext {
     const service = new ReplicatedService(
-      this.#node,
+      this.#node.defaultLog,
       this.#applier,
       this.#leader,
       this.#patience,

@@ -1,6 +1,6 @@
 import type { Offset } from "../common/brand.ts";
 import type { Clock } from "../common/ports.ts";
-import type { NodeApi } from "../runtime/node-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { Patience } from "./leader-calls.ts";
 import type { Body } from "./message.ts";
@@ -22,20 +22,20 @@ interface ShownSegment {
 
 /** This node's segments, for `wal_segment_info`. */
 export class SegmentListing {
-  readonly #node: Pick<NodeApi, "status">;
+  readonly #log: Pick<LogApi, "status">;
   readonly #applier: CommandApplier;
   readonly #patience: Patience;
   readonly #clock: Clock;
   #waiting: (() => void)[] = [];
 
   constructor(
-    node: Pick<NodeApi, "status">,
+    log: Pick<LogApi, "status">,
     applier: CommandApplier,
     patience: Patience,
     clock: Clock,
   ) {
     this.#clock = clock;
-    this.#node = node;
+    this.#log = log;
     this.#applier = applier;
     this.#patience = patience;
   }
@@ -55,7 +55,7 @@ export class SegmentListing {
     const settled = this.#allSealed();
     const sealedMs = Math.min(endMs, this.#clock.nowMs() + SEALED_WITHIN_MS);
     await this.#patience.until(sealedMs, settled, () => new Error("late")).catch(() => undefined);
-    const segments = this.#node.status().segments;
+    const segments = this.#log.status().segments;
     const active = segments.find(({ state }) => state === "active");
     return {
       segments: segments.filter(isShown).map((segment) => this.#shown(segment)),
@@ -64,7 +64,7 @@ export class SegmentListing {
   }
 
   async #allSealed(): Promise<void> {
-    while (this.#node.status().segments.some(({ state }) => state === "closed"))
+    while (this.#log.status().segments.some(({ state }) => state === "closed"))
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 

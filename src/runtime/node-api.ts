@@ -46,8 +46,11 @@ export interface LogApi {
   onChange(listener: () => void): () => void;
 }
 
-/** The node as its service sees it. What concerns one log means the default log. */
-export interface NodeApi extends LogApi {
+/** A node with all its logs, as the service sees it. */
+export interface NodeApi {
+  readonly nodeId: NodeId;
+  /** The log that every cluster has. It also stores the cluster's members and its list of logs. */
+  readonly defaultLog: LogApi;
   /**
    * The log with this id; absent: the default log.
    * @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here

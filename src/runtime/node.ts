@@ -2,7 +2,6 @@ import type { NodeId, Term } from "../common/brand.ts";
 import { FatalError, LogError } from "../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
-import type { TraceEvent } from "../common/trace.ts";
 import { hasDeleted } from "../statemachine/catalogue.ts";
 import { type DataDirectory, openDataDirectory, withNewDisk } from "../storage/data-directory.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
@@ -20,11 +19,10 @@ import { NamedLogs } from "./logs/named-logs.ts";
 import { RemoteEraser } from "./logs/remote-eraser.ts";
 import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics.ts";
 import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
-import type { CatalogueApi, NodeApi, LogApi, NodeStatus } from "./node-api.ts";
+import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { type Problem, problemsOf } from "./problems.ts";
 import { whyNotReady } from "./readiness.ts";
-import type { ReplicaApi } from "./replica/replica-api.ts";
 import type { Replica } from "./replica/replica.ts";
 
 /** A node that waits to be added says so again after this. */
@@ -38,14 +36,11 @@ const REMIND_EVERY_MS = 600_000;
  */
 export class LogNode implements NodeApi {
   readonly nodeId: NodeId;
-  readonly named = undefined;
-  readonly deleted: AbortSignal;
-  readonly registry: NodeMetrics;
   readonly catalogue: CatalogueApi;
   readonly #ports: NodePorts;
   readonly #directory: DataDirectory;
   readonly #default: LocalLog;
-  /** That of the default log. */
+  /** The context of the default log, whose trace and metrics are also those of the node. */
   readonly #context: NodeContext;
   readonly #named: NamedLogs;
   readonly #members: LogMembers;
@@ -87,21 +82,20 @@ export class LogNode implements NodeApi {
       fail: (thrown) => this.#halt(thrown),
     };
     this.nodeId = options.nodeId;
-    this.registry = ports.metrics ?? new NodeMetrics();
+    const registry = ports.metrics ?? new NodeMetrics();
     this.#ports = ports;
     this.#directory = directory;
     this.#default = new LocalLog(host, {
       options,
       directory,
-      registry: this.registry,
+      registry,
       problems: () => this.#ownProblems(),
       connect: () => transport,
       removed: (leader, term) => this.#removed(leader, term),
       unreached: (peer) => this.#unreached(peer),
       catalogueHeard: (catalogue) => this.#named.catalogueHeard(catalogue),
     });
-    const { context, deleted, validation } = this.#default;
-    this.deleted = deleted;
+    const { context, validation } = this.#default;
     this.#context = context;
     const directories = new NamedDirectories(budgets.sharedDisk, options.dataDirectory, directory, {
       ...logOptions(options, ports, budgets),
@@ -118,15 +112,15 @@ export class LogNode implements NodeApi {
       this.#default.recoveredReplica?.diskSpaceChanged(low);
       this.#named.diskSpaceChanged(low);
     });
-    this.registry.gauge("balsa_node_info", "Always 1; the label has the name of the node.", () => [
+    registry.gauge("balsa_node_info", "Always 1; the label has the name of the node.", () => [
       { labels: { node_id: this.nodeId }, value: 1 },
     ]);
     addNodeGauges(
-      this.registry,
-      () => this.status(),
+      registry,
+      () => this.#default.status(),
       () => this.#space.freeBytes,
     );
-    addReadinessGauges(this.registry, this, validation.handshakes);
+    addReadinessGauges(registry, this, validation.handshakes);
     context.members.onChange(() => {
       this.#notAdded = undefined;
       for (const log of this.#named.all()) log.context.members.clusterChanged();
@@ -166,12 +160,16 @@ export class LogNode implements NodeApi {
     return node;
   }
 
+  get defaultLog(): LogApi {
+    return this.#default;
+  }
+
   of(logId: LogId | undefined): LogApi {
-    return logId === undefined ? this : this.#named.get(logId);
+    return logId === undefined ? this.#default : this.#named.get(logId);
   }
 
   logs(): readonly LogApi[] {
-    return [this, ...this.#named.all()];
+    return this.#all();
   }
 
   logsAwaiting(nodeId: NodeId): readonly string[] {
@@ -182,29 +180,9 @@ export class LogNode implements NodeApi {
     this.#context.members.onChange(listener);
   }
 
-  get healthy(): boolean {
-    return this.#default.healthy;
-  }
-
   whyNotReady(): string | undefined {
     const { logs = [] } = this.#default.recoveredReplica?.state.catalogue ?? {};
     return whyNotReady(this.#default, logs, ({ id }) => this.#named.find(id));
-  }
-
-  problems(): readonly Problem[] {
-    return this.#default.problems();
-  }
-
-  replica(): ReplicaApi {
-    return this.#default.replica();
-  }
-
-  get recoveredReplica(): ReplicaApi | undefined {
-    return this.#default.recoveredReplica;
-  }
-
-  status(): NodeStatus {
-    return this.#default.status();
   }
 
   metrics(): readonly MetricFamily[] {
@@ -212,14 +190,6 @@ export class LogNode implements NodeApi {
     for (const log of this.#named.all())
       if (log.named !== undefined) ofLogs.set(log.named.name, log.metrics());
     return withNamedLogs(this.#default.metrics(), ofLogs);
-  }
-
-  trace(afterSeq?: number): readonly TraceEvent[] {
-    return this.#default.trace(afterSeq);
-  }
-
-  onChange(listener: () => void): () => void {
-    return this.#default.onChange(listener);
   }
 
   /**

@@ -84,8 +84,8 @@ export async function runNode(
     halt,
     embedded,
   });
-  if (embedded !== undefined)
-    addEmbeddedGauges(metrics, embedded, () => node.recoveredReplica?.maintenance.settings());
+  const logSettings = () => node.defaultLog.recoveredReplica?.maintenance.settings();
+  if (embedded !== undefined) addEmbeddedGauges(metrics, embedded, logSettings);
   await addDiskSize(metrics, config.node.dataDirectory);
   const open: { close(): Promise<void> }[] = [compactionWorkers, node];
   const close = async () => {

@@ -28,7 +28,7 @@ export class ServedLogs {
 
   constructor(shared: Shared, metrics: NodeMetrics) {
     this.#shared = shared;
-    this.first = this.#serve(shared.node, metrics);
+    this.first = this.#serve(shared.node.defaultLog, metrics);
   }
 
   /** @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here */

@@ -120,7 +120,9 @@ export async function startService(options: ServiceOptions): Promise<Service> {
 function announceMembers(node: NodeApi, port: GrpcPort): void {
   let announced: string | undefined;
   node.onMembersChange(() => {
-    const addresses = [...node.status().clientAddresses.values()].flatMap((one) => one ?? []);
+    const addresses = [...node.defaultLog.status().clientAddresses.values()].flatMap(
+      (one) => one ?? [],
+    );
     const text = addresses.toSorted().join();
     if (text !== announced) port.pingAll(MEMBERS_PING);
     announced = text;

@@ -152,7 +152,7 @@ const SERVICES = [
  */
 export function serveHealth(server: Server, node: NodeApi): () => void {
   let health: healthLibrary.HealthImplementation | undefined;
-  let serving = node.healthy;
+  let serving = node.defaultLog.healthy;
   const report = (): void => {
     for (const service of SERVICES) health?.setStatus(service, serving ? "SERVING" : "NOT_SERVING");
   };
@@ -161,7 +161,7 @@ export function serveHealth(server: Server, node: NodeApi): () => void {
     serving = now;
     report();
   };
-  const unsubscribe = node.onChange(() => change(node.healthy));
+  const unsubscribe = node.defaultLog.onChange(() => change(node.defaultLog.healthy));
   addWhenCalled(server, HEALTH_CALLS, (host) => {
     health = new (load("grpc-health-check").HealthImplementation)();
     health.addToServer(host);

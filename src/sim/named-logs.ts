@@ -84,13 +84,13 @@ export class NamedLogs {
   }
 
   async #heldBy({ disk, node, nodeId }: SimHost): Promise<readonly HeldLogs[]> {
-    if (node?.recoveredReplica === undefined) return [];
+    if (node?.defaultLog.recoveredReplica === undefined) return [];
     const listed = (await node.catalogue.list("local")).map(({ id }) => id);
     const open = node
       .logs()
       .flatMap((log) => (log.named ? [{ id: log.named.id, members: membersIn(log) }] : []));
     const stored = disk.namesIn(LOGS_PATH);
-    return [{ nodeId, listed, stored, members: membersIn(node), open }];
+    return [{ nodeId, listed, stored, members: membersIn(node.defaultLog), open }];
   }
 }
 

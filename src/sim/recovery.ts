@@ -23,7 +23,7 @@ const SCRUB_MS = 120_000;
  */
 export async function recover(simulation: Simulation, workload: Workload): Promise<Recovery> {
   const healedMs = simulation.time.nowMs;
-  const leads = (host: SimHost) => isLeader(host) && host.node?.healthy === true;
+  const leads = (host: SimHost) => isLeader(host) && host.node?.defaultLog.healthy === true;
   const led = await simulation.runUntil(() => simulation.running.some(leads), LIMIT_MS);
   const leaderMs = led ? simulation.time.nowMs : undefined;
   const acknowledgedMs = await appendUntilAcknowledged(simulation, workload);

@@ -51,20 +51,21 @@ export async function surviveLosses(
   if (corrupt.length === 0) return [];
   await simulation.runFor(NOTICE_MS);
   await scrubAll(simulation, NOTICE_MS);
-  const goesOn = simulation.hasMajority && !simulation.running.some(({ node }) => isStopped(node));
+  const goesOn =
+    simulation.hasMajority && !simulation.running.some(({ node }) => isStopped(node?.defaultLog));
   const append = goesOn && (await appended()) ? "ok" : UNANSWERED;
   const refusals: Refusal[] = [];
   for (const { node, nodeId } of corrupt) {
     if (node === undefined || !simulation.members.some((one) => one.nodeId === nodeId)) continue;
-    const read = await outcomeOf(simulation, readLog(node));
+    const read = await outcomeOf(simulation, readLog(node.defaultLog));
     // The read or the append may have found more, and retention may then delete it.
     let hasLost = false;
     await simulation.runUntil(() => {
-      hasLost ||= node.status().corruption?.isLost === true;
+      hasLost ||= node.defaultLog.status().corruption?.isLost === true;
       return false;
     }, NOTICE_MS);
-    const { healthy } = node;
-    if (isStopped(node)) {
+    const { healthy } = node.defaultLog;
+    if (isStopped(node.defaultLog)) {
       const refused = await outcomeOf(simulation, appendTo(node));
       refusals.push({ nodeId, cause: "stopped log", healthy, append: refused, read });
     } else if (goesOn) {
@@ -103,7 +104,7 @@ export function rejoinStranded(nemesis: Nemesis): boolean {
   const canBeAsked = (nodeId: NodeId): boolean =>
     members.has(nodeId) || simulation.running.some((host) => host.nodeId === nodeId);
   const stranded = simulation.running.filter(({ node, nodeId }) => {
-    const logged = node?.status().raft?.configuration.membership ?? { voters: [] };
+    const logged = node?.defaultLog.status().raft?.configuration.membership ?? { voters: [] };
     const others = [...membersOf(logged)].filter((other) => other !== nodeId);
     return members.has(nodeId) && others.length > 0 && !others.some(canBeAsked);
   });
@@ -121,7 +122,8 @@ export function lacksMajority({ simulation, faults }: Nemesis): boolean {
   const wentBack = new Set(faults.flatMap(({ wentBack: nodeIds = [] }) => nodeIds));
   const voting = simulation.running.filter(
     ({ node, nodeId }) =>
-      voters.includes(nodeId) && (!wentBack.has(nodeId) || node?.status().voter !== false),
+      voters.includes(nodeId) &&
+      (!wentBack.has(nodeId) || node?.defaultLog.status().voter !== false),
   );
   return 2 * voting.length <= voters.length;
 }
@@ -130,12 +132,12 @@ export function lacksMajority({ simulation, faults }: Nemesis): boolean {
 export async function refusalsWithoutMajority(simulation: Simulation): Promise<readonly Refusal[]> {
   const refusals: Refusal[] = [];
   for (const { node, nodeId } of simulation.members) {
-    if (node?.status().raft === undefined) continue;
-    const { healthy } = node;
+    if (node?.defaultLog.status().raft === undefined) continue;
+    const { healthy } = node.defaultLog;
     const append = await outcomeOf(simulation, appendTo(node));
     const read = await outcomeOf(
       simulation,
-      node.replica().reader.read(Offset(0), 1, "linearizable"),
+      node.defaultLog.replica().reader.read(Offset(0), 1, "linearizable"),
     );
     refusals.push({ nodeId, cause: "no majority", healthy, append, read });
   }
@@ -144,7 +146,7 @@ export async function refusalsWithoutMajority(simulation: Simulation): Promise<r
 
 function appendTo(node: NodeApi): Promise<void> {
   const batch = { payload: payloadOf("refused"), recordCount: 1, producer: undefined };
-  const { proposals } = node.replica();
+  const { proposals } = node.defaultLog.replica();
   return new Promise((resolve, reject) =>
     proposals.append(batch, (result) => (result instanceof LogError ? reject(result) : resolve())),
   );

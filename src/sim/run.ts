@@ -97,7 +97,7 @@ export async function runSimulation(
   const retention = new RetentionWatch(simulation);
   const stamps = new StampWatch(simulation);
   simulation.watchers.push(...(maintenance ? [retention] : []), stamps);
-  const hasFormed = () => simulation.members.every(({ node }) => node?.healthy === true);
+  const hasFormed = () => simulation.members.every(({ node }) => node?.defaultLog.healthy === true);
   if (seed % 8 !== 0) await simulation.runUntil(hasFormed, FORMING_MS);
   const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
   rareStates.watchFaults(nemesis.faults);

@@ -35,10 +35,10 @@ describe("a state whose records were trimmed without a snapshot", () => {
     const whole = countOn(cluster, follower);
     await cluster.fill(10);
     await cluster.result(whole.state.readable());
-    await cluster.result(leader.replica().maintenance.trim(Offset(5)));
+    await cluster.result(leader.defaultLog.replica().maintenance.trim(Offset(5)));
     const { machine, state } = countOn(cluster, cluster.host(leader.nodeId));
     await expect(cluster.result(state.readable())).rejects.toThrow("cannot rebuild its state");
-    await cluster.result(leader.replica().transfer.request(follower.nodeId));
+    await cluster.result(leader.defaultLog.replica().transfer.request(follower.nodeId));
     await cluster.until("the state is restored", () => machine.count > 0);
     await cluster.result(state.readable());
     expect(machine.count).toBe(10);

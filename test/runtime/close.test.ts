@@ -43,7 +43,7 @@ describe("a node that is closed writes nothing more", () => {
       for (const host of simulation.hosts) simulation.start(host);
       const host = simulation.hosts[0] as SimHost;
       for (let start = 1; start < starts; start++) {
-        await simulation.runUntil(() => host.node?.healthy === true, LIMIT_MS);
+        await simulation.runUntil(() => host.node?.defaultLog.healthy === true, LIMIT_MS);
         simulation.kill(host);
         simulation.start(host);
       }

@@ -42,7 +42,7 @@ describe("a node is ready", () => {
     cluster.simulation.kill(host);
     host.disk.wipe();
     await cluster.restarted(host);
-    await cluster.until("n3 follows", () => host.node?.healthy === true);
+    await cluster.until("n3 follows", () => host.node?.defaultLog.healthy === true);
     await cluster.simulation.runFor(3000);
     expect(host.node?.whyNotReady()).toMatch(/does not vote.*`balsa members replace n3`/);
     expect(samplesOf(host.node, "balsa_node_ready")).toMatchObject([{ value: 0 }]);
@@ -101,7 +101,8 @@ describe("a node is ready", () => {
 });
 
 describe("a node reports", () => {
-  const kindsAt = (node: LogNode | undefined) => node?.problems().map(({ kind }) => kind);
+  const kindsAt = (node: LogNode | undefined) =>
+    node?.defaultLog.problems().map(({ kind }) => kind);
 
   it("a disk that hangs, and is not ready", async () => {
     const { cluster } = await withLogs(5);

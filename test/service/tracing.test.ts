@@ -58,7 +58,7 @@ async function startNodes(): Promise<AsyncDisposable & { readonly endpoints: str
   }
   await until(() =>
     nodes.some((node) => {
-      const { ready = false, peers = [], lastIndex } = node.status().raft ?? {};
+      const { ready = false, peers = [], lastIndex } = node.defaultLog.status().raft ?? {};
       return ready && peers.every(({ matchIndex }) => matchIndex === lastIndex);
     }),
   );

@@ -13,7 +13,7 @@ async function started() {
   const simulation = new Simulation(1, drawSimulationOptions(seededRandom(1), 1));
   const host = simulation.hosts[0] as SimHost;
   simulation.start(host);
-  await simulation.runUntil(() => host.node?.healthy === true, 10_000);
+  await simulation.runUntil(() => host.node?.defaultLog.healthy === true, 10_000);
   const program = new ClientProcess(simulation, seededRandom(2));
   const timed = async <T>(call: Promise<T>) => {
     const fromMs = simulation.time.nowMs;

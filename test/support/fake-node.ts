@@ -3,8 +3,8 @@ import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type EntryType, type Frame } from "../../src/common/frame.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import type { LogTerms, Membership } from "../../src/raft/types.ts";
-import type { MetricFamily } from "../../src/runtime/metrics/metrics.ts";
-import type { NodeApi, NodeStatus } from "../../src/runtime/node-api.ts";
+import { type MetricFamily, NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
+import type { LogApi, NodeApi, NodeStatus } from "../../src/runtime/node-api.ts";
 import { ProducerFences } from "../../src/runtime/replica/appends/producer-fences.ts";
 import type {
   AppendAck,
@@ -36,11 +36,13 @@ import { fakeStatus } from "./fake-status.ts";
 
 type Settle = (result: AppendAck | LogError) => void;
 
+const noNamedLogs = () => new LogError("UNAVAILABLE", "a fake node has only the default log");
+
 /**
  * A node in memory for tests of service and client: a log, a high watermark, and levers for what
  * a cluster does to them. The real producer fences and waiters, no consensus.
  */
-export class FakeNode implements NodeApi {
+export class FakeNode implements NodeApi, LogApi {
   readonly nodeId: NodeId;
   readonly named = undefined;
   readonly deleted = new AbortController().signal;
@@ -50,6 +52,9 @@ export class FakeNode implements NodeApi {
   readonly logsAwaiting = () => [];
   readonly problems = () => [];
   readonly whyNotReady = () => (this.healthy ? undefined : "no leader is known");
+  /** One object plays both the node and its default log. */
+  readonly defaultLog = this;
+  readonly registry = new NodeMetrics();
   readonly maintenance = new FakeMaintenance();
   readonly cursors = new FakeCursors();
   /** What {@link metrics} answers. */
@@ -115,6 +120,11 @@ export class FakeNode implements NodeApi {
   constructor(nodeId: NodeId) {
     this.nodeId = nodeId;
     this.membership = { voters: [nodeId] };
+  }
+
+  of(logId: string | undefined): LogApi {
+    if (logId !== undefined) throw noNamedLogs();
+    return this;
   }
 
   replica(): ReplicaApi {

@@ -118,7 +118,9 @@ async function answerOf(tail: Tail, operations: Operations): Promise<ReadOperati
   // A tail does not report the log start or the end of the compacted log, so gaps are checked only
   // for `Follower`. Compaction may have passed the tail's end meanwhile, but not the end of the
   // log.
-  const ends = operations.simulation.running.map(({ node }) => node?.status().nextOffset ?? 0);
+  const ends = operations.simulation.running.map(
+    ({ node }) => node?.defaultLog.status().nextOffset ?? 0,
+  );
   const compactedTo = Math.max(highWatermark, operations.acknowledgedEnd, ...ends);
   return { values, offsets, highWatermark, logStartOffset: 0, compactedTo };
 }

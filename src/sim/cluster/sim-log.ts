@@ -58,7 +58,9 @@ export class SimLog {
   /** The log in the host's process; absent: it is not open there. */
   on({ node }: SimHost): LogApi | undefined {
     const { named } = this;
-    return named === undefined ? node : node?.logs().find((log) => log.named?.id === named.id);
+    return named === undefined
+      ? node?.defaultLog
+      : node?.logs().find((log) => log.named?.id === named.id);
   }
 
   /** As `isLeader`, for this log. */

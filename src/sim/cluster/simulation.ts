@@ -122,7 +122,9 @@ export class Simulation {
 
   /** Absent until the cluster has had a leader. */
   get clusterId(): string | undefined {
-    this.#clusterId ??= this.hosts.find(({ node }) => node?.healthy)?.node?.status().clusterId;
+    this.#clusterId ??= this.hosts
+      .find(({ node }) => node?.defaultLog.healthy)
+      ?.node?.defaultLog.status().clusterId;
     return this.#clusterId;
   }
 
@@ -162,7 +164,7 @@ export class Simulation {
       membership.outgoing === undefined &&
       this.liveLogs.every((log) => this.#hasSettledMembers(log)) &&
       this.hosts.every(({ halted, node, nodeId, retired }) => {
-        const { raft, waiting = "" } = node?.status() ?? {};
+        const { raft, waiting = "" } = node?.defaultLog.status() ?? {};
         const { configuration, lastIndex = 0 } = raft ?? {};
         const isNew = lastIndex === 0 || waiting.startsWith("is not added yet");
         const waits = isNew && !members.has(nodeId);
@@ -312,7 +314,7 @@ export class Simulation {
     const { index, membership } = log.configuration;
     const knows = (host: SimHost): boolean => {
       const { raft, voter } = log.on(host)?.status() ?? {};
-      return raft?.configuration.index === index && voter === host.node?.status().voter;
+      return raft?.configuration.index === index && voter === host.node?.defaultLog.status().voter;
     };
     return (
       rolesText(membership) === rolesText(this.membership) &&

@@ -60,13 +60,13 @@ function request(
       );
   };
   const leader = simulation.running.find(isLeader)?.node;
-  const present = leader?.status().raft?.configuration.membership;
+  const present = leader?.defaultLog.status().raft?.configuration.membership;
   if (leader === undefined || present === undefined) return again();
   const wanted = change(present);
   if (wanted === undefined) return done();
   if (!isPrudent(simulation, wanted)) return;
   // The leader may end before it answers: then nobody asks again.
-  const { members } = leader.replica();
+  const { members } = leader.defaultLog.replica();
   members.change(wanted).then(() => injection.after(0, done), again);
 }
 
@@ -101,7 +101,7 @@ function demoted(present: Membership, nodeId: NodeId): Membership | undefined {
 
 /** The newest members that the present leader knows, committed or not. */
 function presentMembers({ running }: Simulation): Membership | undefined {
-  return running.find(isLeader)?.node?.status().raft?.configuration.membership;
+  return running.find(isLeader)?.node?.defaultLog.status().raft?.configuration.membership;
 }
 
 /** A host that no member runs on, as far as the leader and the committed log say. */
@@ -212,7 +212,7 @@ function removeMember(injection: FaultInjection): void {
 function remove(injection: FaultInjection, nodeId: NodeId, removed: () => void): void {
   // As `balsa members remove` does: the next leader makes the change.
   const leader = injection.simulation.running.find(isLeader);
-  const transfer = leader?.node?.recoveredReplica?.transfer;
+  const transfer = leader?.node?.defaultLog.recoveredReplica?.transfer;
   if (leader?.nodeId === nodeId && injection.random.next() < 0.5)
     void transfer?.request().catch(() => undefined);
   const change = (present: Membership) =>
@@ -259,13 +259,15 @@ function replaceInPlace(injection: FaultInjection): void {
   const { nodeId } = host;
   injection.begin({})();
   const awaitAllLogs = (): void => {
-    const votes = simulation.membership.voters.includes(nodeId) && host.node?.status().voter;
+    const votes =
+      simulation.membership.voters.includes(nodeId) && host.node?.defaultLog.status().voter;
     if (votes === true && simulation.areMembersSettled) host.wiped = false;
     else if (host.wiped) injection.after(LOOK_EVERY_MS, awaitAllLogs);
   };
   let isAsked = false;
   const change = (present: Membership): Membership | undefined => {
-    const rest = host.node?.status().voter === false ? demoted(present, nodeId) : undefined;
+    const rest =
+      host.node?.defaultLog.status().voter === false ? demoted(present, nodeId) : undefined;
     isAsked ||= rest !== undefined;
     return rest && { ...rest, promotions: [...(rest.promotions ?? []), { nodeId }] };
   };

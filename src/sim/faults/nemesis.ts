@@ -158,7 +158,7 @@ export class Nemesis {
   /** A lasting fault could prevent the cluster from forming, so it begins after that. */
   #injectOnce(): void {
     this.simulation.time.plan(randomInteger(this.#schedule, 1, 500), () => {
-      if (!this.simulation.members.every(({ node }) => node?.healthy === true))
+      if (!this.simulation.members.every(({ node }) => node?.defaultLog.healthy === true))
         return this.#injectOnce();
       this.injections++;
       if (!this.stopped) this.#inject(1);

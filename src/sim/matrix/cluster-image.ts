@@ -75,7 +75,7 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
   const cold = () => compression === undefined || simulation.running.every(isCompressed);
   assert(await simulation.runUntil(cold, LIMIT_MS), "cold segments are compressed");
   const [first] = simulation.running;
-  const { segments = [], logStartOffset = 0 } = first?.node?.status() ?? {};
+  const { segments = [], logStartOffset = 0 } = first?.node?.defaultLog.status() ?? {};
   const compactedTo = compactedOffset(kind, segments);
   const sealed = segments.filter(({ state }) => state === "sealed");
   await stopCleanly(simulation);
@@ -103,7 +103,7 @@ function pathsOf(segments: readonly SegmentStatus[]): ReadonlySet<string> {
 
 /** All sealed segments but the newest. */
 function isCompressed({ node }: SimHost): boolean {
-  const sealed = node?.status().segments.filter(({ state }) => state === "sealed") ?? [];
+  const sealed = node?.defaultLog.status().segments.filter(({ state }) => state === "sealed") ?? [];
   return sealed.length > 1 && sealed.slice(0, -1).every((one) => one.storedBytes !== undefined);
 }
 
@@ -163,7 +163,7 @@ export async function stopCleanly(simulation: Simulation): Promise<void> {
 /** Whether all running nodes have the same entries, commits and sealed segments. */
 export function sameEverywhere(simulation: Simulation): boolean {
   const states = simulation.running.map(({ node }) => {
-    const status = node?.status();
+    const status = node?.defaultLog.status();
     const { raft } = status ?? {};
     if (status === undefined || raft === undefined) return undefined;
     if (raft.commitIndex !== raft.lastIndex || raft.appliedIndex !== raft.lastIndex)
@@ -182,10 +182,12 @@ async function acknowledged(simulation: Simulation, { value, key }: KeyedValue):
   let done = false;
   for (let tries = 0; !done; tries++) {
     assert(tries < 200, "an append to a healthy cluster succeeds");
-    const leader = simulation.running.find((host) => isLeader(host) && host.node?.healthy === true);
+    const leader = simulation.running.find(
+      (host) => isLeader(host) && host.node?.defaultLog.healthy === true,
+    );
     let answered = leader === undefined;
     const batch = { payload: payloadOf(value, key), recordCount: 1, producer: undefined };
-    leader?.node?.replica().proposals.append(batch, (result) => {
+    leader?.node?.defaultLog.replica().proposals.append(batch, (result) => {
       answered = true;
       done ||= !(result instanceof Error);
     });

@@ -189,7 +189,7 @@ export async function whyNotSafe(
   const [first] = gone;
   if (first === undefined) return "nothing is lost here";
   for (const { node, nodeId } of simulation.hosts) {
-    const firstFaulty = node?.status().raft?.firstFaulty;
+    const firstFaulty = node?.defaultLog.status().raft?.firstFaulty;
     if (firstFaulty !== first.index)
       return `${nodeId} does not wait for entry ${first.index}: ${statesOf(cluster)}`;
   }

@@ -47,7 +47,7 @@ export const RECIPES: Readonly<Record<ImageKind, ImageRecipe>> = {
     settings: { cleanupPolicy: "delete" },
     appendsBefore: 40,
     keyOf: () => undefined,
-    order: (node) => node.replica().maintenance.trim(Offset(20)),
+    order: (node) => node.defaultLog.replica().maintenance.trim(Offset(20)),
     appendsAfter: 4,
   },
   compacted: {
@@ -55,7 +55,7 @@ export const RECIPES: Readonly<Record<ImageKind, ImageRecipe>> = {
     appendsBefore: 24,
     // Those without a key stay, so the prefix holds more than one record of each key.
     keyOf: (number) => (number % 4 === 0 ? undefined : `key-${number % KEYS}`),
-    order: (node) => node.replica().maintenance.triggerSnapshot(),
+    order: (node) => node.defaultLog.replica().maintenance.triggerSnapshot(),
     appendsAfter: 24,
   },
   compressed: {
@@ -83,7 +83,9 @@ export async function giveOrder(
     (thrown: unknown) => (failure = thrown),
   );
   const gone = () =>
-    simulation.running.every(({ node }) => (node?.status().segments[0]?.firstIndex ?? 1) > 1);
+    simulation.running.every(
+      ({ node }) => (node?.defaultLog.status().segments[0]?.firstIndex ?? 1) > 1,
+    );
   const done = await simulation.runUntil(() => failure === undefined && gone(), LIMIT_MS);
   assert(done, `the oldest segments go: ${String(failure)}`);
 }

@@ -51,7 +51,7 @@ export async function whyNotWhole(
 export function statesOf({ simulation }: RestartedCluster): string {
   return simulation.hosts
     .map(({ nodeId, node, halted }) => {
-      const status = node?.status();
+      const status = node?.defaultLog.status();
       const raft = status?.raft;
       if (halted !== undefined) return `${nodeId} halted: ${halted.message}`;
       if (raft === undefined) return `${nodeId}: ${status?.waiting ?? "starting"}`;
@@ -73,9 +73,9 @@ export function truncated({ simulation, image }: RestartedCluster): string | und
 
 function noCorruption(hosts: readonly SimHost[]): boolean {
   return hosts.every(({ node }) => {
-    const raft = node?.status().raft;
+    const raft = node?.defaultLog.status().raft;
     const { checkpoints = [], corrupt = [] } =
-      node?.recoveredReplica?.maintenance.snapshots() ?? {};
+      node?.defaultLog.recoveredReplica?.maintenance.snapshots() ?? {};
     const beside =
       corrupt.length + checkpoints.filter(({ corruption }) => corruption !== undefined).length;
     return raft !== undefined && raft.firstFaulty === undefined && beside === 0;
@@ -191,12 +191,12 @@ export async function servedBy(simulation: Simulation, node: NodeApi): Promise<S
   let refusal: string | undefined = "no answer";
   let ended = false;
   const read = async (): Promise<void> => {
-    for (let from: number = node.status().logStartOffset; ; ) {
+    for (let from: number = node.defaultLog.status().logStartOffset; ; ) {
       const {
         run,
         highWatermark,
         nextOffset = 0,
-      } = await node.replica().reader.read(Offset(from), READ_BYTES, "local");
+      } = await node.defaultLog.replica().reader.read(Offset(from), READ_BYTES, "local");
       const records = recordsOf(run.chunks);
       values.push(...records.map(({ value }) => value));
       from = Math.max((records.at(-1)?.offset ?? from - 1) + 1, nextOffset);

@@ -52,7 +52,7 @@ export class RestartedCluster {
     };
     process.onEnd.add(ended);
     const batch = { payload: payloadOf(value), recordCount: 1, producer: undefined };
-    leader.node.replica().proposals.append(batch, (result) => {
+    leader.node.defaultLog.replica().proposals.append(batch, (result) => {
       this.#waiting = false;
       process.onEnd.delete(ended);
       if (!(result instanceof LogError)) this.acknowledged.push(value);

@@ -81,7 +81,7 @@ export class RetentionWatch implements Watcher {
   #deleting(nodeId: NodeId, object: string): void {
     const { hosts, time } = this.#simulation;
     const node = hosts.find((host) => host.nodeId === nodeId)?.node;
-    const segments = node?.recoveredReplica?.maintenance.retentionStatus() ?? [];
+    const segments = node?.defaultLog.recoveredReplica?.maintenance.retentionStatus() ?? [];
     const isNamed = segments.some((one) => one.object === object);
     if (isNamed) this.#early.push({ nodeId, timeMs: time.nowMs, object });
   }
@@ -97,7 +97,7 @@ export class RetentionWatch implements Watcher {
 
   #trimmed({ time: timeMs, facts }: TraceEvent, host: SimHost): void {
     const logStartOffset = Number(facts["logStartOffset"]);
-    const maintenance = host.node?.recoveredReplica?.maintenance;
+    const maintenance = host.node?.defaultLog.recoveredReplica?.maintenance;
     const segments = maintenance?.retentionStatus().map(({ segment }) => segment) ?? [];
     // A restarted node traces older trims again.
     if (segments.length === 0 || this.#trimmedTo.has(logStartOffset)) return;
@@ -133,9 +133,9 @@ export class RetentionWatch implements Watcher {
 
   #sizeOf(host: SimHost): readonly LogSize[] {
     const { nodeId, node } = host;
-    const settings = node?.recoveredReplica?.maintenance.settings();
+    const settings = node?.defaultLog.recoveredReplica?.maintenance.settings();
     if (node === undefined || settings === undefined) return [];
-    const statuses = node.replica().maintenance.retentionStatus();
+    const statuses = node.defaultLog.replica().maintenance.retentionStatus();
     // A segment without records goes together with the next one that has some.
     const end = statuses.findIndex(({ segment }) => hasRecords(segment)) + 1;
     const oldest = statuses.slice(0, end);

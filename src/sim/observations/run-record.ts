@@ -22,7 +22,7 @@ export function sampleBounds(simulation: Simulation): readonly BoundsSample[] {
   const sample = (): void => {
     const timeMs = simulation.time.nowMs;
     for (const { nodeId, node } of simulation.running.filter(isLeader)) {
-      const raft = node?.status().raft;
+      const raft = node?.defaultLog.status().raft;
       if (raft === undefined) continue;
       const { commitIndex, lastIndex, peers } = raft;
       // A single entry of any size is accepted: it would never fit.

@@ -56,7 +56,7 @@ export class ElectionStates implements Watcher {
     this.#leading.delete(nodeId);
     this.#preVoting.delete(nodeId);
     if (led === undefined) return;
-    const raft = node?.status().raft;
+    const raft = node?.defaultLog.status().raft;
     if (!led.ready) this.#count("leader.endedBeforeReady");
     else if (raft !== undefined && raft.lastIndex > raft.commitIndex)
       this.#count("leader.endedWithUncommitted");
@@ -82,10 +82,10 @@ export class ElectionStates implements Watcher {
     if (others.length > 0) this.#count("election.twoLeaders");
     if (this.#last?.node === node && term === this.#last.term + 1)
       this.#count("election.reelected");
-    const raft = host.node?.status().raft;
+    const raft = host.node?.defaultLog.status().raft;
     if (raft !== undefined && raft.lastIndex - 1 > raft.commitIndex)
       this.#count("election.wonWithUncommitted");
-    const last = host.node?.status().segments.at(-1);
+    const last = host.node?.defaultLog.status().segments.at(-1);
     if (last !== undefined && last.lastTimestamp > this.#simulation.wallMs(host))
       this.#count("clock.back");
     this.#leading.set(node, { term, ready: false });

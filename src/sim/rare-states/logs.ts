@@ -83,7 +83,7 @@ export class LogStates implements Watcher {
     if (++seen.truncations > 1) this.#count("log.truncatedTwice");
     if (from <= seen.synced) this.#count("log.truncatedDurable");
     seen.synced = Math.min(seen.synced, from - 1);
-    const active = host.node?.status().segments.at(-1);
+    const active = host.node?.defaultLog.status().segments.at(-1);
     if (active !== undefined && from < active.firstIndex)
       this.#count("log.truncatedAcrossSegments");
     seen.rolledAt = seen.rolledAt.filter((firstIndex) => firstIndex < from);
@@ -94,7 +94,7 @@ export class LogStates implements Watcher {
     const before = seen.committed;
     seen.committed = index;
     if (before === 0 || index - before < 2) return;
-    const raft = host.node?.status().raft;
+    const raft = host.node?.defaultLog.status().raft;
     if (raft?.role === "leader" && !raft.ready) this.#count("log.olderTermCommitted");
   }
 }

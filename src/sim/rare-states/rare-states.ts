@@ -78,14 +78,16 @@ export class RareStates {
 
   #check(): void {
     const { time, running } = this.#simulation;
-    const leader = running.find((host) => isLeader(host) && host.node?.healthy === true);
+    const leader = running.find((host) => isLeader(host) && host.node?.defaultLog.healthy === true);
     if (leader !== undefined) this.#leaderSeenMs = time.nowMs;
     else if (time.nowMs - this.#leaderSeenMs >= LEADERLESS_MS) {
       this.count("election.leaderless");
       this.#leaderSeenMs = time.nowMs;
     }
     const limit = this.#simulation.options.maxInflightMessages;
-    const full = leader?.node?.status().raft?.peers.some((peer) => peer.inflightMessages >= limit);
+    const full = leader?.node?.defaultLog
+      .status()
+      .raft?.peers.some((peer) => peer.inflightMessages >= limit);
     if (full === true) this.count("replication.windowFull");
     if (this.#simulation.options.maintenance === true) this.#checkRetention(leader);
     time.plan(CHECK_EVERY_MS, () => this.#check());
@@ -93,7 +95,9 @@ export class RareStates {
 
   #checkRetention(leader: SimHost | undefined): void {
     const reasons = new Set(
-      leader?.node?.recoveredReplica?.maintenance.retentionStatus().map(({ reason }) => reason),
+      leader?.node?.defaultLog.recoveredReplica?.maintenance
+        .retentionStatus()
+        .map(({ reason }) => reason),
     );
     if (reasons.has("held back for a follower")) this.count("trim.heldBack");
     if (reasons.has("pinned by a transfer")) this.count("transfer.pinned");

@@ -70,7 +70,7 @@ export class PlainAppender {
   /** Appends so many batches in quick succession, as soon as a leader accepts them. */
   async fill(batches: number, records: number): Promise<void> {
     const { hosts } = this.#scene.simulation;
-    const isReady = (host: SimHost): boolean => host.node?.status().raft?.ready === true;
+    const isReady = (host: SimHost): boolean => host.node?.defaultLog.status().raft?.ready === true;
     while (!hosts.some(isReady)) await this.#program.sleep(RECONNECT_MS);
     this.#believed = hosts.findIndex(isReady);
     for (let batch = 0; batch < batches; batch++) {

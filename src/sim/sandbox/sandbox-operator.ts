@@ -96,7 +96,7 @@ export class SandboxOperator {
 
   #changeMembers(refusal: string, change: (present: Membership) => Membership): Promise<void> {
     return this.#atLeader(refusal, async ({ node }) => {
-      const members = node?.replica().members;
+      const members = node?.defaultLog.replica().members;
       await members?.change(change(members.present()));
     });
   }
@@ -116,6 +116,6 @@ export class SandboxOperator {
 
 /** The leader of the highest term. */
 export function leaderOf({ running }: Simulation): SimHost | undefined {
-  const termOf = ({ node }: SimHost): number => node?.status().raft?.currentTerm ?? 0;
+  const termOf = ({ node }: SimHost): number => node?.defaultLog.status().raft?.currentTerm ?? 0;
   return running.filter(isLeader).sort((a, b) => termOf(b) - termOf(a))[0];
 }

@@ -160,7 +160,7 @@ export class Sandbox {
   }
 
   #timeOut(host: SimHost): void {
-    const dueMs = host.node?.status().raft?.electionDeadlineMs;
+    const dueMs = host.node?.defaultLog.status().raft?.electionDeadlineMs;
     if (dueMs === undefined) return;
     this.simulation.record("timed out", host);
     this.#clocks.get(host.nodeId)?.jumpTo(dueMs);

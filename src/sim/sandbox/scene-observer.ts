@@ -212,8 +212,8 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
   if (halted !== undefined) return { process: "halted", reason: halted.message };
   if (!process.alive) return { process: "down", reason: undefined };
   if (node === undefined) return { process: "starting" };
-  const { waiting, voter, logStartOffset, highWatermark, raft } = node.status();
-  const maintenance = node.recoveredReplica?.maintenance;
+  const { waiting, voter, logStartOffset, highWatermark, raft } = node.defaultLog.status();
+  const maintenance = node.defaultLog.recoveredReplica?.maintenance;
   return {
     process: process.paused ? "paused" : "up",
     reason: waiting,

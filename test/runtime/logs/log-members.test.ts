@@ -34,7 +34,7 @@ describe("the members of the cluster", () => {
     next.disk.fault({ operation: "create", path: /logs\//, effect: "hang", times: 1000 });
     await cluster.changeMembers(replacing("n1", "n2"));
     await cluster.simulation.runFor(30_000);
-    expect(membersIn(next.node)).toMatchObject({ voters: ["n2"], leaving: ["n1"] });
+    expect(membersIn(next.node?.defaultLog)).toMatchObject({ voters: ["n2"], leaving: ["n1"] });
     expect(next.node?.logsAwaiting("n1")).toEqual(["orders"]);
     // It has not opened the log, and does not take that for having a vote there.
     expect(next.node?.logsAwaiting("n2")).toEqual(["orders"]);
@@ -51,10 +51,13 @@ describe("the members of the cluster", () => {
     const cluster = await LogsCluster.withLogs(4, { nodes: 2 });
     const leader = await cluster.leader();
     const other = await cluster.follower();
-    const { lastIndex } = leader.status().raft ?? {};
+    const { lastIndex } = leader.defaultLog.status().raft ?? {};
     other.disk.fault({ operation: "write", effect: "slow", delayMs: 100, times: 1 });
     const created = leader.catalogue.create("orders", {});
-    await cluster.until("it is appended", () => leader.status().raft?.lastIndex !== lastIndex);
+    await cluster.until(
+      "it is appended",
+      () => leader.defaultLog.status().raft?.lastIndex !== lastIndex,
+    );
     expect(await leader.catalogue.list("local")).toEqual([]);
     await cluster.changeMembers((present) => withoutMember(present, other.nodeId));
     await cluster.until("it ends", () => other.halted?.kind === "removed");
@@ -68,7 +71,7 @@ describe("the members of the cluster", () => {
     cluster.simulation.kill(dead);
     await cluster.changeMembers((present) => withoutMember(present, dead.nodeId));
     const late = await cluster.create("late");
-    await cluster.result((await cluster.leader()).replica().members.left(dead.nodeId));
+    await cluster.result((await cluster.leader()).defaultLog.replica().members.left(dead.nodeId));
     await cluster.untilAllVote(3, ...cluster.nodes.map(({ nodeId }) => nodeId));
     expect(await cluster.appendTo(late, "y")).toBe(0);
   });

@@ -64,11 +64,11 @@ export class LogsCluster extends SmallCluster {
   async valuesOn(nodeId: string, id: string, count: number) {
     const log = () => logOn(this.host(nodeId).node, id);
     await this.until(`${nodeId} has ${count}`, () => log()?.status().highWatermark === count);
-    return (await this.records(log() as LogNode)).map(({ value }) => value);
+    return (await this.recordsIn(log() as LogApi)).map(({ value }) => value);
   }
 
   async changeMembers(next: (present: Membership) => Membership) {
-    const { members } = (await this.leader()).replica();
+    const { members } = (await this.leader()).defaultLog.replica();
     await this.result(members.change(next(members.present())));
   }
 

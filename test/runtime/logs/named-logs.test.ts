@@ -227,7 +227,7 @@ describe.each([
       cluster.simulation.network.cut((await cluster.leader()).nodeId, away.nodeId);
     await cluster.restarted(away);
     await cluster.simulation.runFor(7000);
-    expect([away.halted, filesOf(away, id), away.node?.status().voter]).toEqual([
+    expect([away.halted, filesOf(away, id), away.node?.defaultLog.status().voter]).toEqual([
       undefined,
       [],
       true,
@@ -257,7 +257,7 @@ describe("a directory that no list names", () => {
     await cluster.restarted(host);
     await cluster.simulation.runFor(1000);
     expect(told(cluster, "log.unknown")).toMatchObject([{ facts: { path } }]);
-    expect(host.node?.problems()).toMatchObject([{ kind: "unknownDirectory" }]);
+    expect(host.node?.defaultLog.problems()).toMatchObject([{ kind: "unknownDirectory" }]);
     expect(host.disk.files()).toContain(`${path}/notes`);
   });
 });

@@ -58,7 +58,7 @@ describe("the remote objects of a named log", () => {
     const { objects } = store;
     await cluster.start();
     const [orders, bills] = [await cluster.create("orders"), await cluster.create("bills")];
-    const { clusterId } = (await cluster.leader()).status();
+    const { clusterId } = (await cluster.leader()).defaultLog.status();
     const folderOf = (log?: NamedLog) => `${clusterId}/${log === undefined ? "" : `${log.id}/`}`;
     const count = (log?: NamedLog) =>
       [...objects.keys()].filter((name) => name.startsWith(`${folderOf(log)}0`)).length;
@@ -71,7 +71,7 @@ describe("the remote objects of a named log", () => {
     objects.set(`${folderOf(orders)}${"7".padStart(20, "0")}-0123456789abcdef`, new Uint8Array(1));
     cluster.stop();
     const node: LogNode = await cluster.restarted(cluster.host("n1"));
-    const erasing = () => (node.replica() as Replica).state.catalogue.erasing;
+    const erasing = () => (node.defaultLog.replica() as Replica).state.catalogue.erasing;
     await cluster.until("the next leader has looked", () => count(orders) === 0);
     await cluster.simulation.runFor(6000);
     expect(erasing()).toEqual([orders.id]);

@@ -24,9 +24,9 @@ async function restart(cluster: SmallCluster, host: SimHost): Promise<void> {
   await cluster.restarted(host);
 }
 
-const isVoter = ({ node }: SimHost) => node?.status().voter;
+const isVoter = ({ node }: SimHost) => node?.defaultLog.status().voter;
 
-const membersOn = ({ node }: SimHost) => node?.status().raft?.configuration.membership;
+const membersOn = ({ node }: SimHost) => node?.defaultLog.status().raft?.configuration.membership;
 
 const hasForgotten = ({ simulation }: SmallCluster) =>
   simulation.trace.some(({ event }) => event === "disk.forgot");
@@ -34,7 +34,7 @@ const hasForgotten = ({ simulation }: SmallCluster) =>
 /** Makes the node a learner, and waits until it votes with the disk that it has. */
 async function admit(cluster: SmallCluster, host: SimHost): Promise<void> {
   const { nodeId } = host;
-  const { members } = (await cluster.leader()).replica();
+  const { members } = (await cluster.leader()).defaultLog.replica();
   const rest = withoutMember(members.present(), nodeId);
   const nodes = [...(rest.nodes ?? []), { nodeId, peerAddress: nodeId }];
   const promotions = [{ nodeId }];
@@ -52,8 +52,8 @@ describe("a voter that has joined later, and alone has the entry that removes it
     const cluster = await SmallCluster.started(5, {}, { nodes: 2, founders: 1 });
     const [stays, leaves] = [cluster.host("n1"), cluster.host("n2")];
     await admit(cluster, leaves);
-    await cluster.result((await cluster.leader()).replica().transfer.request("n2"));
-    const { members } = (await cluster.leader()).replica();
+    await cluster.result((await cluster.leader()).defaultLog.replica().transfer.request("n2"));
+    const { members } = (await cluster.leader()).defaultLog.replica();
     stays.disk.fault({ operation: "write", effect: "slow", delayMs: 50, times: 100 });
     members.change(withoutMember(members.present(), "n2")).catch(() => undefined);
     await cluster.until("n2 ends the change", () => membersOn(leaves)?.nodes?.length === 1);
@@ -84,7 +84,10 @@ describe("a voter that has joined later, and alone has the entry that removes it
     for (const host of [stays, leaves]) cluster.simulation.start(host);
     await cluster.simulation.runFor(10_000);
     expect(hasForgotten(cluster)).toBe(true);
-    expect([stays.node?.healthy, leaves.node?.healthy]).toEqual([false, false]);
+    expect([stays.node?.defaultLog.healthy, leaves.node?.defaultLog.healthy]).toEqual([
+      false,
+      false,
+    ]);
   });
 });
 
@@ -126,7 +129,9 @@ describe("a disk that forgot what it had acknowledged", () => {
     await restart(cluster, restored);
     await restart(cluster, restored);
     await cluster.until("the disk is found out", () => isVoter(restored) === false);
-    expect(restored.node?.status().waiting).toMatch(/^does not vote: n\d knows this disk from/);
+    expect(restored.node?.defaultLog.status().waiting).toMatch(
+      /^does not vote: n\d knows this disk from/,
+    );
 
     const other = cluster.simulation.hosts.find(
       ({ nodeId }) => nodeId !== leader.nodeId && nodeId !== restored.nodeId,
@@ -134,7 +139,7 @@ describe("a disk that forgot what it had acknowledged", () => {
     cluster.simulation.kill(cluster.host(leader.nodeId));
     for (const host of [restored, other]) await restart(cluster, host);
     await cluster.simulation.runFor(10_000);
-    expect([isVoter(restored), other.node?.healthy]).toEqual([false, false]);
+    expect([isVoter(restored), other.node?.defaultLog.healthy]).toEqual([false, false]);
 
     await cluster.restarted(cluster.host(leader.nodeId));
     await cluster.agreed();
@@ -164,7 +169,10 @@ describe("a disk that forgot what it had acknowledged", () => {
     cluster.simulation.kill(leader);
     await restart(cluster, other);
     await cluster.simulation.runFor(10_000);
-    expect([host.node?.status().raft?.role, other.node?.healthy]).toEqual(["follower", false]);
+    expect([host.node?.defaultLog.status().raft?.role, other.node?.defaultLog.healthy]).toEqual([
+      "follower",
+      false,
+    ]);
   });
 
   it("does not count after its term and vote are lost, and reports it", async () => {
@@ -175,13 +183,13 @@ describe("a disk that forgot what it had acknowledged", () => {
     cluster.simulation.kill(host);
     loseHardState(host);
     await restart(cluster, host);
-    expect(host.node?.status()).toMatchObject({
+    expect(host.node?.defaultLog.status()).toMatchObject({
       voter: false,
       waiting: expect.stringMatching(/its hard state was lost.*balsa members replace n\d/),
     });
     await cluster.append("k", "with it as a learner");
     const admitted = () =>
-      leader.status().raft?.peers.find(({ peer }) => peer === host.nodeId)?.admitted;
+      leader.defaultLog.status().raft?.peers.find(({ peer }) => peer === host.nodeId)?.admitted;
     await cluster.until("the leader does not count it", () => admitted() === false);
   });
 });

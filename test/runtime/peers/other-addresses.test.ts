@@ -26,7 +26,7 @@ function withAddresses(transport: PeerTransport): PeerTransport {
 }
 
 async function change(cluster: SmallCluster, wanted: Membership): Promise<void> {
-  await cluster.result((await cluster.leader()).replica().members.change(wanted));
+  await cluster.result((await cluster.leader()).defaultLog.replica().members.change(wanted));
 }
 
 /** A cluster of n1 alone whose log has the old address of n1, and many records after it. */
@@ -63,7 +63,7 @@ const N2 = { nodeId: "n2", peerAddress: "n2" };
 const WITH_N2: Membership = { voters: ["n1"], learners: ["n2"], nodes: [N2] };
 
 const lastIndexOfN2 = (cluster: SmallCluster) =>
-  cluster.host("n2").node?.status().raft?.lastIndex ?? 0;
+  cluster.host("n2").node?.defaultLog.status().raft?.lastIndex ?? 0;
 
 async function expectAllOnN2(cluster: SmallCluster): Promise<void> {
   await cluster.until("n2 has the log", () => lastIndexOfN2(cluster) > 200, 20_000);
@@ -89,7 +89,7 @@ describe("a cluster at another address", () => {
     await cluster.until("n2 has a part of the log", () => lastIndexOfN2(cluster) > 20);
     cluster.simulation.kill(host);
     await cluster.simulation.runFor(1000);
-    expect((await cluster.restarted(host)).status().raft?.lastIndex).toBeLessThan(200);
+    expect((await cluster.restarted(host)).defaultLog.status().raft?.lastIndex).toBeLessThan(200);
     await expectAllOnN2(cluster);
   });
 

@@ -21,7 +21,7 @@ describe("a follower that was restarted", () => {
     await cluster.simulation.runFor(1000);
 
     const name = `balsa_peer_received_bytes_total{peer=${leader.nodeId}}`;
-    const received = valuesOf(restarted.registry)[name];
+    const received = valuesOf(restarted.defaultLog.registry)[name];
     expect(received).toBeGreaterThan(lacking / 2);
     expect(received).toBeLessThan(lacking + 2 * MESSAGE_BYTES);
   });

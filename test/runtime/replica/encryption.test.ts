@@ -74,8 +74,12 @@ class EncryptedCluster extends SmallCluster {
     for (const offset of offsets) {
       const flags = await Promise.all(
         this.nodes.map(async (node) => {
-          const { index } = await this.result(node.replica().reader.locate(Offset(offset)));
-          const { frame } = await this.result(node.replica().reader.entry(LogIndex(index)));
+          const { index } = await this.result(
+            node.defaultLog.replica().reader.locate(Offset(offset)),
+          );
+          const { frame } = await this.result(
+            node.defaultLog.replica().reader.entry(LogIndex(index)),
+          );
           return headerFlagsAt(viewOf(frame), 0) & ENCRYPTED_FLAG;
         }),
       );
@@ -123,8 +127,10 @@ describe("a log whose nodes have a key", () => {
     const facts = { keyId: idOf(OLD), lacking: "n3", isNewLog: true };
     expect(awaited()[0]).toMatchObject({ node: leader, facts });
     await cluster.simulation.runFor(5000);
-    expect(cluster.nodes.some((node) => (node.status().nextOffset ?? 0) > 0)).toBe(false);
-    const problems = () => cluster.nodes.flatMap((node) => node.problems());
+    expect(cluster.nodes.some((node) => (node.defaultLog.status().nextOffset ?? 0) > 0)).toBe(
+      false,
+    );
+    const problems = () => cluster.nodes.flatMap((node) => node.defaultLog.problems());
     expect(problems()).toMatchObject([{ kind: "keyAwaited", what: expect.stringMatching(/n3$/) }]);
     await cluster.restartWith("n3", [OLD]);
     await cluster.append("key", "secret");
@@ -216,9 +222,13 @@ describe("a corrupt encrypted entry", () => {
     await cluster.append("key", "secret 1");
     await cluster.agreed();
     const n2 = cluster.host("n2").node as LogNode;
-    const { file, length, position } = await cluster.result(n2.replica().reader.locate(Offset(0)));
+    const { file, length, position } = await cluster.result(
+      n2.defaultLog.replica().reader.locate(Offset(0)),
+    );
     await cluster.until("its segment is sealed", () =>
-      n2.status().segments.some((segment) => segment.file === file && segment.state === "sealed"),
+      n2.defaultLog
+        .status()
+        .segments.some((segment) => segment.file === file && segment.state === "sealed"),
     );
     const path = cluster
       .host("n2")
@@ -230,8 +240,8 @@ describe("a corrupt encrypted entry", () => {
     const repaired = () => cluster.simulation.trace.some(({ event }) => event === "entry.repaired");
     await cluster.agreed();
     await cluster.result(
-      restarted
-        ?.replica()
+      restarted?.defaultLog
+        .replica()
         .reader.read(Offset(0), 1000, "local")
         .catch(() => undefined) as never,
     );
@@ -255,7 +265,10 @@ describe("a key that is added", () => {
     const expected = ["plain 0", "plain 1", "secret 2"];
     for (const node of cluster.nodes) {
       expect(await valuesOf(cluster, node)).toEqual(expected);
-      expect(node.replica().maintenance.retentionStatus()[0]?.keyIds).toEqual(["plain", idOf(OLD)]);
+      expect(node.defaultLog.replica().maintenance.retentionStatus()[0]?.keyIds).toEqual([
+        "plain",
+        idOf(OLD),
+      ]);
     }
   });
 
@@ -333,7 +346,9 @@ describe("a keyed log that is encrypted", () => {
     );
     expect(compacted.length).toBeGreaterThanOrEqual(3);
 
-    const segments = cluster.nodes.flatMap((node) => node.replica().maintenance.retentionStatus());
+    const segments = cluster.nodes.flatMap((node) =>
+      node.defaultLog.replica().maintenance.retentionStatus(),
+    );
     const needed = new Set(segments.flatMap(({ keyIds }) => keyIds));
     expect(needed).toEqual(new Set([idOf(NEW)]));
     const n1 = await cluster.restartWith("n1", [NEW]);

@@ -24,7 +24,7 @@ class Bench extends SmallCluster {
   async startAll(hosts = this.simulation.hosts): Promise<void> {
     for (const host of hosts) this.simulation.start(host);
     await this.until("all have started", () =>
-      hosts.every(({ node }) => node?.status().raft !== undefined),
+      hosts.every(({ node }) => node?.defaultLog.status().raft !== undefined),
     );
   }
 
@@ -34,7 +34,9 @@ class Bench extends SmallCluster {
     await this.simulation.runFor(1000);
     const leader = await this.leader();
     for (const index of indexes) {
-      const { file, position } = await this.result(leader.replica().reader.entry(LogIndex(index)));
+      const { file, position } = await this.result(
+        leader.defaultLog.replica().reader.entry(LogIndex(index)),
+      );
       this.#places.push({ file: `data/log/${file}`, byte: position + byte });
     }
     await stopCleanly(this.simulation);
@@ -47,30 +49,34 @@ class Bench extends SmallCluster {
   }
 
   async indexOf(offset: number): Promise<number> {
-    return (await this.result((await this.leader()).replica().reader.locate(Offset(offset)))).index;
+    return (
+      await this.result((await this.leader()).defaultLog.replica().reader.locate(Offset(offset)))
+    ).index;
   }
 
   async lost(): Promise<void> {
     await this.until("all know that it is lost", () =>
-      this.nodes.every((node) => node.status().corruption?.isLost === true),
+      this.nodes.every((node) => node.defaultLog.status().corruption?.isLost === true),
     );
   }
 
   async whole(): Promise<void> {
     await this.until("nothing is corrupt", () =>
-      this.nodes.every((node) => node.status().raft?.firstFaulty === undefined),
+      this.nodes.every((node) => node.defaultLog.status().raft?.firstFaulty === undefined),
     );
   }
 
   read(node: LogNode, offset: number): Promise<unknown> {
-    return this.result(node.replica().reader.read(Offset(offset), 4096, "linearizable"));
+    return this.result(node.defaultLog.replica().reader.read(Offset(offset), 4096, "linearizable"));
   }
 
   appendOnce(node: LogNode, producer?: ProducerStamp): Promise<AppendAck | LogError> {
     const value = Buffer.from("x".repeat(150));
     const payload = encodeRecordBatch([{ key: undefined, value, headers: [] }]);
     const batch = { payload, recordCount: 1, producer };
-    return this.result(new Promise((settle) => node.replica().proposals.append(batch, settle)));
+    return this.result(
+      new Promise((settle) => node.defaultLog.replica().proposals.append(batch, settle)),
+    );
   }
 }
 
@@ -91,8 +97,8 @@ describe("an entry of a sealed segment that no node has intact", () => {
     await bench.lost();
     expect(await bench.appendOnce(await bench.leader())).toMatchObject({ offset: 60 });
     for (const node of bench.nodes) {
-      expect(node.healthy).toBe(true);
-      expect(node.status().corruption).toMatchObject({ stopsLog: false });
+      expect(node.defaultLog.healthy).toBe(true);
+      expect(node.defaultLog.status().corruption).toMatchObject({ stopsLog: false });
       const message = expect.stringMatching(/with offset 3 is corrupt \(log\/0+\.log, byte \d+\)/);
       await expect(bench.read(node, 3)).rejects.toMatchObject({ ...CORRUPT, message });
       await expect(bench.read(node, 0)).resolves.toMatchObject({ nextOffset: 3 });
@@ -107,8 +113,9 @@ describe("an entry of a sealed segment that no node has intact", () => {
       await bench.startAll();
       await bench.lost();
       const leader = await bench.leader();
-      const [, before] = /--before-offset (\d+)/.exec(leader.status().corruption?.fix ?? "") ?? [];
-      await bench.result(leader.replica().maintenance.trim(Offset(Number(before))));
+      const [, before] =
+        /--before-offset (\d+)/.exec(leader.defaultLog.status().corruption?.fix ?? "") ?? [];
+      await bench.result(leader.defaultLog.replica().maintenance.trim(Offset(Number(before))));
       await bench.whole();
       expect(await bench.records(leader)).toHaveLength(60 - Number(before));
     },
@@ -131,7 +138,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     const bench = await withSealedEntry(3);
     await bench.startAll([bench.host("n1"), bench.host("n2")]);
     await bench.until("both have asked", () =>
-      bench.nodes.every((one) => one.status().corruption !== undefined),
+      bench.nodes.every((one) => one.defaultLog.status().corruption !== undefined),
     );
     const leader = await bench.leader();
     expect(await bench.appendOnce(leader)).toMatchObject({ offset: 60 });
@@ -155,7 +162,9 @@ describe("an entry of a sealed segment that no node has intact", () => {
     const bench = await Bench.of(1);
     await bench.fill(3);
     await bench.result(
-      (await bench.leader()).replica().maintenance.changeSettings({ segmentBytes: 2000 }),
+      (await bench.leader()).defaultLog
+        .replica()
+        .maintenance.changeSettings({ segmentBytes: 2000 }),
     );
     await bench.fill(57);
     await bench.corrupt([(await bench.indexOf(2)) + 1]);
@@ -165,24 +174,28 @@ describe("an entry of a sealed segment that no node has intact", () => {
     expect(await bench.records(leader)).toHaveLength(60);
     // The state after a lost control entry is known from a checkpoint only.
     await bench.fill(60);
-    await bench.result(leader.replica().maintenance.trim(Offset(70)));
+    await bench.result(leader.defaultLog.replica().maintenance.trim(Offset(70)));
     await bench.whole();
   });
 
   it("of a named producer keeps its sequence, and is deleted by a trim", async () => {
     const bench = await Bench.of(1);
     let leader = await bench.leader();
-    const { id, epoch } = await bench.result(leader.replica().cursors.open("producer", "import"));
-    leader.replica().proposals.openProducer(id, epoch);
+    const { id, epoch } = await bench.result(
+      leader.defaultLog.replica().cursors.open("producer", "import"),
+    );
+    leader.defaultLog.replica().proposals.openProducer(id, epoch);
     for (let sequence = 0; sequence < 60; sequence++)
       await bench.appendOnce(leader, { id, epoch, sequence });
     await bench.corrupt([await bench.indexOf(3)]);
     await bench.startAll();
     await bench.lost();
     leader = await bench.leader();
-    await bench.result(leader.replica().maintenance.trim(Offset(20)));
+    await bench.result(leader.defaultLog.replica().maintenance.trim(Offset(20)));
     await bench.whole();
-    expect(leader.replica().cursors.find("producer", "import")).toMatchObject({ next: 60 });
+    expect(leader.defaultLog.replica().cursors.find("producer", "import")).toMatchObject({
+      next: 60,
+    });
   });
 
   it("fails reads by key with its place, until it is trimmed", async () => {
@@ -191,13 +204,15 @@ describe("an entry of a sealed segment that no node has intact", () => {
     await bench.lost();
     const leader = await bench.leader();
     await bench.simulation.runFor(1000);
-    await expect(bench.result(leader.replica().keyIndex.reached(Offset(60)))).rejects.toMatchObject(
-      CORRUPT,
-    );
-    await bench.result(leader.replica().maintenance.trim(Offset(20)));
+    await expect(
+      bench.result(leader.defaultLog.replica().keyIndex.reached(Offset(60))),
+    ).rejects.toMatchObject(CORRUPT);
+    await bench.result(leader.defaultLog.replica().maintenance.trim(Offset(20)));
     await bench.simulation.runFor(1000);
-    await bench.result(leader.replica().keyIndex.reached(Offset(60)));
-    expect(leader.replica().keyIndex.newest(Buffer.from("k3"))).toMatchObject({ offset: 59 });
+    await bench.result(leader.defaultLog.replica().keyIndex.reached(Offset(60)));
+    expect(leader.defaultLog.replica().keyIndex.newest(Buffer.from("k3"))).toMatchObject({
+      offset: 59,
+    });
   });
 });
 
@@ -211,8 +226,8 @@ describe("an entry after the last checkpoint that no node has intact", () => {
     // Leaders come and go: the answer must be the same in every role.
     for (let round = 0; round < 10; round++) {
       for (const node of bench.nodes) {
-        expect(node.healthy).toBe(false);
-        expect(node.status().waiting).toMatch(/offset 2 is corrupt.*balsa rescue/);
+        expect(node.defaultLog.healthy).toBe(false);
+        expect(node.defaultLog.status().waiting).toMatch(/offset 2 is corrupt.*balsa rescue/);
         expect(await bench.appendOnce(node)).toMatchObject(CORRUPT);
         await expect(bench.read(node, 0)).rejects.toMatchObject(CORRUPT);
       }
@@ -222,7 +237,9 @@ describe("an entry after the last checkpoint that no node has intact", () => {
     bench.flip("n1");
     await bench.restarted(bench.host("n1"));
     expect(await bench.append("k", "v")).toMatchObject({ offset: 4 });
-    await bench.until("all are healthy", () => bench.nodes.every(({ healthy }) => healthy));
+    await bench.until("all are healthy", () =>
+      bench.nodes.every((node) => node.defaultLog.healthy),
+    );
   });
 
   it("names the node that is down, and is not called lost", async () => {
@@ -232,8 +249,8 @@ describe("an entry after the last checkpoint that no node has intact", () => {
     await bench.startAll([bench.host("n1"), bench.host("n2")]);
     await bench.simulation.runFor(5000);
     for (const node of bench.nodes) {
-      expect(node.healthy).toBe(false);
-      expect(node.status().waiting).toContain("make n3 reachable");
+      expect(node.defaultLog.healthy).toBe(false);
+      expect(node.defaultLog.status().waiting).toContain("make n3 reachable");
       expect(await bench.appendOnce(node)).toMatchObject({ retryable: true });
     }
   });
@@ -244,7 +261,7 @@ describe("an entry after the last checkpoint that no node has intact", () => {
     await bench.corrupt([await bench.indexOf(2)]);
     await bench.startAll();
     await bench.simulation.runFor(20_000);
-    expect(bench.nodes[0]?.status().raft?.currentTerm).toBe(2);
+    expect(bench.nodes[0]?.defaultLog.status().raft?.currentTerm).toBe(2);
   });
 });
 
@@ -254,10 +271,12 @@ describe("a last entry with a corrupt header that only one of two voters has", (
     const bench = await Bench.of(2);
     const leader = await bench.leader();
     // In a log with names, a start reads the headers of data entries too.
-    await bench.result(leader.replica().cursors.open("producer", "import"));
+    await bench.result(leader.defaultLog.replica().cursors.open("producer", "import"));
     await bench.agreed();
-    const { nodeId, lastIndex } = leader.status().raft!;
-    const { file, position, frame } = await bench.result(leader.replica().reader.entry(lastIndex));
+    const { nodeId, lastIndex } = leader.defaultLog.status().raft!;
+    const { file, position, frame } = await bench.result(
+      leader.defaultLog.replica().reader.entry(lastIndex),
+    );
     bench.simulation.kill(bench.host(nodeId === "n1" ? "n2" : "n1"));
     write(leader);
     await bench.simulation.runFor(3000);
@@ -272,20 +291,20 @@ describe("a last entry with a corrupt header that only one of two voters has", (
     const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from("x"), headers: [] }]);
     const batch = { payload, recordCount: 1, producer: undefined };
     const { bench } = await withLastEntry((leader) =>
-      leader.replica().proposals.append(batch, () => {}),
+      leader.defaultLog.replica().proposals.append(batch, () => {}),
     );
     expect(await bench.append("k", "v")).toMatchObject({ offset: 0 });
   });
 
   it("stops the log with the way out if it may name other members", async () => {
     const { bench, node } = await withLastEntry((leader) => {
-      leader
+      leader.defaultLog
         .replica()
         .maintenance.changeSettings({ retentionMs: 60_000 })
         .catch(() => {});
     });
-    expect(node.healthy).toBe(false);
-    expect(node.status().waiting).toMatch(/is corrupt.*balsa rescue/);
+    expect(node.defaultLog.healthy).toBe(false);
+    expect(node.defaultLog.status().waiting).toMatch(/is corrupt.*balsa rescue/);
     expect(await bench.appendOnce(node)).toMatchObject(CORRUPT);
   });
 });

@@ -18,7 +18,8 @@ export class ManyLogsCluster extends SmallCluster {
   }
 
   override async leader(): Promise<LogNode> {
-    return (await this.leaderOf(undefined)) as LogNode;
+    const { nodeId } = await this.leaderOf(undefined);
+    return this.host(nodeId).node as LogNode;
   }
 
   stop(): void {
@@ -50,11 +51,11 @@ export class ManyLogsCluster extends SmallCluster {
     return leading() as LogApi;
   }
 
-  /** The same cluster, whose other methods mean this log. */
-  on(log: NamedLog | undefined): SmallCluster {
+  /** The same cluster, with `append`, `fill` and `agreed` working on this log. */
+  on(log: NamedLog | undefined): Pick<SmallCluster, "agreed" | "append" | "fill"> {
     return Object.create(this, {
-      leader: { value: () => this.leaderOf(log) },
-      nodes: { get: () => this.replicas(log) },
+      leadingLog: { value: () => this.leaderOf(log) },
+      openLogs: { get: () => this.replicas(log) },
     }) as SmallCluster;
   }
 
@@ -63,7 +64,7 @@ export class ManyLogsCluster extends SmallCluster {
     await this.until("all have the log", () => this.replicas(log).length === this.nodes.length);
     await this.on(log).agreed();
     const counts: number[] = [];
-    for (const one of this.replicas(log)) counts.push((await this.records(one as LogNode)).length);
+    for (const one of this.replicas(log)) counts.push((await this.recordsIn(one)).length);
     return counts;
   }
 
@@ -83,7 +84,7 @@ export class ManyLogsCluster extends SmallCluster {
     host.disk.wipe();
     this.simulation.start(host);
     const { nodes = [], voters = [] } =
-      (await this.leader()).status().raft?.configuration.membership ?? {};
+      (await this.leader()).defaultLog.status().raft?.configuration.membership ?? {};
     const added = { nodeId, peerAddress: nodeId, clientAddress: nodeId };
     await this.#change({ voters, learners: [nodeId], nodes: [...nodes, added] });
     await this.#change({ voters: [...voters, nodeId] });
@@ -94,7 +95,7 @@ export class ManyLogsCluster extends SmallCluster {
 
   async #change(wanted: Membership): Promise<void> {
     for (;;) {
-      const changing = (await this.leader()).replica().members.change(wanted);
+      const changing = (await this.leader()).defaultLog.replica().members.change(wanted);
       const error = await this.result(changing).catch((thrown: unknown) => LogError.from(thrown));
       if (error === undefined) return;
       if (error.code !== "UNAVAILABLE") throw error;

@@ -130,7 +130,7 @@ describe("a rescue of many logs", () => {
     expect(plan.stopped).toEqual([expect.stringContaining("--log bills")]);
     expect(await cluster.logs()).toEqual([orders, bills]);
     expect(await cluster.groupsOf(bills)).toMatchObject([{ stopped: true }]);
-    expect((await cluster.leader()).status().voter).toBe(true);
+    expect((await cluster.leader()).defaultLog.status().voter).toBe(true);
   });
 
   it("does not take a log for deleted whose creation is corrupt", async () => {

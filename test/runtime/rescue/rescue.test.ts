@@ -27,7 +27,8 @@ async function rescued(disk: SimDisk, paths: readonly string[]) {
   return { ...plan, clusterId };
 }
 
-const begin = (leader: LogNode, wanted: Membership) => leader.replica().members.change(wanted);
+const begin = (leader: LogNode, wanted: Membership) =>
+  leader.defaultLog.replica().members.change(wanted);
 
 /** Changes the members; tries again while the disk of a new voter is not known yet. */
 async function change(cluster: SmallCluster, wanted: Membership): Promise<void> {
@@ -45,11 +46,15 @@ async function join(cluster: SmallCluster, host: SimHost): Promise<void> {
   host.disk.wipe();
   cluster.simulation.start(host);
   const { nodeId } = host;
-  const now = async () => (await cluster.leader()).status().raft?.configuration.membership;
+  const now = async () =>
+    (await cluster.leader()).defaultLog.status().raft?.configuration.membership;
   const { nodes = [], voters = [] } = (await now()) ?? {};
   const added = { nodeId, peerAddress: nodeId, clientAddress: nodeId };
   await change(cluster, { voters, learners: [nodeId], nodes: [...nodes, added] });
-  await cluster.until(`${nodeId} takes part`, () => host.node?.status().raft !== undefined);
+  await cluster.until(
+    `${nodeId} takes part`,
+    () => host.node?.defaultLog.status().raft !== undefined,
+  );
   await change(cluster, { voters: [...voters, nodeId] });
   while ((await now())?.outgoing !== undefined) await cluster.simulation.runFor(100);
 }
@@ -130,10 +135,10 @@ describe("a rescue", () => {
     await cluster.restarted(n2);
     await cluster.restarted(n1);
     const leader = await cluster.leader();
-    expect(leader.status()).toMatchObject({ clusterId, voter: true });
+    expect(leader.defaultLog.status()).toMatchObject({ clusterId, voter: true });
     await cluster.append("k", "alone");
-    expect(n2.node?.status().clusterId).not.toBe(clusterId);
-    expect(n2.node?.status().raft?.leaderId).toBeUndefined();
+    expect(n2.node?.defaultLog.status().clusterId).not.toBe(clusterId);
+    expect(n2.node?.defaultLog.status().raft?.leaderId).toBeUndefined();
 
     cluster.simulation.kill(n2);
     await join(cluster, n2);
@@ -189,10 +194,13 @@ describe("a rescue", () => {
     await cluster.fill(5);
     const learner = cluster.host("n4");
     // The leader writes that by itself, and no other change may begin before it is committed.
-    await cluster.until("the log names its disk", () => learner.node?.status().voter === true);
+    await cluster.until(
+      "the log names its disk",
+      () => learner.node?.defaultLog.status().voter === true,
+    );
     await cluster.agreed();
     await cluster.until("no change is under way", () => {
-      const { commitIndex = 0, configuration } = leader.status().raft ?? {};
+      const { commitIndex = 0, configuration } = leader.defaultLog.status().raft ?? {};
       return configuration !== undefined && configuration.index <= commitIndex;
     });
     for (const { nodeId } of cluster.nodes)
@@ -201,7 +209,7 @@ describe("a rescue", () => {
     const wanted = { voters: [leader.nodeId], learners: ["n4"] };
     begin(leader, wanted).catch(() => undefined);
     const isJoint = () => {
-      const { configuration, durableIndex = 0 } = learner.node?.status().raft ?? {};
+      const { configuration, durableIndex = 0 } = learner.node?.defaultLog.status().raft ?? {};
       const { index = 0, membership } = configuration ?? {};
       return membership?.outgoing !== undefined && index <= durableIndex;
     };
@@ -215,7 +223,7 @@ describe("a rescue", () => {
     putBack(disk, learner);
     await cluster.restarted(learner);
     await cluster.append("k", "alone");
-    expect(learner.node?.status().raft?.configuration.membership).toMatchObject({
+    expect(learner.node?.defaultLog.status().raft?.configuration.membership).toMatchObject({
       voters: ["n4"],
       nodes: [],
     });
@@ -232,7 +240,7 @@ describe("a rescue", () => {
       await cluster.restarted(host);
     }
     await cluster.simulation.runFor(10_000);
-    expect(hosts.map(({ node }) => node?.status().voter)).toEqual([false, false, false]);
+    expect(hosts.map(({ node }) => node?.defaultLog.status().voter)).toEqual([false, false, false]);
     for (const host of hosts) cluster.simulation.kill(host);
 
     const disk = gathered(hosts);
@@ -344,9 +352,9 @@ describe("a rescue", () => {
     const { hosts } = cluster.simulation;
     await cluster.fill(60);
     const leader = await cluster.leader();
-    const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
+    const index = await cluster.result(leader.defaultLog.replica().maintenance.triggerSnapshot());
     await cluster.until("all are compacted", () =>
-      cluster.nodes.every((node) => (node.status().raft?.prev.index ?? 0) >= index),
+      cluster.nodes.every((node) => (node.defaultLog.status().raft?.prev.index ?? 0) >= index),
     );
     await cluster.agreed();
     const before = await cluster.records(await cluster.leader());

@@ -3,7 +3,6 @@ import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import type { NamedLog } from "../../../src/common/log-id.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
-import type { LogNode } from "../../../src/runtime/node.ts";
 import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
 import { ALL_LOST, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import {
@@ -128,7 +127,7 @@ describe("a backup of many logs", () => {
     await old.join("n4");
     const { cluster } = await restored(disk, await backUpAll(old, disk));
     await cluster.on(orders).fill(1);
-    const { raft } = (await cluster.leader()).status();
+    const { raft } = (await cluster.leader()).defaultLog.status();
     expect(raft?.configuration.membership.voters).toEqual(["n1", "n2", "n3"]);
   });
 
@@ -204,7 +203,7 @@ describe("a restore of many logs", () => {
 
   it("names a log that existed at that time, and was deleted before the backup", async () => {
     const { cluster: old, orders, bills, disk } = await shop(10);
-    const timestamp = (await old.leader()).status().segments.at(-1)?.lastTimestamp ?? 0;
+    const timestamp = (await old.leader()).defaultLog.status().segments.at(-1)?.lastTimestamp ?? 0;
     for (const log of [orders, bills]) {
       await old.delete(log);
       const backup = await backUpAll(old, disk);
@@ -215,7 +214,7 @@ describe("a restore of many logs", () => {
 
   it("ends all logs at a time; one that is younger comes back empty", async () => {
     const { cluster: old, orders, disk } = await shop(8);
-    const timestamp = (await old.leader()).status().segments.at(-1)?.lastTimestamp ?? 0;
+    const timestamp = (await old.leader()).defaultLog.status().segments.at(-1)?.lastTimestamp ?? 0;
     const backup = await backUpAll(old, disk);
     const young = backup.logs?.[1] as NamedLog;
     const { cluster } = await restored(disk, backup, { to: { timestamp } });
@@ -309,7 +308,7 @@ describe("a restore from several backups", () => {
     await backUpAll(old, disk);
     const { cluster, logs } = await restoredFromAll(disk.fork(), { to });
     expect(logs.at(-1)).toMatchObject({ isLater: false, endsAtPoint: true });
-    const records = await cluster.records((await cluster.leaderOf(map)) as LogNode);
+    const records = await cluster.recordsIn(await cluster.leaderOf(map));
     expect(records).toEqual([{ offset: 1, key: "k", value: "second" }]);
     const { missing } = await restoredFromAll(disk, { to: early });
     expect(missing["map"]).toEqual([expect.stringContaining("LATER state")]);

@@ -58,7 +58,7 @@ describe("a fault that has not struck when all faults end", () => {
     disk.fault({ operation: "write", effect: "fail", code: "EIO" });
     nemesis.faults.push({ kind: "write-error", atMs: 0, mayHalt: [leader.nodeId] });
     const operations = disk.operationCount;
-    leader
+    leader.defaultLog
       .replica()
       .maintenance.changeSettings({ segmentMs: 60_000 })
       .catch(() => undefined);

@@ -64,7 +64,8 @@ describe("corruption that is found in a running cluster", () => {
     let text: string | undefined;
     const read = async (): Promise<void> => {
       try {
-        const { run } = (await host.node?.replica().reader.read(offset, 1, "local")) ?? {};
+        const { run } =
+          (await host.node?.defaultLog.replica().reader.read(offset, 1, "local")) ?? {};
         text = Buffer.concat(run?.chunks ?? []).toString("latin1");
       } catch (thrown) {
         refusals.push(thrown instanceof LogError ? thrown.code : String(thrown));
@@ -115,7 +116,7 @@ describe("corruption in the log of a leader", () => {
       for (const other of simulation.hosts)
         if (other !== leader) simulation.network.links.of(leader.nodeId, other.nodeId).cuts++;
       await simulation.runFor(200);
-      const { lastIndex = 0, commitIndex = 0 } = leader.node?.status().raft ?? {};
+      const { lastIndex = 0, commitIndex = 0 } = leader.node?.defaultLog.status().raft ?? {};
       expect(lastIndex).toBeGreaterThan(commitIndex);
       for (const host of simulation.running) simulation.kill(host);
       const active = leader.disk.files().findLast((path) => path.endsWith(".log"));

@@ -40,7 +40,7 @@ describe("corruption on every node at once", () => {
     cluster.start();
     await cluster.simulation.runFor(3000);
     expect(host.halted).toBeUndefined();
-    expect(host.node?.status().voter).toBe(false);
+    expect(host.node?.defaultLog.status().voter).toBe(false);
     const granted = cluster.simulation.trace.some(
       ({ node, event }) => node === "n2" && event === "vote.granted",
     );

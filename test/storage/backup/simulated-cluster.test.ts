@@ -32,29 +32,30 @@ async function during<T>(simulation: Simulation, work: Promise<T>): Promise<T> {
 function sourceOf(node: NodeApi): BackupSource {
   return {
     nodeId: node.nodeId,
-    segments: async () => node.status().segments,
-    read: (file, position) => node.replica().fileServer.read(file, position),
+    segments: async () => node.defaultLog.status().segments,
+    read: (file, position) => node.defaultLog.replica().fileServer.read(file, position),
   };
 }
 
 /** Ends the active segment, and backs up what a follower has sealed then. */
 async function backUp(simulation: Simulation, disk: SimDisk) {
-  const leading = () => simulation.running.find((host) => isLeader(host) && host.node?.healthy);
+  const leading = () =>
+    simulation.running.find((host) => isLeader(host) && host.node?.defaultLog.healthy);
   expect(await simulation.runUntil(() => leading() !== undefined, LIMIT_MS)).toBe(true);
   const leader = leading()?.node as NodeApi;
-  const firstIndex = await during(simulation, leader.replica().maintenance.roll());
+  const firstIndex = await during(simulation, leader.defaultLog.replica().maintenance.roll());
   const follower = simulation.running.find(({ node }) => node !== leader)?.node as NodeApi;
   const isSealed = () =>
-    (follower.status().segments.find(({ state }) => state !== "sealed")?.firstIndex ?? 0) >=
-    firstIndex;
+    (follower.defaultLog.status().segments.find(({ state }) => state !== "sealed")?.firstIndex ??
+      0) >= firstIndex;
   expect(await simulation.runUntil(isSealed, LIMIT_MS)).toBe(true);
   const backup = await during(
     simulation,
     createBackup({
       fileSystem: disk.mount(),
       folder: FOLDER,
-      clusterId: follower.status().clusterId ?? "",
-      clusterVersion: follower.status().clusterVersion,
+      clusterId: follower.defaultLog.status().clusterId ?? "",
+      clusterVersion: follower.defaultLog.status().clusterVersion,
       logs: [{ sources: async () => [sourceOf(follower)] }],
       wallMs: 1_000_000,
       notes: [],
@@ -101,7 +102,7 @@ describe("a simulated cluster", () => {
       const { values, refusal } = await servedBy(restored.simulation, node as NodeApi);
       expect(refusal).toBeUndefined();
       expect(values.slice(0, image.values.length)).toEqual(image.values);
-      expect(node?.status().clusterId).not.toBe(backup.clusterId);
+      expect(node?.defaultLog.status().clusterId).not.toBe(backup.clusterId);
     }
   });
 });

@@ -66,7 +66,8 @@ describe("the reader of the sandbox", () => {
     const waiting = position();
     await sandbox.runTo(endMs);
     expect(position()).toBe(waiting);
-    const { highWatermark = 0, logStartOffset } = sandbox.simulation.hosts[0]?.node?.status() ?? {};
+    const { highWatermark = 0, logStartOffset } =
+      sandbox.simulation.hosts[0]?.node?.defaultLog.status() ?? {};
     expect(logStartOffset).toBeGreaterThan(waiting);
     await sandbox.runTo(endMs + 3000);
     expect(position()).toBeGreaterThan(highWatermark);

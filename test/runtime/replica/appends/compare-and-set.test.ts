@@ -28,7 +28,7 @@ function put(
   const payload = encodeRecordBatch([{ key: Buffer.from(key), value: bytes, headers: [] }]);
   const lastKeyOffset = typeof ifOffset === "number" ? Offset(ifOffset) : ifOffset;
   const batch = { payload, recordCount: 1, producer: undefined, expect: { lastKeyOffset } };
-  return new Promise((settle) => node.replica().proposals.append(batch, settle));
+  return new Promise((settle) => node.defaultLog.replica().proposals.append(batch, settle));
 }
 
 function offsetOf(outcome: Outcome): number {
@@ -44,7 +44,13 @@ function refused(actualOffset: number | null) {
 async function frameOf(cluster: SmallCluster, key: string): Promise<Frame | undefined> {
   const leader = await cluster.leader();
   const reads = new KeyReads(cluster.host(leader.nodeId).process.scheduler);
-  const reading = readNewest(leader.replica(), reads, Buffer.from(key), "linearizable", {});
+  const reading = readNewest(
+    leader.defaultLog.replica(),
+    reads,
+    Buffer.from(key),
+    "linearizable",
+    {},
+  );
   return (await cluster.result(reading)).frame;
 }
 
@@ -95,7 +101,7 @@ describe("compare and set", () => {
     expect(await frameOf(cluster, "c")).toBeDefined();
     while ((await frameOf(cluster, "c")) !== undefined) {
       offsetOf(await write("filler", "x".repeat(100)));
-      await cluster.result(leader.replica().maintenance.triggerSnapshot());
+      await cluster.result(leader.defaultLog.replica().maintenance.triggerSnapshot());
     }
     offsetOf(await write("c", "2", null));
   });
@@ -106,7 +112,7 @@ describe("compare and set", () => {
     const cluster = await SmallCluster.started(8, KEYED);
     const leader = await cluster.leader();
     const first = offsetOf(await cluster.result(put(leader, "a", "1", null)));
-    await cluster.result(leader.replica().maintenance.trim(Offset(first + 1)));
+    await cluster.result(leader.defaultLog.replica().maintenance.trim(Offset(first + 1)));
     expect(await frameOf(cluster, "a")).toBeUndefined();
     offsetOf(await cluster.result(put(leader, "a", "2", null)));
   });
@@ -153,7 +159,7 @@ describe("compare and set", () => {
     cluster.simulation.kill(cluster.host(before.nodeId));
     const leader = await cluster.leader();
     // A tail that waits at the end continues with the no-op.
-    await cluster.result(leader.replica().reader.read(Offset(0), 1, "linearizable"));
+    await cluster.result(leader.defaultLog.replica().reader.read(Offset(0), 1, "linearizable"));
     const { offset } = (await cluster.result(put(leader, "b", "1"))) as AppendAck;
     expect(await valueOf(cluster, "b")).toEqual({ offset, value: "1" });
   });

@@ -27,8 +27,10 @@ class Program {
 
   async open(name = "importer"): Promise<CursorOpened> {
     const leader = await this.#cluster.leader();
-    this.#opened = await this.#cluster.result(leader.replica().cursors.open("producer", name));
-    leader.replica().proposals.openProducer(this.#opened.id, this.#opened.epoch);
+    this.#opened = await this.#cluster.result(
+      leader.defaultLog.replica().cursors.open("producer", name),
+    );
+    leader.defaultLog.replica().proposals.openProducer(this.#opened.id, this.#opened.epoch);
     return this.#opened;
   }
 
@@ -41,7 +43,7 @@ class Program {
   async append(sequence: number, count = 1, expected?: Expectation): Promise<Outcome> {
     const leader = await this.#cluster.leader();
     const { id = 0, epoch = 0 } = this.#opened ?? {};
-    leader.replica().proposals.openProducer(id, epoch);
+    leader.defaultLog.replica().proposals.openProducer(id, epoch);
     return this.#cluster.result(this.send(leader, sequence, count, expected));
   }
 }
@@ -59,7 +61,9 @@ function send(
   }));
   const payload = encodeRecordBatch(records);
   return new Promise((settle) =>
-    node.replica().proposals.append({ payload, recordCount, producer, expect: expected }, settle),
+    node.defaultLog
+      .replica()
+      .proposals.append({ payload, recordCount, producer, expect: expected }, settle),
   );
 }
 
@@ -111,8 +115,8 @@ describe("a named producer", () => {
     const first = await program.append(7);
     await cluster.fill(30);
     const leader = await cluster.leader();
-    await cluster.result(leader.replica().maintenance.triggerSnapshot());
-    await cluster.result(leader.replica().maintenance.trim(Offset(20)));
+    await cluster.result(leader.defaultLog.replica().maintenance.triggerSnapshot());
+    await cluster.result(leader.defaultLog.replica().maintenance.trim(Offset(20)));
     await cluster.until("all have deleted the append", () =>
       cluster.starts.every((start) => start === 20),
     );
@@ -149,7 +153,9 @@ describe("a named producer", () => {
     const cluster = await SmallCluster.started(9, {});
     const leader = await cluster.leader();
     const open = (holder: number, resumes: boolean) =>
-      cluster.result(leader.replica().cursors.open("producer", "importer", { holder, resumes }));
+      cluster.result(
+        leader.defaultLog.replica().cursors.open("producer", "importer", { holder, resumes }),
+      );
     const first = await open(1, false);
     // The answer to this one was lost, and the program asks again.
     await open(1, true);
@@ -164,7 +170,7 @@ describe("a named producer", () => {
     await old.open();
     await old.append(0);
     const leader = await cluster.leader();
-    await cluster.result(leader.replica().cursors.forget("producer", "importer"));
+    await cluster.result(leader.defaultLog.replica().cursors.forget("producer", "importer"));
     const conflict = { code: "SEQUENCE_CONFLICT", outcome: "unknown" };
     await expect(old.append(1)).rejects.toMatchObject(conflict);
     await new Program(cluster).open();
@@ -191,14 +197,14 @@ describe("a refused append", () => {
   it("is not overtaken by a smaller one of a producer without a name", async () => {
     const cluster = await SmallCluster.started(8, {}, { maxUncommittedBytes: 1 << 20 });
     const leader = await cluster.leader();
-    leader.replica().proposals.openProducer(7, 1);
+    leader.defaultLog.replica().proposals.openProducer(7, 1);
     // The first two fill a group, so the third is proposed by itself, and there is room for it.
     const sent = [600_000, 600_000, 1].map((bytes, sequence) => {
       const value = Buffer.alloc(bytes);
       const payload = encodeRecordBatch([{ key: undefined, value, headers: [] }]);
       const producer = { id: 7, epoch: 1, sequence };
       return new Promise((settle) =>
-        leader.replica().proposals.append({ payload, recordCount: 1, producer }, settle),
+        leader.defaultLog.replica().proposals.append({ payload, recordCount: 1, producer }, settle),
       );
     });
     expect(await cluster.result(Promise.all(sent))).toMatchObject([
@@ -260,10 +266,10 @@ describe("a node whose copy of the first opening was corrupt", () => {
     host.disk.flip(path, opening + 3);
     const node = await cluster.restarted(host);
     await cluster.until("the entry is repaired", () =>
-      node.trace().some(({ event }) => event === "entry.repaired"),
+      node.defaultLog.trace().some(({ event }) => event === "entry.repaired"),
     );
     await cluster.agreed();
-    expect(node.replica().cursors.find("producer", "importer")?.next).toBe(5);
+    expect(node.defaultLog.replica().cursors.find("producer", "importer")?.next).toBe(5);
   });
 });
 
@@ -299,7 +305,7 @@ describe("an append with a condition", () => {
     for (const [from, to] of cut) cluster.simulation.network.cut(from, to);
     const refused = send(old, undefined, 1, { nextOffset: Offset(9) });
     await cluster.until("another node leads", () =>
-      others.some((node) => node.status().raft?.role === "leader"),
+      others.some((node) => node.defaultLog.status().raft?.role === "leader"),
     );
     for (const [from, to] of cut) cluster.simulation.network.restore(from, to);
     expect(await cluster.result(refused)).toMatchObject({ retryable: true, outcome: "failed" });
@@ -320,7 +326,7 @@ class Member implements GroupMember {
   }
 
   join(node: LogNode): this {
-    this.place = node.replica().cursors.join("billing", this);
+    this.place = node.defaultLog.replica().cursors.join("billing", this);
     return this;
   }
 
@@ -342,7 +348,7 @@ describe("a group", () => {
     const [one, two] = [new Member().join(leader), new Member().join(leader)];
     await cluster.until("one is active", () => one.opened !== undefined);
     const { id = 0, epoch = 0 } = one.opened ?? {};
-    await cluster.result(leader.replica().cursors.move(id, epoch, Offset(3)));
+    await cluster.result(leader.defaultLog.replica().cursors.move(id, epoch, Offset(3)));
     expect(two.opened).toBeUndefined();
     one.place?.leave();
     await cluster.until("the other one is active", () => two.opened !== undefined);
@@ -364,7 +370,7 @@ describe("a group", () => {
     expect(next.reason).toBeUndefined();
     const { id = 0, epoch = 0 } = silent.opened ?? {};
     await expect(
-      cluster.result(leader.replica().cursors.move(id, epoch, Offset(0))),
+      cluster.result(leader.defaultLog.replica().cursors.move(id, epoch, Offset(0))),
     ).rejects.toMatchObject({
       code: "PRODUCER_FENCED",
     });
@@ -413,11 +419,13 @@ describe("a group", () => {
     const cluster = await SmallCluster.started(5, {});
     const leader = await cluster.leader();
     await cluster.fill(12);
-    const { id, epoch } = await cluster.result(leader.replica().cursors.open("group", "billing"));
-    leader.replica().proposals.openProducer(id, epoch);
+    const { id, epoch } = await cluster.result(
+      leader.defaultLog.replica().cursors.open("group", "billing"),
+    );
+    leader.defaultLog.replica().proposals.openProducer(id, epoch);
     await cluster.result(send(leader, { id, epoch, sequence: 10 }, 1));
-    await cluster.result(leader.replica().cursors.move(id, epoch, Offset(5)));
-    expect(leader.replica().cursors.find("group", "billing")?.next).toBe(10);
+    await cluster.result(leader.defaultLog.replica().cursors.move(id, epoch, Offset(5)));
+    expect(leader.defaultLog.replica().cursors.find("group", "billing")?.next).toBe(10);
   });
 
   it("gives a member that waited silently its whole lease", async () => {
@@ -480,13 +488,13 @@ describe("a group", () => {
     const member = new Member().join(leader);
     await cluster.until("it is active", () => member.opened !== undefined);
     const { id = 0, epoch = 0 } = member.opened ?? {};
-    leader.replica().proposals.openProducer(id, epoch);
+    leader.defaultLog.replica().proposals.openProducer(id, epoch);
     const output = await cluster.result(send(leader, { id, epoch, sequence: 4 }, 2));
     expect(output).toMatchObject({ offset: 5 });
-    expect(leader.replica().cursors.find("group", "billing")?.next).toBe(4);
+    expect(leader.defaultLog.replica().cursors.find("group", "billing")?.next).toBe(4);
     const again = await cluster.result(send(leader, { id, epoch, sequence: 4 }, 2));
     expect(again).toMatchObject({ offset: 5, duplicate: true });
-    await cluster.result(leader.replica().cursors.move(id, epoch, Offset(5)));
+    await cluster.result(leader.defaultLog.replica().cursors.move(id, epoch, Offset(5)));
     expect(await cluster.result(send(leader, { id, epoch, sequence: 5 }, 1))).toMatchObject({
       code: "SEQUENCE_CONFLICT",
     });
@@ -504,12 +512,14 @@ describe("a position beyond the end of the log", () => {
     const cluster = await SmallCluster.started(1, {});
     await cluster.fill(10);
     const leader = await cluster.leader();
-    const { id, epoch } = await cluster.result(leader.replica().cursors.open("group", "billing"));
-    leader.replica().proposals.openProducer(id, epoch);
+    const { id, epoch } = await cluster.result(
+      leader.defaultLog.replica().cursors.open("group", "billing"),
+    );
+    leader.defaultLog.replica().proposals.openProducer(id, epoch);
     const move = (next: number, mayGoBack = false) =>
-      cluster.result(leader.replica().cursors.move(id, epoch, Offset(next), mayGoBack));
+      cluster.result(leader.defaultLog.replica().cursors.move(id, epoch, Offset(next), mayGoBack));
     const append = (sequence: number) => cluster.result(send(leader, { id, epoch, sequence }, 2));
-    const position = () => leader.replica().cursors.find("group", "billing")?.next;
+    const position = () => leader.defaultLog.replica().cursors.find("group", "billing")?.next;
     return { cluster, leader, move, append, position };
   }
 

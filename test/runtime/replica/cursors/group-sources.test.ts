@@ -45,7 +45,7 @@ describe("a group with a source", () => {
 
   it("commits offsets beyond the end of its own log, and keeps its source", async () => {
     const cluster = await SmallCluster.started(1, {});
-    const { cursors } = (await cluster.leader()).replica();
+    const { cursors } = (await cluster.leader()).defaultLog.replica();
     const { epoch, id } = await cluster.result(cursors.open("group", "g", { source: ORDERS }));
     await cluster.result(cursors.move(id, epoch, Offset(70)));
     for (const source of [undefined, "", GONE])

@@ -16,7 +16,7 @@ const EIGHT_DAYS_MS = 8 * 86_400_000;
 afterEach(() => void vi.restoreAllMocks());
 
 async function open(cluster: SmallCluster, kind: CursorKind, name: string) {
-  return cluster.result((await cluster.leader()).replica().cursors.open(kind, name));
+  return cluster.result((await cluster.leader()).defaultLog.replica().cursors.open(kind, name));
 }
 
 /** Lets eight days pass on all clocks, and in the log. */
@@ -29,7 +29,7 @@ async function rest(cluster: SmallCluster): Promise<void> {
 async function namesOnEachNode(cluster: SmallCluster) {
   await cluster.agreed();
   return cluster.nodes.map((node) =>
-    node
+    node.defaultLog
       .replica()
       .cursors.all()
       .map(({ name }) => name),
@@ -39,7 +39,7 @@ async function namesOnEachNode(cluster: SmallCluster) {
 async function withFullTable(kind: CursorKind): Promise<SmallCluster> {
   const large = { segmentBytes: 1 << 22 };
   const cluster = await SmallCluster.started(1, large, { ...large, nodes: 1 });
-  const { cursors } = (await cluster.leader()).replica();
+  const { cursors } = (await cluster.leader()).defaultLog.replica();
   const opened = Array.from({ length: MAX_NAMES }, (_, at) => cursors.open(kind, `name-${at}`));
   await cluster.result(Promise.all(opened));
   return cluster;
@@ -49,7 +49,9 @@ describe("a name that rests for eight days", () => {
   it("is kept, also after a restart of all nodes", async () => {
     const cluster = await SmallCluster.started(1, {});
     await cluster.fill(5);
-    await cluster.result((await cluster.leader()).replica().cursors.seek("billing", Offset(3)));
+    await cluster.result(
+      (await cluster.leader()).defaultLog.replica().cursors.seek("billing", Offset(3)),
+    );
     const { id } = await open(cluster, "producer", "importer");
     await rest(cluster);
     await open(cluster, "producer", "other");
@@ -85,7 +87,7 @@ describe("a full table", () => {
       code: "INVALID_ARGUMENT",
       hint: expect.stringContaining("balsa group delete"),
     });
-    const { cursors } = (await cluster.leader()).replica();
+    const { cursors } = (await cluster.leader()).defaultLog.replica();
     await cluster.result(cursors.forget("group", "name-7"));
     await open(cluster, "group", "new");
     expect(cursors.all()).toHaveLength(MAX_NAMES);
@@ -101,7 +103,7 @@ describe("a full table", () => {
     await rest(cluster);
     await open(cluster, "producer", "name-0");
     await open(cluster, "producer", "new");
-    const { cursors } = (await cluster.leader()).replica();
+    const { cursors } = (await cluster.leader()).defaultLog.replica();
     expect(cursors.find("producer", "name-1")).toBeUndefined();
     expect(cursors.all()).toHaveLength(MAX_NAMES);
   });

@@ -33,7 +33,7 @@ describe("compaction", () => {
         if (value === undefined) read.delete(key);
         else read.set(key, value);
       expect(read).toEqual(map);
-      expect(node.status().segments[0]?.firstIndex).toBeGreaterThan(1);
+      expect(node.defaultLog.status().segments[0]?.firstIndex).toBeGreaterThan(1);
     }
   });
 
@@ -48,17 +48,19 @@ describe("compaction", () => {
     const node = await cluster.restarted(host);
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
-    expect(node.status().voter).toBe(false);
+    expect(node.defaultLog.status().voter).toBe(false);
     const leader = await cluster.leader();
     const [ours, theirs] = [await cluster.records(node), await cluster.records(leader)];
     const newest = (records: typeof ours) => new Map(records.map(({ key, value }) => [key, value]));
     expect(newest(ours)).toEqual(newest(theirs));
-    expect(node.replica().maintenance.retentionStatus()[0]).toMatchObject({ reason: "compacted" });
+    expect(node.defaultLog.replica().maintenance.retentionStatus()[0]).toMatchObject({
+      reason: "compacted",
+    });
   });
 
   it("waits for room on a disk that is low, and then goes on", async () => {
     const cluster = await SmallCluster.started(17, { ...settings, minCleanableDirtyRatio: 0.01 });
-    const { maintenance } = (await cluster.leader()).replica();
+    const { maintenance } = (await cluster.leader()).defaultLog.replica();
     await cluster.result(maintenance.changeSettings({ snapshotMaxRecordBytes: 1e9 }));
     for (let i = 0; i < 100; i++) await cluster.append(`k${i}`, "x".repeat(1000));
     await cluster.agreed();
@@ -74,14 +76,14 @@ describe("compaction", () => {
     await cluster.simulation.runFor(10_000);
     expect(host.halted).toBeUndefined();
     expect(traced("upkeep.delayed").at(-1)?.facts["reason"]).toContain("no room");
-    expect(host.node?.problems()).toMatchObject([{ kind: "upkeepDelayed" }]);
+    expect(host.node?.defaultLog.problems()).toMatchObject([{ kind: "upkeepDelayed" }]);
     expect(traced("compaction.started")).toHaveLength(before + 1);
     expect(disk.files().filter((path) => path.endsWith(".tmp"))).toEqual([]);
 
     disk.capacityBytes = Number.POSITIVE_INFINITY;
-    const firstIndex = () => host.node?.status().segments[0]?.firstIndex ?? 0;
+    const firstIndex = () => host.node?.defaultLog.status().segments[0]?.firstIndex ?? 0;
     await cluster.until("it has compacted", () => firstIndex() > upTo);
-    await cluster.until("the problem ends", () => host.node?.problems().length === 0);
+    await cluster.until("the problem ends", () => host.node?.defaultLog.problems().length === 0);
   });
 
   /** An operator who wants it compacted now lowers the ratio; that alone must do. */
@@ -89,19 +91,21 @@ describe("compaction", () => {
     const cluster = await SmallCluster.started(16, { ...settings, snapshotMaxRecordBytes: 1e6 });
     const leader = await cluster.leader();
     await cluster.fill(100);
-    const compacted = await cluster.result(leader.replica().maintenance.triggerSnapshot());
-    const firstIndex = () => leader.status().segments[0]?.firstIndex ?? 0;
+    const compacted = await cluster.result(
+      leader.defaultLog.replica().maintenance.triggerSnapshot(),
+    );
+    const firstIndex = () => leader.defaultLog.status().segments[0]?.firstIndex ?? 0;
     await cluster.until("the log is compacted", () => firstIndex() > compacted);
     await cluster.result(
-      leader.replica().maintenance.changeSettings({ minCleanableDirtyRatio: 0.9 }),
+      leader.defaultLog.replica().maintenance.changeSettings({ minCleanableDirtyRatio: 0.9 }),
     );
     await cluster.append("one more", "x");
-    const waiting = await cluster.result(leader.replica().maintenance.triggerSnapshot());
+    const waiting = await cluster.result(leader.defaultLog.replica().maintenance.triggerSnapshot());
     expect(waiting).toBeGreaterThan(compacted);
     await cluster.simulation.runFor(10_000);
     expect(firstIndex()).toBe(compacted + 1);
     await cluster.result(
-      leader.replica().maintenance.changeSettings({ minCleanableDirtyRatio: 0 }),
+      leader.defaultLog.replica().maintenance.changeSettings({ minCleanableDirtyRatio: 0 }),
     );
     await cluster.until("the rest is compacted too", () => firstIndex() > waiting);
   });
@@ -120,8 +124,10 @@ describe("compaction", () => {
     const node = await cluster.restarted(host);
     const starts = new Set<number>();
     await cluster.until("it has installed a snapshot", () => {
-      starts.add(node.status().logStartOffset);
-      return (node.status().segments[0]?.firstIndex ?? 0) > 20 && node.healthy;
+      starts.add(node.defaultLog.status().logStartOffset);
+      return (
+        (node.defaultLog.status().segments[0]?.firstIndex ?? 0) > 20 && node.defaultLog.healthy
+      );
     });
     await cluster.simulation.runFor(1000);
     expect([...starts]).toEqual([0]);
@@ -135,12 +141,12 @@ describe("compaction", () => {
     const leader = await cluster.leader();
     const [first] = await cluster.records(leader);
     const offset = Offset(first?.offset ?? -1);
-    const place = await cluster.result(leader.replica().reader.locate(Offset(0)));
+    const place = await cluster.result(leader.defaultLog.replica().reader.locate(Offset(0)));
     expect(place).toMatchObject({ baseOffset: offset });
     expect(place.file).toMatch(/\.compacted$/);
-    expect(await cluster.result(leader.replica().reader.offsetAtTime(place.timestamp))).toBe(
-      offset,
-    );
+    expect(
+      await cluster.result(leader.defaultLog.replica().reader.offsetAtTime(place.timestamp)),
+    ).toBe(offset);
   });
 
   it("continues after a crash of all nodes, and a trim deletes compacted segments", async () => {
@@ -155,13 +161,15 @@ describe("compaction", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
     const leader = await cluster.leader();
-    const { highWatermark } = leader.status();
+    const { highWatermark } = leader.defaultLog.status();
     expect(
-      await cluster.result(leader.replica().maintenance.trim(Offset(highWatermark + 50))),
+      await cluster.result(
+        leader.defaultLog.replica().maintenance.trim(Offset(highWatermark + 50)),
+      ),
     ).toBe(highWatermark);
     await cluster.until("nothing is compacted any more", () =>
       cluster.nodes.every((node) =>
-        node
+        node.defaultLog
           .replica()
           .maintenance.retentionStatus()
           .every(({ reason }) => reason !== "compacted"),

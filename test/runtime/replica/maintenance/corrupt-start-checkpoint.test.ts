@@ -3,7 +3,7 @@ import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { SmallCluster } from "./small-cluster.ts";
 
 function prevOf(host: SimHost): number {
-  return host.node?.status().raft?.prev.index ?? 0;
+  return host.node?.defaultLog.status().raft?.prev.index ?? 0;
 }
 
 /** Name of the checkpoint that the log of `host` begins at. */

@@ -47,7 +47,7 @@ async function expectEqualEnd(cluster: SmallCluster, host: SimHost): Promise<voi
   await cluster.fill(3);
   await cluster.agreed();
   await cluster.until("nothing is corrupt any more", () => {
-    const { raft } = host.node?.status() ?? {};
+    const { raft } = host.node?.defaultLog.status() ?? {};
     return raft?.firstFaulty === undefined && raft?.durableIndex === raft?.lastIndex;
   });
   await cluster.simulation.runFor(5000);
@@ -71,10 +71,12 @@ describe("a follower with a corrupt entry that all other logs have deleted", () 
     corruptOnDisk(host, { footer: true });
     await cluster.result(removeCheckpoints(host));
     const leader = await cluster.leader();
-    await cluster.result(leader.replica().maintenance.changeSettings({ retentionBytes: 6000 }));
+    await cluster.result(
+      leader.defaultLog.replica().maintenance.changeSettings({ retentionBytes: 6000 }),
+    );
     await cluster.fill(3);
     await cluster.until("the others have trimmed", () =>
-      cluster.nodes.every((node) => (node.status().raft?.prev.index ?? 0) > 22),
+      cluster.nodes.every((node) => (node.defaultLog.status().raft?.prev.index ?? 0) > 22),
     );
     await expectEqualEnd(cluster, host);
   });
@@ -90,10 +92,12 @@ describe("a follower with a corrupt entry that all other logs have deleted", () 
     const leader = await cluster.leader();
     const changes = { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } as const;
     await cluster.result(
-      leader.replica().maintenance.changeSettings({ ...changes, snapshotMaxIntervalMs: 1000 }),
+      leader.defaultLog
+        .replica()
+        .maintenance.changeSettings({ ...changes, snapshotMaxIntervalMs: 1000 }),
     );
     await cluster.until("the others have compacted", () =>
-      cluster.nodes.every((node) => (node.status().raft?.prev.index ?? 0) > 22),
+      cluster.nodes.every((node) => (node.defaultLog.status().raft?.prev.index ?? 0) > 22),
     );
     await expectEqualEnd(cluster, host);
   });
@@ -108,10 +112,12 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
     host.disk.fault({ operation: "create", path: /checkpoint/, effect: "hang", times: 1000 });
     await cluster.fill(60);
     const leader = await cluster.leader();
-    await cluster.result(leader.replica().maintenance.changeSettings({ retentionBytes: 6000 }));
+    await cluster.result(
+      leader.defaultLog.replica().maintenance.changeSettings({ retentionBytes: 6000 }),
+    );
     await cluster.fill(3);
     const others = cluster.simulation.hosts.filter((one) => one !== host);
-    const begins = ({ node }: SimHost) => node?.status().raft?.prev.index ?? 0;
+    const begins = ({ node }: SimHost) => node?.defaultLog.status().raft?.prev.index ?? 0;
     await cluster.until("the others have trimmed", () => others.every((one) => begins(one) > 22));
     await cluster.agreed();
     const [shorter = host, longest = host] = others;
@@ -122,17 +128,20 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
     host.disk.clearFaults();
     corruptOnDisk(host, { footer: true });
     for (const one of [host, shorter]) await cluster.restarted(one);
-    expect(host.node?.status().raft?.firstFaulty).toBeLessThan(begins(shorter));
+    expect(host.node?.defaultLog.status().raft?.firstFaulty).toBeLessThan(begins(shorter));
     await cluster.append("after", "all");
     expect(told(cluster, host, "snapshot.installed")).toMatchObject([
       { facts: { keepSuffix: true } },
     ]);
-    const kept = (await cluster.leader()).status().nextOffset;
+    const kept = (await cluster.leader()).defaultLog.status().nextOffset;
     await cluster.restarted(longest);
     await cluster.agreed();
     for (const { node, halted } of cluster.simulation.hosts) {
       expect(halted).toBeUndefined();
-      expect(node?.status()).toMatchObject({ nextOffset: kept, raft: { firstFaulty: undefined } });
+      expect(node?.defaultLog.status()).toMatchObject({
+        nextOffset: kept,
+        raft: { firstFaulty: undefined },
+      });
       expect(told(cluster, host, "log.truncated")).toEqual([]);
       const own = await cluster.records(node as LogNode);
       // Retention may have moved the start of the log between the two reads.

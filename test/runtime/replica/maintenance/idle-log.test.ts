@@ -33,7 +33,10 @@ async function filled(segmentBytes: number, settings: Partial<LogSettings>) {
   });
   await cluster.fill(10);
   const leader = await cluster.leader();
-  return { simulation: cluster.simulation, lastIndex: () => leader.status().raft?.lastIndex ?? 0 };
+  return {
+    simulation: cluster.simulation,
+    lastIndex: () => leader.defaultLog.status().raft?.lastIndex ?? 0,
+  };
 }
 
 describe("a log without appends", () => {
@@ -52,11 +55,13 @@ describe("a log without appends", () => {
     await cluster.simulation.runFor(20_000);
     const node = await cluster.leader();
     // The node remembers where this read ended: before entries without records.
-    await cluster.result(node.replica().reader.read(Offset(19), 1, "local"));
-    await cluster.result(node.replica().maintenance.trim(Offset(20)));
+    await cluster.result(node.defaultLog.replica().reader.read(Offset(19), 1, "local"));
+    await cluster.result(node.defaultLog.replica().maintenance.trim(Offset(20)));
     await cluster.simulation.runFor(5000);
     const { index } = await cluster.append("k", "after the trim");
-    const { run } = await cluster.result(node.replica().reader.read(Offset(20), 4096, "local"));
+    const { run } = await cluster.result(
+      node.defaultLog.replica().reader.read(Offset(20), 4096, "local"),
+    );
     expect(run.first).toBe(index);
   });
 });

@@ -11,7 +11,7 @@ describe("an operator", () => {
     const cluster = await SmallCluster.started(15, {});
     await cluster.fill(5);
     const leader = await cluster.leader();
-    const { maintenance } = leader.replica();
+    const { maintenance } = leader.defaultLog.replica();
     const first = await cluster.result(maintenance.roll());
     expect(await cluster.result(maintenance.roll())).toBe(first);
     expect(await cluster.result(maintenance.triggerSnapshot())).toBe(first - 1);
@@ -19,23 +19,23 @@ describe("an operator", () => {
     expect(await cluster.result(maintenance.triggerSnapshot())).toBeGreaterThan(first);
     expect(await cluster.result(maintenance.trim(Offset(5)))).toBe(5);
     await cluster.until("the first segment is gone everywhere", () =>
-      cluster.nodes.every((node) => node.status().segments[0]?.baseOffset === 5),
+      cluster.nodes.every((node) => node.defaultLog.status().segments[0]?.baseOffset === 5),
     );
     expect(await cluster.result(maintenance.trim(Offset(2)))).toBe(5);
     const other = (await cluster.follower()).node as LogNode;
     const asks: readonly Promise<number>[] = [
-      other.replica().maintenance.trim(Offset(7)),
-      other.replica().maintenance.roll(),
-      other.replica().maintenance.triggerSnapshot(),
+      other.defaultLog.replica().maintenance.trim(Offset(7)),
+      other.defaultLog.replica().maintenance.roll(),
+      other.defaultLog.replica().maintenance.triggerSnapshot(),
     ];
     for (const asked of asks)
       await expect(cluster.result(asked)).rejects.toMatchObject({ code: "NOT_LEADER" });
-    expect(other.replica().maintenance.settings()).toEqual(maintenance.settings());
+    expect(other.defaultLog.replica().maintenance.settings()).toEqual(maintenance.settings());
   });
 
   it("cannot set values that contradict each other", async () => {
     const cluster = await SmallCluster.started(16, {});
-    const { maintenance } = (await cluster.leader()).replica();
+    const { maintenance } = (await cluster.leader()).defaultLog.replica();
     await expect(
       cluster.result(maintenance.changeSettings({ retentionBytes: 100 })),
     ).rejects.toMatchObject({
@@ -55,7 +55,7 @@ describe("an operator", () => {
         .metrics()
         .flatMap(({ samples }) => samples)
         .find((sample) => sample.name === name && contains(sample.labels, labels))?.value;
-    const { segments } = node.status();
+    const { segments } = node.defaultLog.status();
     expect(value("balsa_segments", { state: "active" })).toBe(1);
     expect(value("balsa_log_size_bytes")).toBe(cluster.logBytes(node));
     const [sealed, rolls] = [
@@ -85,7 +85,9 @@ describe("a full disk", () => {
       new Promise<AppendAck | LogError>((settle) => {
         const record = { key: undefined, value: Buffer.from("v"), headers: [] };
         const payload = encodeRecordBatch([record]);
-        leader.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, settle);
+        leader.defaultLog
+          .replica()
+          .proposals.append({ payload, recordCount: 1, producer: undefined }, settle);
       });
     await cluster.until("all disks are low", () =>
       cluster.simulation.hosts.every(({ nodeId }) =>
@@ -93,7 +95,7 @@ describe("a full disk", () => {
       ),
     );
     expect(await cluster.result(refused())).toMatchObject({ code: "STORAGE_FULL" });
-    expect(await cluster.result(leader.replica().maintenance.trim(Offset(55)))).toBe(55);
+    expect(await cluster.result(leader.defaultLog.replica().maintenance.trim(Offset(55)))).toBe(55);
     await cluster.until("what was trimmed is gone, and appends go on", () => {
       const recovered = cluster.simulation.trace.filter(({ event }) => event === "disk.recovered");
       return new Set(recovered.map(({ node }) => node)).size === 3;

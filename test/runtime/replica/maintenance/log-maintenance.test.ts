@@ -34,7 +34,7 @@ describe("retention by bytes", () => {
     }
     const leader = await cluster.leader();
     await expect(
-      cluster.result(leader.replica().reader.read(Offset(0), 100, "local")),
+      cluster.result(leader.defaultLog.replica().reader.read(Offset(0), 100, "local")),
     ).rejects.toMatchObject({
       code: "OFFSET_TRIMMED",
       logStartOffset: first,
@@ -61,7 +61,8 @@ describe("retention by bytes", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
     for (const host of cluster.simulation.hosts) {
-      const { checkpoints, index } = host.node?.recoveredReplica?.maintenance.snapshots() ?? {};
+      const { checkpoints, index } =
+        host.node?.defaultLog.recoveredReplica?.maintenance.snapshots() ?? {};
       expect(checkpoints).toHaveLength(3);
       expect(checkpoints?.[0]?.index).toBe(index);
       expect(checkpointFiles(host)).toHaveLength(3);
@@ -82,14 +83,14 @@ describe("segments without records, before the first record", () => {
       for (let i = 0; i < entries; i++) {
         const leader = await cluster.leader();
         const changes = { snapshotMaxIntervalMs: 1_000_000 + i };
-        await cluster.result(leader.replica().maintenance.changeSettings(changes));
+        await cluster.result(leader.defaultLog.replica().maintenance.changeSettings(changes));
       }
       await cluster.agreed();
       await cluster.simulation.runFor(3000);
     };
     await grown(60);
     for (const node of cluster.nodes) {
-      expect(node.status().raft?.prev.index).toBeGreaterThan(0);
+      expect(node.defaultLog.status().raft?.prev.index).toBeGreaterThan(0);
       expect(cluster.logBytes(node)).toBeLessThan(3000 + 2 * 2048);
     }
     expect(cluster.starts).toEqual([0, 0, 0]);
@@ -115,7 +116,7 @@ describe("retention by age", () => {
       cluster.starts.every((start) => start === 15),
     );
     await cluster.simulation.runFor(60_000);
-    const rolls = (await cluster.leader()).status().segments;
+    const rolls = (await cluster.leader()).defaultLog.status().segments;
     expect(rolls.length).toBeLessThanOrEqual(2);
   });
 });
@@ -141,7 +142,10 @@ describe("an active segment", () => {
     await cluster.fill(3);
     await cluster.simulation.runFor(60_000);
     for (const node of cluster.nodes)
-      expect(node.status().segments.map(({ state }) => state)).toEqual(["sealed", "active"]);
+      expect(node.defaultLog.status().segments.map(({ state }) => state)).toEqual([
+        "sealed",
+        "active",
+      ]);
   });
 });
 
@@ -152,16 +156,16 @@ describe("a restart", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(3000);
     const host = await cluster.follower();
-    const before = host.node?.status();
+    const before = host.node?.defaultLog.status();
     cluster.simulation.kill(host);
     const node = await cluster.restarted(host);
     const opened = cluster.simulation.trace.findLast(
       ({ event, node: at, facts }) =>
         event === "log.opened" && at === host.nodeId && facts["checkpoint"] !== undefined,
     );
-    const sealed = node.status().segments.findLast(({ state }) => state === "sealed");
+    const sealed = node.defaultLog.status().segments.findLast(({ state }) => state === "sealed");
     expect(opened?.facts["checkpoint"]).toBe(sealed?.lastIndex);
-    expect(node.status().logStartOffset).toBe(before?.logStartOffset);
+    expect(node.defaultLog.status().logStartOffset).toBe(before?.logStartOffset);
     await cluster.fill(40);
     await cluster.agreed();
     await cluster.until("all start at the same offset", () => new Set(cluster.starts).size === 1);
@@ -173,7 +177,9 @@ describe("a restart", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(3000);
     const [start] = cluster.starts;
-    expect((await cluster.leader()).replica().maintenance.settings()?.retentionBytes).toBe(6000);
+    expect(
+      (await cluster.leader()).defaultLog.replica().maintenance.settings()?.retentionBytes,
+    ).toBe(6000);
     for (const host of cluster.simulation.hosts) cluster.simulation.crash(host, ALL_LOST);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     await cluster.leader();
@@ -181,7 +187,7 @@ describe("a restart", () => {
     expect(cluster.starts).toEqual([start, start, start]);
     await cluster.fill(30);
     await cluster.until("the log goes on shrinking", () =>
-      cluster.nodes.every((node) => node.status().logStartOffset > (start ?? 0)),
+      cluster.nodes.every((node) => node.defaultLog.status().logStartOffset > (start ?? 0)),
     );
   });
 });
@@ -216,14 +222,16 @@ describe("a follower that was away while the log shrank", () => {
     await cluster.fill(200);
     await cluster.simulation.runFor(20_000);
     await cluster.fill(10);
-    expect((await cluster.leader()).status().logStartOffset).toBeGreaterThan(20);
+    expect((await cluster.leader()).defaultLog.status().logStartOffset).toBeGreaterThan(20);
     await cluster.restarted(host);
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
     const told = cluster.simulation.trace.filter(({ node }) => node === host.nodeId);
     expect(told.map(({ event }) => event)).toContain("snapshot.installed");
     const leader = cluster.host((await cluster.leader()).nodeId);
-    expect(host.node?.status().logStartOffset).toBe(leader.node?.status().logStartOffset);
+    expect(host.node?.defaultLog.status().logStartOffset).toBe(
+      leader.node?.defaultLog.status().logStartOffset,
+    );
     expect(logFiles(host)).toEqual(logFiles(leader));
     expect(Object.keys(logFiles(host)).length).toBeGreaterThan(2);
   });
@@ -235,12 +243,12 @@ describe("a follower that was away while the log shrank", () => {
     cluster.simulation.kill(host);
     await cluster.fill(50);
     const leader = await cluster.leader();
-    const held = leader
+    const held = leader.defaultLog
       .replica()
       .maintenance.retentionStatus()
       .filter(({ reason }) => reason.startsWith("held back"));
     expect(held[0]?.explanation).toMatch(/^n\d does not have it yet; 16 KiB wait at most$/);
     await cluster.fill(150);
-    expect(leader.status().logStartOffset).toBeGreaterThan(20);
+    expect(leader.defaultLog.status().logStartOffset).toBeGreaterThan(20);
   });
 });

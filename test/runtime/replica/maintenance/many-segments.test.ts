@@ -13,7 +13,7 @@ it("a follower that catches up does not list its segments for each new one", asy
   using listing = vi.spyOn(WriteAheadLog.prototype, "segments");
   await cluster.simulation.runFor(3000);
   const listed = listing.mock.results.reduce((sum, { value }) => sum + value.length, 0);
-  const sealed = node.status().segments.filter(({ state }) => state === "sealed");
+  const sealed = node.defaultLog.status().segments.filter(({ state }) => state === "sealed");
   expect(sealed.length).toBeGreaterThanOrEqual(SEGMENTS);
   // The leader's checks of the retention rules list them once a second.
   expect(listed).toBeLessThan(20 * SEGMENTS);

@@ -35,7 +35,8 @@ export class RemoteCluster extends SmallCluster {
     await this.until("all nodes keep a small part", () =>
       // Segments without records grow to 4 KiB.
       this.nodes.every(
-        (node) => this.logBytes(node) < 4096 + 2 * 2048 || node.status().segments.length <= 2,
+        (node) =>
+          this.logBytes(node) < 4096 + 2 * 2048 || node.defaultLog.status().segments.length <= 2,
       ),
     );
   }
@@ -43,7 +44,7 @@ export class RemoteCluster extends SmallCluster {
   /** The segments in the store, as the leader reports them. */
   remote(): { readonly segments: readonly object[] } {
     const [node] = this.nodes;
-    const statuses = node?.recoveredReplica?.maintenance.retentionStatus() ?? [];
+    const statuses = node?.defaultLog.recoveredReplica?.maintenance.retentionStatus() ?? [];
     return { segments: statuses.filter(({ object }) => object !== undefined) };
   }
 

@@ -25,10 +25,11 @@ async function filled(seed: number, count: number): Promise<RemoteCluster> {
 
 async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
   const leader = await cluster.leader();
-  await cluster.result(leader.replica().maintenance.roll());
-  const closed = () => leader.status().segments.filter(({ state }) => state === "closed").length;
+  await cluster.result(leader.defaultLog.replica().maintenance.roll());
+  const closed = () =>
+    leader.defaultLog.status().segments.filter(({ state }) => state === "closed").length;
   await cluster.until("all is sealed", () => closed() === 0);
-  const { clusterId = "", clusterVersion } = leader.status();
+  const { clusterId = "", clusterVersion } = leader.defaultLog.status();
   const backup = await cluster.result(
     createBackup({
       fileSystem: disk.mount(),
@@ -41,11 +42,11 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
             {
               nodeId: leader.nodeId,
               segments: async () =>
-                leader
+                leader.defaultLog
                   .replica()
                   .maintenance.retentionStatus()
                   .map(({ segment }) => segment),
-              read: (file, position) => leader.replica().fileServer.read(file, position),
+              read: (file, position) => leader.defaultLog.replica().fileServer.read(file, position),
             },
           ],
         },
@@ -61,7 +62,7 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
 describe("a log whose old part is in the remote storage", () => {
   it("is whole in a backup, and a restored cluster makes its own copies", async () => {
     const old = await filled(1, 100);
-    const { clusterId } = (await old.leader()).status();
+    const { clusterId } = (await old.leader()).defaultLog.status();
     const disk = new SimDisk();
     const backup = await backedUp(old, disk);
     expect(backup.start.offset).toBe(0);
@@ -86,7 +87,7 @@ describe("a log whose old part is in the remote storage", () => {
     for (const node of restored.nodes) expect(await restored.offsetsOf(node)).toEqual(upTo(110));
     const before = objectsOf(old, clusterId);
     await restored.moved();
-    const { clusterId: newId } = (await restored.leader()).status();
+    const { clusterId: newId } = (await restored.leader()).defaultLog.status();
     expect(objectsOf(restored, newId).length).toBeGreaterThanOrEqual(before.length);
     // The old cluster may still run.
     expect(objectsOf(restored, clusterId)).toEqual(before);
@@ -95,7 +96,7 @@ describe("a log whose old part is in the remote storage", () => {
 
   it("is whole after a rescue, which copies what only the old cluster had stored", async () => {
     const cluster = await filled(3, 100);
-    const { clusterId } = (await cluster.leader()).status();
+    const { clusterId } = (await cluster.leader()).defaultLog.status();
     const { hosts } = cluster.simulation;
     for (const host of hosts) cluster.simulation.kill(host);
     const [n1] = hosts as [SimHost];
@@ -113,7 +114,7 @@ describe("a log whose old part is in the remote storage", () => {
     // One object that is missing delays none of the others.
     await cluster.fill(60);
     const ownObjects = () =>
-      node
+      node.defaultLog
         .replica()
         .maintenance.retentionStatus()
         .filter(({ object }) => object?.startsWith(newId));
@@ -126,7 +127,7 @@ describe("a log whose old part is in the remote storage", () => {
     cluster.simulation.kill(n1);
     node = await cluster.restarted(n1);
     await cluster.until("the new cluster has copies of its own", () =>
-      node.replica().maintenance.retentionStatus().every(copied),
+      node.defaultLog.replica().maintenance.retentionStatus().every(copied),
     );
     expect(objectsOf(cluster, clusterId).toSorted()).toEqual(before.toSorted());
     for (const name of before) cluster.store.objects.delete(name);

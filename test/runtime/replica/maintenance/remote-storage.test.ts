@@ -28,11 +28,13 @@ describe("a log with remote storage", () => {
     await cluster.moved();
     const [node] = cluster.nodes as [LogNode];
     for (const offset of [0, 7, 40]) {
-      const found = await cluster.result(node.replica().reader.locate(Offset(offset)));
+      const found = await cluster.result(node.defaultLog.replica().reader.locate(Offset(offset)));
       expect(found).toMatchObject({ baseOffset: offset, recordCount: 1 });
       expect(cluster.store.objects.has(found.file)).toBe(true);
       const { timestamp } = found;
-      expect(await cluster.result(node.replica().reader.offsetAtTime(timestamp))).toBe(offset);
+      expect(await cluster.result(node.defaultLog.replica().reader.offsetAtTime(timestamp))).toBe(
+        offset,
+      );
     }
   });
 
@@ -62,7 +64,7 @@ describe("a log with remote storage", () => {
   it("reports objects that it does not name, and leaves them alone", async () => {
     const cluster = await RemoteCluster.with(12);
     const leader = await cluster.leader();
-    const { clusterId } = leader.status();
+    const { clusterId } = leader.defaultLog.status();
     const strange = `${clusterId}/${"7".padStart(20, "0")}-0123456789abcdef`;
     cluster.store.objects.set(strange, new Uint8Array(1));
     cluster.simulation.kill(cluster.host(leader.nodeId));
@@ -71,7 +73,9 @@ describe("a log with remote storage", () => {
     await cluster.moved();
     const reported = cluster.simulation.trace.filter(({ event }) => event === "remote.unknown");
     expect(reported[0]?.facts).toMatchObject({ objects: 1, first: strange });
-    expect((await cluster.leader()).problems()).toMatchObject([{ kind: "unknownObjects" }]);
+    expect((await cluster.leader()).defaultLog.problems()).toMatchObject([
+      { kind: "unknownObjects" },
+    ]);
     expect(cluster.store.objects.has(strange)).toBe(true);
   });
 
@@ -92,7 +96,7 @@ describe("a log with remote storage", () => {
     }
     const [node] = cluster.nodes as [LogNode];
     await expect(
-      cluster.result(node.replica().reader.read(Offset(0), 100, "local")),
+      cluster.result(node.defaultLog.replica().reader.read(Offset(0), 100, "local")),
     ).rejects.toMatchObject({
       code: "OFFSET_TRIMMED",
     });
@@ -103,16 +107,18 @@ describe("a log with remote storage", () => {
     await cluster.fill(60);
     await cluster.moved();
     cluster.store.faultRate = 1;
-    const before = cluster.nodes.map((node) => node.status().segments.length);
+    const before = cluster.nodes.map((node) => node.defaultLog.status().segments.length);
     await cluster.fill(60);
     const [node] = cluster.nodes as [LogNode];
     // Not in the first object, which a store that gives old objects would get right.
-    const old = cluster.result(node.replica().reader.read(Offset(15), 100, "local"));
+    const old = cluster.result(node.defaultLog.replica().reader.read(Offset(15), 100, "local"));
     await expect(old).rejects.toMatchObject({ code: "UNAVAILABLE" });
-    const newest = await cluster.result(node.replica().reader.read(Offset(119), 100, "local"));
+    const newest = await cluster.result(
+      node.defaultLog.replica().reader.read(Offset(119), 100, "local"),
+    );
     expect(newest.run.byteLength).toBeGreaterThan(100);
     // Nothing leaves a node that the store has not confirmed.
-    const after = cluster.nodes.map((one) => one.status().segments.length);
+    const after = cluster.nodes.map((one) => one.defaultLog.status().segments.length);
     expect(Math.min(...after)).toBeGreaterThan(Math.max(...before));
     cluster.store.faultRate = 0;
     await cluster.moved();
@@ -174,7 +180,7 @@ describe("a log with remote storage", () => {
     await cluster.until("most segments are in the store", () => cluster.store.objects.size > 3);
     const [lost = ""] = cluster.store.objects.keys();
     cluster.store.objects.delete(lost);
-    const { maintenance } = (await cluster.leader()).replica();
+    const { maintenance } = (await cluster.leader()).defaultLog.replica();
     await cluster.result(maintenance.changeSettings({ localRetentionBytes: 4096 }));
     await cluster.fill(60);
     await cluster.moved();
@@ -187,16 +193,17 @@ describe("a log with remote storage", () => {
     const cluster = await RemoteCluster.with(10, { remoteStorageEnable: true });
     await cluster.fill(60);
     const leader = await cluster.leader();
-    const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
+    const index = await cluster.result(leader.defaultLog.replica().maintenance.triggerSnapshot());
     expect(index).toBeGreaterThan(60);
     await cluster.until("the store has all of it", () =>
-      leader
+      leader.defaultLog
         .replica()
         .maintenance.retentionStatus()
         .some(({ object, segment }) => segment.lastIndex === index && object !== undefined),
     );
     await cluster.simulation.runFor(20_000);
-    for (const node of cluster.nodes) expect(node.status().segments[0]?.baseOffset).toBe(0);
+    for (const node of cluster.nodes)
+      expect(node.defaultLog.status().segments[0]?.baseOffset).toBe(0);
   });
 
   it("has no local retention while older nodes would drop that setting", () => {
@@ -218,7 +225,9 @@ describe("a log with remote storage", () => {
     const delays = cluster.simulation.trace.filter(({ event }) => event === "remote.delayed");
     const reasons = delays.map(({ facts }) => facts["reason"]);
     expect(reasons).toEqual([expect.stringContaining("has no remote storage")]);
-    expect((await cluster.leader()).problems()).toMatchObject([{ kind: "remoteDelayed" }]);
+    expect((await cluster.leader()).defaultLog.problems()).toMatchObject([
+      { kind: "remoteDelayed" },
+    ]);
   });
 
   it("is refused where the log is compacted by key, and the other way round", async () => {
@@ -226,14 +235,18 @@ describe("a log with remote storage", () => {
     await cluster.fill(60);
     await cluster.moved();
     const change = async (changes: Partial<LogSettings>) =>
-      cluster.result((await cluster.leader()).replica().maintenance.changeSettings(changes));
+      cluster.result(
+        (await cluster.leader()).defaultLog.replica().maintenance.changeSettings(changes),
+      );
     await expect(change({ cleanupPolicy: "compact" })).rejects.toThrow("compacted by key");
     await change({ remoteStorageEnable: false });
     await expect(change({ cleanupPolicy: "compact" })).rejects.toThrow(
       "cannot be compacted by key",
     );
-    const { highWatermark } = (await cluster.leader()).status();
-    await cluster.result((await cluster.leader()).replica().maintenance.trim(highWatermark));
+    const { highWatermark } = (await cluster.leader()).defaultLog.status();
+    await cluster.result(
+      (await cluster.leader()).defaultLog.replica().maintenance.trim(highWatermark),
+    );
     await change({ cleanupPolicy: "compact" });
     await expect(change({ remoteStorageEnable: true })).rejects.toThrow("compacted by key");
   });

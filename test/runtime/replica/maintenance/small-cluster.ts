@@ -2,6 +2,7 @@ import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { payloadOf } from "../../../../src/common/frame.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
+import type { LogApi } from "../../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { isLeader, type SimHost } from "../../../../src/sim/cluster/host.ts";
 import type { SimulationOptions } from "../../../../src/sim/options.ts";
@@ -58,9 +59,19 @@ export class SmallCluster {
   /** The node that leads and takes appends, waited for. */
   async leader(): Promise<LogNode> {
     const leading = () =>
-      this.simulation.running.find((host) => isLeader(host) && host.node?.healthy);
+      this.simulation.running.find((host) => isLeader(host) && host.node?.defaultLog.healthy);
     await this.until("a node leads", () => leading() !== undefined);
     return leading()?.node as LogNode;
+  }
+
+  /** Waits for the leader of the log to which `append` and `fill` write. */
+  async leadingLog(): Promise<LogApi> {
+    return (await this.leader()).defaultLog;
+  }
+
+  /** That log on each running node. */
+  get openLogs(): readonly LogApi[] {
+    return this.nodes.map((node) => node.defaultLog);
   }
 
   /** A running node that follows, but not `except`. */
@@ -73,7 +84,7 @@ export class SmallCluster {
   async until(what: string, done: () => boolean, limitMs = LIMIT_MS): Promise<void> {
     if (await this.simulation.runUntil(done, limitMs)) return;
     const states = this.simulation.hosts.map(({ nodeId, node, halted }) => {
-      const { raft, segments = [], logStartOffset } = node?.status() ?? {};
+      const { raft, segments = [], logStartOffset } = node?.defaultLog.status() ?? {};
       const log = segments.map(({ firstIndex, state }) => `${firstIndex}${state[0]}`).join(" ");
       return (
         `${nodeId} ${halted?.message ?? ""} ${raft?.role} commit ${raft?.commitIndex} ` +
@@ -97,7 +108,7 @@ export class SmallCluster {
     const record = { key: Buffer.from(key), value: value && Buffer.from(value), headers: [] };
     const payload = encodeRecordBatch([{ ...record, value: record.value || undefined }]);
     for (;;) {
-      const leader = await this.leader();
+      const leader = await this.leadingLog();
       const answer = await this.result(
         new Promise<AppendAck | LogError>((settle) =>
           leader
@@ -115,14 +126,14 @@ export class SmallCluster {
     this.simulation.start(host);
     await this.until(
       `${host.nodeId} takes part`,
-      () => host.halted !== undefined || host.node?.status().raft !== undefined,
+      () => host.halted !== undefined || host.node?.defaultLog.status().raft !== undefined,
     );
     return host.node as LogNode;
   }
 
   /** Log start offsets of the running nodes. */
   get starts(): readonly number[] {
-    return this.nodes.map((node) => node.status().logStartOffset);
+    return this.nodes.map((node) => node.defaultLog.status().logStartOffset);
   }
 
   /** `count` records of about 200 bytes: ten or so fill a segment. */
@@ -132,23 +143,27 @@ export class SmallCluster {
 
   /** Every running node has applied what the leader has committed. */
   async agreed(): Promise<void> {
-    const leader = await this.leader();
+    const leader = await this.leadingLog();
     await this.until("all have applied the same", () => {
       const { commitIndex = 0 } = leader.status().raft ?? {};
-      return this.nodes.every((node) => node.status().raft?.appliedIndex === commitIndex);
+      return this.openLogs.every((log) => log.status().raft?.appliedIndex === commitIndex);
     });
   }
 
-  /** Everything that can be read from `node`, from its log start on. */
-  async records(node: LogNode): Promise<readonly ReadRecord[]> {
+  /** Returns every record of the default log that can be read from `node`. */
+  records(node: LogNode): Promise<readonly ReadRecord[]> {
+    return this.recordsIn(node.defaultLog);
+  }
+
+  async recordsIn(log: LogApi): Promise<readonly ReadRecord[]> {
     const found: ReadRecord[] = [];
-    let from = node.status().logStartOffset;
+    let from = log.status().logStartOffset;
     for (;;) {
       const {
         run,
         nextOffset = from,
         highWatermark,
-      } = await this.result(node.replica().reader.read(from, 4096, "local"));
+      } = await this.result(log.replica().reader.read(from, 4096, "local"));
       for (const chunk of run.chunks)
         for (const frame of iterateFrames(chunk)) {
           if (frame.header.type !== "data") continue;
@@ -165,6 +180,6 @@ export class SmallCluster {
 
   /** Bytes of the segments' files on a host's disk. */
   logBytes(node: LogNode): number {
-    return node.status().segments.reduce((sum, { bytes }) => sum + bytes, 0);
+    return node.defaultLog.status().segments.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 }

@@ -83,7 +83,7 @@ describe.each(POLICIES)("a storm under %s", (_policy, settings) => {
         simulation.hosts.map(({ halted }) => halted?.message),
         `seed ${seed}`,
       ).toEqual([...[undefined, undefined, undefined]]);
-      const starts = nodes.map((node) => node.status().logStartOffset);
+      const starts = nodes.map((node) => node.defaultLog.status().logStartOffset);
       expect(new Set(starts).size, `seed ${seed}: ${starts.join()}`).toBe(1);
       const logs = [];
       for (const node of nodes) logs.push(await cluster.records(node));
@@ -92,7 +92,9 @@ describe.each(POLICIES)("a storm under %s", (_policy, settings) => {
       expect(newest[2], `seed ${seed}`).toEqual(newest[0]);
       if (settings.cleanupPolicy === "compact")
         expect(newest[0], `seed ${seed}`).toEqual(storm.newest);
-      const kept = nodes.map((node) => node.replica().maintenance.retentionStatus().length);
+      const kept = nodes.map(
+        (node) => node.defaultLog.replica().maintenance.retentionStatus().length,
+      );
       expect(Math.max(...kept), `seed ${seed}`).toBeLessThan(20);
     }
   });

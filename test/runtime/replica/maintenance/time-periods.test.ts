@@ -27,11 +27,11 @@ class Clocks extends SmallCluster {
 
   async stampOf(offset: number): Promise<number> {
     const node = await this.leader();
-    return (await this.result(node.replica().reader.locate(offset as never))).timestamp;
+    return (await this.result(node.defaultLog.replica().reader.locate(offset as never))).timestamp;
   }
 
   async offsetAt(node: LogNode, timestamp: number): Promise<number> {
-    return this.result(node.replica().reader.offsetAtTime(timestamp));
+    return this.result(node.defaultLog.replica().reader.offsetAtTime(timestamp));
   }
 
   periods(): number {
@@ -90,11 +90,11 @@ describe("a log whose clocks were 30 days ahead", () => {
     await clocks.simulation.runFor(1000);
     await clocks.fill(24, 10);
     const compactedAll = (node: LogNode) =>
-      (node.status().segments[0]?.baseOffset ?? 0) > 20 &&
-      node.replica().maintenance.snapshots().index > 0;
+      (node.defaultLog.status().segments[0]?.baseOffset ?? 0) > 20 &&
+      node.defaultLog.replica().maintenance.snapshots().index > 0;
     await clocks.until("all have compacted", () => clocks.nodes.every(compactedAll));
     for (const node of clocks.nodes) {
-      const files = node
+      const files = node.defaultLog
         .replica()
         .maintenance.retentionStatus()
         .map(({ segment }) => segment);

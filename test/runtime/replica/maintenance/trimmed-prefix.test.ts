@@ -28,12 +28,12 @@ describe("a node that receives compacted segments trimmed further than their che
     cut("cut");
     await cluster.fill(80, 1000);
     const leader = await cluster.leader();
-    const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
+    const index = await cluster.result(leader.defaultLog.replica().maintenance.triggerSnapshot());
     const running = others.flatMap(({ node }) => node ?? []);
     await cluster.until("they are compacted", () =>
-      running.every((node) => (node.status().raft?.prev.index ?? 0) >= index),
+      running.every((node) => (node.defaultLog.status().raft?.prev.index ?? 0) >= index),
     );
-    const start = await cluster.result(leader.replica().maintenance.trim(Offset(40)));
+    const start = await cluster.result(leader.defaultLog.replica().maintenance.trim(Offset(40)));
     expect(start).toBeGreaterThan(20);
     await cluster.simulation.runFor(3000);
     const { node } = host;
@@ -43,7 +43,7 @@ describe("a node that receives compacted segments trimmed further than their che
     cluster.simulation.watchers.push({
       traced: ({ event }, at) => {
         if (event !== "snapshot.installed" || at !== host) return;
-        read = node
+        read = node.defaultLog
           .replica()
           .reader.read(Offset(10), 4096, "local")
           .catch((thrown: unknown) => thrown);

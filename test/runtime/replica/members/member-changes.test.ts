@@ -9,14 +9,14 @@ import { SmallCluster } from "../maintenance/small-cluster.ts";
 const n4 = { nodeId: "n4", peerAddress: "n4" };
 
 const membersOf = (node: LogNode): Membership =>
-  node.status().raft?.configuration.membership ?? { voters: [] };
+  node.defaultLog.status().raft?.configuration.membership ?? { voters: [] };
 
 /** Changes the members, on whichever node leads, until it is done. */
 async function change(
   cluster: SmallCluster,
   next: (present: Membership) => Membership,
 ): Promise<void> {
-  const { members } = (await cluster.leader()).replica();
+  const { members } = (await cluster.leader()).defaultLog.replica();
   await cluster.result(members.change(next(members.present())));
 }
 
@@ -72,7 +72,9 @@ describe("a learner that should vote", () => {
     await cluster.simulation.runFor(3000);
     const first = await cluster.leader();
     expect(membersOf(first).voters).toHaveLength(3);
-    expect(first.replica().members.learners()).toMatchObject([{ nodeId: "n4", connected: false }]);
+    expect(first.defaultLog.replica().members.learners()).toMatchObject([
+      { nodeId: "n4", connected: false },
+    ]);
 
     cluster.simulation.kill(cluster.host(first.nodeId));
     await cluster.leader();
@@ -110,7 +112,7 @@ describe("a leader that another node's log does not name yet", () => {
     const promotions = [{ nodeId: "n4" }];
     await change(cluster, ({ voters }) => ({ voters, learners: ["n4"], nodes: [n4], promotions }));
     await untilVoters(cluster, "n1", "n2", "n3", "n4");
-    await cluster.result((await cluster.leader()).replica().transfer.request("n4"));
+    await cluster.result((await cluster.leader()).defaultLog.replica().transfer.request("n4"));
     return cluster;
   }
 
@@ -134,7 +136,7 @@ describe("a leader that another node's log does not name yet", () => {
     await cluster.until("n4 votes", () =>
       cluster.nodes.every((node) => membersOf(node).voters.includes("n4")),
     );
-    await cluster.result((await cluster.leader()).replica().transfer.request("n4"));
+    await cluster.result((await cluster.leader()).defaultLog.replica().transfer.request("n4"));
     await cluster.restarted(away);
     await cluster.agreed();
     // Three of four are needed.
@@ -149,13 +151,13 @@ describe("a change of the members", () => {
     const leader = await cluster.leader();
     const removed = (await cluster.follower()).nodeId;
     const voters = ["n1", "n2", "n3", "n4"].filter((nodeId) => nodeId !== removed);
-    const running = leader.replica().members.change({ voters });
-    expect(() => leader.replica().members.present()).toThrow(`${removed} is removed`);
+    const running = leader.defaultLog.replica().members.change({ voters });
+    expect(() => leader.defaultLog.replica().members.present()).toThrow(`${removed} is removed`);
     await cluster.result(running);
-    const { commitIndex = 0, configuration } = leader.status().raft ?? {};
+    const { commitIndex = 0, configuration } = leader.defaultLog.status().raft ?? {};
     expect(configuration?.membership.outgoing).toBeUndefined();
     expect(configuration?.index).toBeLessThanOrEqual(commitIndex);
-    expect(leader.replica().members.present().voters).toEqual(voters);
+    expect(leader.defaultLog.replica().members.present().voters).toEqual(voters);
   });
 
   it("has an unknown outcome when the leader is cut off meanwhile", async () => {
@@ -164,12 +166,12 @@ describe("a change of the members", () => {
     const voters = ["n1", "n2", "n3", "n4"].slice(0, 3);
     for (const { nodeId } of cluster.nodes)
       if (nodeId !== leader.nodeId) cluster.simulation.kill(cluster.host(nodeId));
-    await expect(cluster.result(leader.replica().members.change({ voters }))).rejects.toMatchObject(
-      {
-        outcome: "unknown",
-        hint: expect.stringContaining("balsa members list"),
-      },
-    );
+    await expect(
+      cluster.result(leader.defaultLog.replica().members.change({ voters })),
+    ).rejects.toMatchObject({
+      outcome: "unknown",
+      hint: expect.stringContaining("balsa members list"),
+    });
   });
 });
 
@@ -182,20 +184,25 @@ describe("a new node whose leader fails before the others know of it", () => {
     const others = ["n1", "n2", "n3"].filter((nodeId) => nodeId !== leader.nodeId);
     for (const other of others) cluster.simulation.network.cut(leader.nodeId, other);
     const added = { learners: ["n4"], nodes: [n4] };
-    const adding = leader
+    const adding = leader.defaultLog
       .replica()
-      .members.change({ ...leader.replica().members.present(), ...added });
+      .members.change({ ...leader.defaultLog.replica().members.present(), ...added });
     const { node } = cluster.host("n4");
-    await cluster.until("it has some of the log", () => (node?.status().raft?.lastIndex ?? 0) > 0);
+    await cluster.until(
+      "it has some of the log",
+      () => (node?.defaultLog.status().raft?.lastIndex ?? 0) > 0,
+    );
     await expect(cluster.result(adding)).rejects.toMatchObject({ outcome: "unknown" });
 
     cluster.simulation.network.restoreAll();
     await cluster.simulation.runFor(15_000);
     expect(cluster.host("n4").halted).toBeUndefined();
-    expect(node?.status().waiting).toMatch(/^is not added yet: run `balsa members add n4/);
+    expect(node?.defaultLog.status().waiting).toMatch(
+      /^is not added yet: run `balsa members add n4/,
+    );
     await change(cluster, (present) => ({ ...present, ...added }));
     await cluster.agreed();
-    expect(node?.status().waiting).toBeUndefined();
+    expect(node?.defaultLog.status().waiting).toBeUndefined();
   });
 });
 
@@ -230,7 +237,7 @@ describe("a voter that should lead", () => {
     await change(cluster, (present) => ({ ...present, preferred: [preferred] }));
     const leads = async () =>
       cluster.until(`${preferred} leads`, () => {
-        const { role } = cluster.host(preferred).node?.status().raft ?? {};
+        const { role } = cluster.host(preferred).node?.defaultLog.status().raft ?? {};
         return role === "leader";
       });
     await leads();

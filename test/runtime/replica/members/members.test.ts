@@ -9,13 +9,14 @@ import { rounds, SEED } from "../../../support/seed.ts";
 
 const ALL = ["n1", "n2", "n3", "n4"];
 
-const membersOf = (node: LogNode | undefined) => node?.status().raft?.configuration.membership;
+const membersOf = (node: LogNode | undefined) =>
+  node?.defaultLog.status().raft?.configuration.membership;
 
 const address = (nodeId: string) => ({ nodeId, peerAddress: nodeId });
 
 const leaderOf = (node: LogNode) => ({
   nodeId: node.nodeId,
-  term: node.status().raft?.currentTerm,
+  term: node.defaultLog.status().raft?.currentTerm,
 });
 
 async function change(
@@ -26,7 +27,7 @@ async function change(
 ): Promise<void> {
   for (;;) {
     const leader = await cluster.leader();
-    const changing = leader.replica().members.change({ voters, learners, nodes });
+    const changing = leader.defaultLog.replica().members.change({ voters, learners, nodes });
     const error = await cluster.result(changing).catch((thrown: unknown) => LogError.from(thrown));
     if (error === undefined) break;
     // The log does not name the disk of a new voter yet.
@@ -94,7 +95,7 @@ async function turbulence(seed: number): Promise<void> {
       const learners = others.filter(() => draw(2) === 0);
       const leader = await cluster.leader();
       // Refused while another change is under way.
-      leader
+      leader.defaultLog
         .replica()
         .members.change({ voters, learners })
         .catch(() => undefined);
@@ -152,17 +153,20 @@ describe("a cluster whose members change", () => {
     const cluster = await SmallCluster.started(7, {}, { nodes: 4, founders: 3 });
     await cluster.fill(30);
     const n4 = cluster.host("n4");
-    expect(n4.node?.status().raft?.lastIndex ?? 0).toBe(0);
+    expect(n4.node?.defaultLog.status().raft?.lastIndex ?? 0).toBe(0);
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
     await cluster.agreed();
     expect(await cluster.records(n4.node as LogNode)).toHaveLength(30);
     // Before it votes it may get another disk: the log names the one on which it answers.
-    await cluster.until("the log names its disk", () => n4.node?.status().voter === true);
+    await cluster.until(
+      "the log names its disk",
+      () => n4.node?.defaultLog.status().voter === true,
+    );
     cluster.simulation.kill(n4);
     n4.disk.wipe();
     await cluster.restarted(n4);
     await change(cluster, ALL);
-    expect(n4.node?.status().voter).toBe(true);
+    expect(n4.node?.defaultLog.status().voter).toBe(true);
     const { nodeId, term } = leaderOf(await cluster.leader());
     // A majority of four needs it, and the leader counts it at once.
     cluster.simulation.kill(await cluster.follower("n4"));
@@ -183,14 +187,14 @@ describe("a cluster whose members change", () => {
       },
     });
     await cluster.simulation.runFor(2000);
-    expect([stops, n4.node?.status().waiting]).toEqual([
+    expect([stops, n4.node?.defaultLog.status().waiting]).toEqual([
       0,
       expect.stringContaining("balsa members add n4 n4"),
     ]);
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
     await cluster.until("it has joined", () => stops === 1 && !n4.process.alive);
     await cluster.restarted(n4);
-    expect(n4.node?.status().raft?.lastIndex).toBe(0);
+    expect(n4.node?.defaultLog.status().raft?.lastIndex).toBe(0);
     await cluster.agreed();
     expect(stops).toBe(1);
   });
@@ -200,7 +204,7 @@ describe("a cluster whose members change", () => {
     cluster.simulation.kill(cluster.host("n4"));
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
     const leader = await cluster.leader();
-    const refused = cluster.result(leader.replica().members.change({ voters: ALL }));
+    const refused = cluster.result(leader.defaultLog.replica().members.change({ voters: ALL }));
     await expect(refused).rejects.toMatchObject({ code: "UNAVAILABLE" });
     await cluster.restarted(cluster.host("n4"));
     await cluster.agreed();
@@ -219,11 +223,11 @@ describe("a cluster whose members change", () => {
     lose(lost);
     await cluster.restarted(lost);
     await cluster.agreed();
-    expect(lost.node?.status().voter).toBe(false);
+    expect(lost.node?.defaultLog.status().voter).toBe(false);
 
     await change(cluster, others, [lost.nodeId], [address(lost.nodeId)]);
     await change(cluster, ["n1", "n2", "n3"]);
-    expect(lost.node?.status().voter).toBe(true);
+    expect(lost.node?.defaultLog.status().voter).toBe(true);
     cluster.simulation.kill(await cluster.follower(lost.nodeId));
     await cluster.append("k", "with its vote");
     cluster.simulation.kill(lost);
@@ -250,7 +254,9 @@ describe("a cluster whose members change", () => {
     // Both founded the cluster, with n2: they would be a majority.
     for (const nodeId of ["n1", "n3"]) await cluster.restarted(cluster.host(nodeId));
     await cluster.simulation.runFor(5000);
-    expect(n1.node?.status().raft?.role).toBe(hasCheckpoint ? "preCandidate" : "follower");
+    expect(n1.node?.defaultLog.status().raft?.role).toBe(
+      hasCheckpoint ? "preCandidate" : "follower",
+    );
     if (hasCheckpoint) expect(membersOf(n1.node)?.voters).toEqual(now);
 
     for (const nodeId of ["n2", "n4"]) await cluster.restarted(cluster.host(nodeId));
@@ -268,7 +274,7 @@ describe("a cluster whose members change", () => {
     const leader = await cluster.leader();
     const host = cluster.host(leader.nodeId);
     cluster.simulation.kill(await cluster.follower());
-    leader
+    leader.defaultLog
       .replica()
       .maintenance.changeSettings({ retentionMs: 987_654_321 })
       .catch(() => undefined);

@@ -20,13 +20,13 @@ describe("a leadership transfer", () => {
     const payload = encodeRecordBatch([RECORD]);
     const outcomes: (AppendAck | LogError)[] = [];
     const append = () =>
-      old
+      old.defaultLog
         .replica()
         .proposals.append({ payload, recordCount: 1, producer: undefined }, (said) =>
           outcomes.push(said),
         );
     for (let i = 0; i < 5; i++) append();
-    const moved = old.replica().transfer.request();
+    const moved = old.defaultLog.replica().transfer.request();
     for (let i = 0; i < 5; i++) append();
     const { leaderId } = await cluster.result(moved);
     expect(leaderId).not.toBe(old.nodeId);
@@ -42,7 +42,7 @@ describe("a leadership transfer", () => {
     const leader = await cluster.leader();
     const { nodeId } = await cluster.follower();
     cluster.simulation.kill(cluster.host(nodeId));
-    const moved = leader.replica().transfer.request(nodeId);
+    const moved = leader.defaultLog.replica().transfer.request(nodeId);
     const appended = cluster.append("k", "v");
     await expect(cluster.result(moved)).rejects.toMatchObject({ code: "ABORTED" });
     expect(await appended).toMatchObject({ term: 1 });
@@ -58,8 +58,8 @@ describe("a leadership transfer", () => {
       await cluster.simulation.runFor(20);
     }
     expect((await cluster.leader()).nodeId).not.toBe(slow.nodeId);
-    expect(slow.trace().map(({ event }) => event)).toContain("disk.slow");
-    expect(slow.problems()).toMatchObject([{ kind: "diskSlow" }]);
+    expect(slow.defaultLog.trace().map(({ event }) => event)).toContain("disk.slow");
+    expect(slow.defaultLog.problems()).toMatchObject([{ kind: "diskSlow" }]);
   });
 });
 

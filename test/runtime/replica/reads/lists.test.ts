@@ -63,7 +63,7 @@ describe("lists by prefix and gets", () => {
       for (const node of cluster.nodes) {
         // Only this node answers.
         const refusals = cluster.nodes.map((other) =>
-          other === node ? undefined : vi.spyOn(other.replica().reader, "offsets"),
+          other === node ? undefined : vi.spyOn(other.defaultLog.replica().reader, "offsets"),
         );
         const refusal = new LogError("UNAVAILABLE", "ask another node");
         for (const spy of refusals) spy?.mockRejectedValue(refusal);
@@ -106,7 +106,7 @@ describe("lists by prefix and gets", () => {
       for (const key of keys) for (const one of [key, "b"]) await change([[one, "x".repeat(2000)]]);
     };
     await cluster.result(rewrite());
-    const { reader } = (await cluster.leader()).replica();
+    const { reader } = (await cluster.leader()).defaultLog.replica();
     for (const step of ["offsets", "read"] as const) {
       // Before the node looks the keys up; and before it reads the first of them.
       const original = (reader[step] as (...asked: unknown[]) => Promise<never>).bind(reader);
@@ -129,7 +129,7 @@ describe("lists by prefix and gets", () => {
     for (let at = 0; at < 200; at++)
       await cluster.result(change([[`${at % 50}/${at}`, "x".repeat(1000)]]));
     await cluster.result(view.ready());
-    const read = vi.spyOn((await cluster.leader()).replica().reader, "read");
+    const read = vi.spyOn((await cluster.leader()).defaultLog.replica().reader, "read");
     expect(await cluster.result(entriesOf(view, "7/"))).toEqual(expectedOf("7/"));
     expect(read.mock.calls.map(([from]) => from)).toEqual([7, 57, 107, 157, 200].map(Offset));
   });
@@ -139,7 +139,7 @@ describe("lists by prefix and gets", () => {
     const keys = Array.from({ length: 200 }, (_, at) => `${at}`);
     await cluster.result(change(keys.map((key) => [key, key])));
     await cluster.result(view.ready());
-    const { reader } = (await cluster.leader()).replica();
+    const { reader } = (await cluster.leader()).defaultLog.replica();
     const { scheduler } = cluster.host("n1").process;
     const mostAtOnce = { offsets: 0, read: 0 };
     for (const step of ["offsets", "read"] as const) {

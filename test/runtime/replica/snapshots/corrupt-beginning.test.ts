@@ -29,9 +29,9 @@ async function compacted(seed: number): Promise<SmallCluster> {
 
 async function compactMore(cluster: SmallCluster): Promise<void> {
   const leader = await cluster.leader();
-  const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
+  const index = await cluster.result(leader.defaultLog.replica().maintenance.triggerSnapshot());
   await cluster.until("all are compacted", () =>
-    cluster.nodes.every((node) => (node.status().raft?.prev.index ?? 0) >= index),
+    cluster.nodes.every((node) => (node.defaultLog.status().raft?.prev.index ?? 0) >= index),
   );
   await cluster.agreed();
 }
@@ -69,7 +69,7 @@ describe("a node whose compacted log is corrupt", () => {
   it("repairs it also if it had no peers when it started", async () => {
     const options = { ...SCRUBBED, nodes: 2, founders: 1 };
     const cluster = await SmallCluster.started(41, COMPACTING, options);
-    const { members } = (await cluster.leader()).replica();
+    const { members } = (await cluster.leader()).defaultLog.replica();
     const nodes = [{ nodeId: "n2", peerAddress: "n2" }];
     await cluster.result(members.change({ ...members.present(), learners: ["n2"], nodes }));
     await cluster.fill(60);
@@ -149,7 +149,9 @@ describe("a node whose compacted log is corrupt", () => {
     if (node === undefined) throw new Error("it runs");
     const leader = await cluster.leader();
     await cluster.until("as far as the others", () => {
-      return node.status().raft?.prev.index === leader.status().raft?.prev.index;
+      return (
+        node.defaultLog.status().raft?.prev.index === leader.defaultLog.status().raft?.prev.index
+      );
     });
     expect(await cluster.records(node)).toEqual(await cluster.records(leader));
   });
@@ -167,7 +169,7 @@ describe("a node whose compacted log is corrupt", () => {
     for (const host of cluster.simulation.hosts) {
       expect(host.halted).toBeUndefined();
       expect(told(cluster, host, "snapshot.mended")).toEqual([]);
-      const read = host.node?.replica().reader.read(Offset(0), 4096, "local");
+      const read = host.node?.defaultLog.replica().reader.read(Offset(0), 4096, "local");
       if (read === undefined) throw new Error("it runs");
       await expect(cluster.result(read)).rejects.toMatchObject({ code: "CORRUPT" });
     }
@@ -188,7 +190,7 @@ describe("a leader whose checkpoint at its log's start is corrupt", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(3000);
     const host = cluster.host((await cluster.leader()).nodeId);
-    const prev = host.node?.status().raft?.prev.index ?? 0;
+    const prev = host.node?.defaultLog.status().raft?.prev.index ?? 0;
     expect(prev).toBeGreaterThan(0);
     const name = `${String(prev).padStart(20, "0")}.checkpoint`;
     host.disk.flip(pathsOf(host, "checkpoint").find((path) => path.endsWith(name)) ?? "", 60);
@@ -226,7 +228,7 @@ describe("a node without an intact checkpoint to start from", () => {
     expect(host.halted).toBeUndefined();
     expect(told(cluster, host, "snapshot.mended")).toHaveLength(1);
     expect(told(cluster, host, "snapshot.installed")).toEqual([]);
-    expect(node.status().voter).toBe(true);
+    expect(node.defaultLog.status().voter).toBe(true);
     expect(await cluster.records(node)).toEqual(await cluster.records(await cluster.leader()));
   });
 

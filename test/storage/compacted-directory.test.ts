@@ -58,7 +58,7 @@ describe("dump of a compacted log", () => {
     expect(frames).toHaveLength(11);
   });
 
-  it("shows frames and the fault where the end of the file is corrupt", async () => {
+  it("shows the frames and the fault if the end of the file is corrupt", async () => {
     disk.flip(COMPACTED, disk.readFile(COMPACTED).length - 1);
     const frames = await framesOf(COMPACTED);
     expect(frames).toHaveLength(12);
@@ -68,7 +68,7 @@ describe("dump of a compacted log", () => {
 
 describe("repair of a compacted log", () => {
   const repair = (apply: boolean) => repairDataDirectory(disk.mount(), "data", { apply });
-  /** Where its SHA-256 is: at its end. */
+  /** The position of the file's SHA-256, which is at its end. */
   const sumOfManifest = () => disk.readFile(MANIFEST).length - 32;
 
   it("finds nothing to do in an intact directory", async () => {

@@ -32,7 +32,7 @@ const contents = (disk: SimDisk) =>
   disk.files().map((file) => [file, Buffer.from(disk.readFile(file)).toString("hex")]);
 
 describe("an empty data directory", () => {
-  it("becomes a node's, with a random disk id and no cluster, durably", async () => {
+  it("durably gets the node's id, a random disk id and no cluster", async () => {
     const disk = new SimDisk();
     const directory = await open(disk);
     const { current } = directory.identity;
@@ -93,7 +93,7 @@ describe("a data directory", () => {
     expect((await open(disk)).identity.current.cluster).toMatchObject(cluster);
   });
 
-  it("of a newer program is refused, and unchanged", async () => {
+  it("is refused and unchanged if a newer program wrote it", async () => {
     const disk = await usedDisk();
     const value: DiskIdentity = { nodeId: "n1", diskId: "d", cluster: undefined };
     disk.put(IDENTITY_FILES[0], encodeRecord({ ...IDENTITY_FORMAT, versionOf: () => 3 }, 9, value));
@@ -154,7 +154,7 @@ describe("the hard state of a data directory", () => {
     expect((await open(disk)).hardState.trusted).toBe(false);
   });
 
-  it("gives the disk another id once if it is absent, also if the node joined later", async () => {
+  it("gives the disk one new id if it is lost, even on a node that joined later", async () => {
     const disk = await usedDisk();
     const directory = await open(disk);
     const { cluster, diskId } = directory.identity.current;

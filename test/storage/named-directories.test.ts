@@ -48,7 +48,7 @@ describe("the directory of a new log", () => {
 });
 
 describe("the directories of named logs", () => {
-  it("may all be lost at once: the identity has room for the reason", async () => {
+  it("can all be lost at once, and the reason still fits into the identity", async () => {
     const [fileSystem, random, path] = [new SimDisk().mount(), seededRandom(1), "var/lib/balsa/n1"];
     const root = await openDataDirectory(fileSystem, path, { nodeId: "n1", random });
     await root.identity.update((current) => ({ ...current, hasLogs: true }));

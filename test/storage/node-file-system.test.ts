@@ -39,7 +39,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-describe("a file of the machine", () => {
+describe("a file on the real disk", () => {
   it("returns what was written at explicit positions in any number of chunks", async () => {
     const chunks = Array.from({ length: 3000 }, (_, i) => bytes(`chunk ${i};`));
     const file = await nodeFileSystem.open(at("f"), "create");
@@ -131,7 +131,7 @@ describe("a file of the machine", () => {
   });
 });
 
-describe("a directory of the machine", () => {
+describe("a directory on the real disk", () => {
   it("is created with its parents, for its user only, and may exist already", async () => {
     await nodeFileSystem.makeDirectory(at("a/b/c"));
     await nodeFileSystem.makeDirectory(at("a/b/c"));

@@ -29,8 +29,8 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  // The next directory may get this one's inode, and with it the name of the socket that a process
-  // holds until it is gone: waited for, since that was once met.
+  // Wait until the process is gone. The next directory may get this one's inode, and with it the
+  // name of the socket that the process still holds.
   if (child !== undefined && child.exitCode === null && child.signalCode === null) {
     child.kill("SIGKILL");
     await once(child, "exit");
@@ -115,7 +115,7 @@ describe("the lock of a data directory", () => {
     await lock.release();
   });
 
-  // Only root can be somebody else for a moment.
+  // Only root can switch to another user temporarily.
   it.runIf(isLinux && process.getuid?.() === 0)(
     "ignores a stranger with the old name",
     async () => {
@@ -128,7 +128,7 @@ describe("the lock of a data directory", () => {
       const lock = await lockDirectory(directory);
       await expect(lockDirectory(directory)).rejects.toThrow(`is in use by process ${process.pid}`);
       await lock.release();
-      // What the first version left behind may be its own, in another container.
+      // The `LOCK` may belong to a process of the first version in another container.
       await writeFile(lockFile(), `999999999 1 ${(await identify(process.pid)).bootId}\n`);
       await expect(lockDirectory(directory)).rejects.toThrow("is in use by process 999999999");
     },
@@ -167,7 +167,7 @@ describe("the lock of a data directory", () => {
     expect(await readdir(directory)).toEqual([path.basename(deep)]);
   });
 
-  it("is refused, with a way out, if nothing tells whether the owner is dead", async () => {
+  it("is refused with a hint if it is unknown whether the owner is dead", async () => {
     await writeFile(lockFile(), `${process.pid} - -\n`);
     await expect(lockDirectory(directory)).rejects.toThrow(`remove ${lockFile()}`);
   });

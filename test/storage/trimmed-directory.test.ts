@@ -13,7 +13,7 @@ import { diskAfter, FAR_AHEAD, startAfterSegment } from "./log/support/tracked-p
 const CHECKPOINT_8 = `data/snapshots/${"8".padStart(20, "0")}.checkpoint`;
 const FIRST = `${LOG}/${"8".padStart(20, "0")}`;
 
-/** As it was before anything went: entries 1 to 4, 5 to 8, 9 to 12 sealed, 13 and 14 active. */
+/** The log before any deletion: entries 1 to 4, 5 to 8 and 9 to 12 sealed, 13 and 14 active. */
 let whole: SimDisk;
 /** The log begins with entry 9. */
 let disk: SimDisk;
@@ -52,7 +52,7 @@ function loseHardState(on: SimDisk): void {
   for (const path of ["data/hard-state.0", "data/hard-state.1"]) flip(on, path, 40);
 }
 
-/** Files of the oldest segments, as they were before they went. */
+/** The files of the oldest segments, as they were before their deletion. */
 function bringBack(stems: readonly string[]): void {
   for (const stem of stems)
     for (const kind of ["log", "index"])
@@ -63,7 +63,7 @@ const STEM_1 = "0".repeat(20);
 const STEM_5 = "4".padStart(20, "0");
 
 describe("verify of a log whose prefix was deleted", () => {
-  it("finds nothing, and counts what it looked at", async () => {
+  it("finds no problem, and counts what it checked", async () => {
     expect(lines(await verify(disk))).toEqual([]);
     expect(await counted(disk)).toMatchObject({ segments: 2, frames: 6, checkpoints: 2 });
   });
@@ -104,7 +104,7 @@ describe("verify of a log whose prefix was deleted", () => {
     expect(await advice(whole, [4, 8, 12])).toContain("starts from the first entry");
   });
 
-  it("looks at one checkpoint alone", async () => {
+  it("can check a single checkpoint", async () => {
     expect(lines(await verify(disk, CHECKPOINT_8))).toEqual([]);
     flip(disk, CHECKPOINT_8, 60);
     expect(lines(await verify(disk, CHECKPOINT_8))).toEqual([
@@ -126,7 +126,7 @@ describe("verify of a log whose prefix was deleted", () => {
     ]);
   });
 
-  it("calls the oldest segment absent when it is, though the manifest names it", async () => {
+  it("reports a missing oldest segment that the manifest names", async () => {
     await remove(disk, `${FIRST}.log`, `${FIRST}.index`);
     expect(lines(await verify(disk))[0]).toBe(
       `absent ${FIRST}.log: absent; the hard state names it as the oldest segment`,
@@ -205,7 +205,7 @@ describe("offline commands on a log whose prefix was deleted", () => {
     expect(await describedFiles(disk.mount(), CHECKPOINT_8)).toEqual([eight]);
   });
 
-  it("makes the index entries of its first segment again, header and all", async () => {
+  it("rebuilds the index of its first segment, including the header", async () => {
     for (const kind of ["start", "repair"]) {
       const damaged = disk.fork();
       flip(damaged, `${FIRST}.index`, 20);
@@ -240,7 +240,7 @@ describe("repair of a log whose prefix was deleted", () => {
     expect(disk.readFile(CHECKPOINT_8)).toEqual(before);
   });
 
-  it("is stuck where the log has a past and no checkpoint is intact", async () => {
+  it("cannot help if no checkpoint is intact", async () => {
     const twelve = CHECKPOINT_8.replace("08.", "12.");
     for (const file of [CHECKPOINT_8, twelve]) flip(disk, file, 60);
     expect((await repair()).map(({ kind }) => kind)).toEqual(["start", "start", "stuck"]);
@@ -248,7 +248,7 @@ describe("repair of a log whose prefix was deleted", () => {
 });
 
 describe("a log whose prefix was deleted and whose hard state is lost", () => {
-  it("is taken from the files when a checkpoint vouches for its beginning", async () => {
+  it("is recovered from the files if a checkpoint confirms its start", async () => {
     loseHardState(disk);
     const { log, data } = await openLog(disk.mount());
     expect(data.hardState.trusted).toBe(false);
@@ -273,7 +273,7 @@ describe("a log whose prefix was deleted and whose hard state is lost", () => {
 });
 
 describe("segments older than the first", () => {
-  it("are corruption where no snapshot covers them", async () => {
+  it("count as corruption if no snapshot covers them", async () => {
     bringBack([STEM_1, STEM_5]);
     const opened = await openLog(disk.mount());
     expect(opened.notes.filter((note) => /the log begins after it/.test(note)).length).toBe(4);
@@ -284,7 +284,7 @@ describe("segments older than the first", () => {
     await expect(openLog(disk.mount())).rejects.toThrow(/older than the oldest one/);
   });
 
-  it("never stand in for the first one, though they share its base offset", async () => {
+  it("never replace the first one, even if they share its base offset", async () => {
     // 0-… has no records, so that the next segment begins with the same offset.
     const shared = await diskAfter(
       async (tracked) => {

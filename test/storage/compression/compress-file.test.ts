@@ -31,7 +31,7 @@ describe("compressing a file", () => {
     expect(disk.pendingChanges()).toEqual([]);
   });
 
-  it("leaves nothing when the plain file rots meanwhile", async () => {
+  it("leaves no file behind if the plain file becomes corrupt meanwhile", async () => {
     const { disk, path } = await sealedSegment();
     const rotting = changedFiles(disk.mount(), /\.deflate$/, (file) => ({
       sync: () => {
@@ -51,7 +51,7 @@ describe("compressing a file", () => {
 
   it("leaves nothing when the file does not get smaller", async () => {
     const { disk, path } = await sealedSegment();
-    // The heads take more than blocks so small can save.
+    // The heads take more space than such small blocks can save.
     const result = await compress(disk.mount(), path, { blockBytes: 24 });
     expect(result.kind).toBe("larger");
     expect(besideOf(disk)).toEqual([]);

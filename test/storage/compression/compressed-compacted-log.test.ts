@@ -46,7 +46,7 @@ async function opened(fileSystem: FileSystem, { compactedTo }: Made): Promise<Co
   return (await openOn(fileSystem, hardState)).compacted;
 }
 
-/** What a node does with every file of its compacted log. */
+/** Compresses every file of the compacted log, as a node does. */
 async function compressAll(fileSystem: FileSystem, compacted: CompactedLog): Promise<void> {
   for (const file of compacted.manifest?.files ?? []) {
     const result = await compress(fileSystem, `${SNAPSHOTS}/${file.name}`);
@@ -109,7 +109,7 @@ describe("a compressed compacted file", () => {
       if (Array.isArray(seen)) expect(seen).toEqual(made.records);
       else expect(seen).toMatchObject({ code: "CORRUPT" });
       await scrubRound(compacted);
-      // With a corrupt head nothing is lost, and it is to be compressed again.
+      // A corrupt head loses no data, and the file must be compressed again.
       if (compacted.corruption.length === 0) {
         expect(seen).toEqual(made.records);
         const plain = compacted.segments().filter(({ storedBytes }) => storedBytes === undefined);

@@ -32,7 +32,7 @@ function mounted(disk: SimDisk): FileSystem {
   return inflatingFileSystem(disk.mount());
 }
 
-/** Blocks that differ from the plain file's; each must be zeros then. */
+/** Finds the blocks that differ from the plain file. Each of them must consist of zeros. */
 function lostBlocks(found: Uint8Array, plain: Uint8Array): readonly number[] {
   const lost: number[] = [];
   for (let at = 0; at < plain.length; at += BLOCK_BYTES) {
@@ -123,7 +123,7 @@ describe("a compressed file", () => {
 
   it("allocates no more memory than its size allows, whatever it claims", async () => {
     const { disk, path } = await compressedSegment();
-    // 64 MiB of zeros in a block that should hold 300 bytes; its sum is right.
+    // This block should hold 300 bytes, but inflates to 64 MiB of zeros. Its checksum is right.
     const stored = bomb(64 << 20).subarray(0, 299);
     const place = { storedBytes: stored.length, crc: crc32(stored) };
     const head = encodeHead({ blockBytes: 300, logicalBytes: 300, blocks: [place] });
@@ -135,7 +135,7 @@ describe("a compressed file", () => {
     new DataView(lying.buffer).setUint32(24, 0xffff_ffff, true);
     disk.put(path, lying);
     expect(await readWhole(mounted(disk), path)).toHaveLength(lying.length);
-    // One whose numbers do not agree with each other is none, though its sum is right.
+    // A head whose numbers contradict each other is invalid, although its checksum is right.
     const odd = encodeHead({ blockBytes: 1, logicalBytes: 2 ** 52, blocks: [place] });
     disk.put(path, odd);
     expect(await readWhole(mounted(disk), path)).toHaveLength(odd.length);

@@ -37,7 +37,7 @@ async function compressedLog(): Promise<Made & { readonly plain: Buffer }> {
   return { ...made, mount: inflating, plain };
 }
 
-/** The entries that a block of the compressed file holds bytes of. */
+/** The entries that have bytes in a given block of the compressed file. */
 function entriesIn(block: number): readonly number[] {
   const first = Math.floor((block * BLOCK_BYTES) / FRAME_BYTES) + 1;
   const last = Math.floor(((block + 1) * BLOCK_BYTES - 1) / FRAME_BYTES) + 1;
@@ -91,7 +91,7 @@ describe("a compressed segment", () => {
   });
 });
 
-/** What a node does: the file is compressed, then the log takes it. */
+/** Compresses the file and hands it to the log, as a node does. */
 async function compressAndTake(mount: FileSystem, path = PATH): Promise<void> {
   const { log } = await openLog(mount);
   log.committed(9 as LogIndex);
@@ -111,7 +111,7 @@ async function expectAll(disk: SimDisk, made: Made): Promise<void> {
   disk.kill();
 }
 
-/** Stops a compression at every boundary; whatever a crash leaves is the same log. */
+/** Stops a compression at every disk operation, and checks that every crash leaves the same log. */
 async function survivesEveryCrash(
   planted = (fileSystem: FileSystem): FileSystem => fileSystem,
 ): Promise<number> {

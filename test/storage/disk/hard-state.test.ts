@@ -39,7 +39,7 @@ describe("hard state", () => {
     expect(store.trusted).toBe(true);
   });
 
-  it("keeps what it reported through a power loss, and counts every boot", async () => {
+  it("keeps every acknowledged update through a power loss, and counts every boot", async () => {
     const store = await open(await votedDisk());
     expect(store.current).toMatchObject({ currentTerm: 5, votedFor: "n2", incarnation: 3 });
   });
@@ -111,7 +111,7 @@ describe("a corrupt hard state file", () => {
     expect(disk.readFile("d/hard-state.0")).toEqual(disk.readFile("d/hard-state.1"));
   });
 
-  it("is not trusted for good if both files are corrupt", async () => {
+  it("makes the hard state permanently untrusted if both files are corrupt", async () => {
     const disk = await votedDisk();
     for (const file of files) disk.flip(file, 100);
     const notes: string[] = [];
@@ -132,7 +132,7 @@ describe("a corrupt hard state file", () => {
     expect((await open(disk.fork(), true)).trusted).toBe(true);
   });
 
-  it("of a newer version is refused, and nothing is changed", async () => {
+  it("is refused and unchanged if it has a newer version", async () => {
     const disk = await votedDisk();
     const { encodeRecord } = await import("../../../src/storage/disk/paired-record.ts");
     const newer = { ...HARD_STATE_FORMAT, version: 3, versionOf: () => 3 };

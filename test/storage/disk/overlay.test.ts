@@ -30,7 +30,7 @@ function drawChange(draw: (limit: number) => number): (on: FileSystem) => Promis
 }
 
 describe("an overlay", () => {
-  it("shows every change like the disk itself, and leaves the disk as it is", async () => {
+  it("shows every change as a disk would, and leaves the real disk unchanged", async () => {
     const random = seededRandom(7);
     const draw = (limit: number) => randomInteger(random, 0, limit - 1);
     for (let round = 0; round < 50; round++) {

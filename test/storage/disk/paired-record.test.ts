@@ -39,7 +39,7 @@ const identity: DiskIdentity = {
 };
 
 describe("a record file", () => {
-  it("has these bytes", () => {
+  it("is encoded as the expected bytes", () => {
     const bytes = Buffer.from(encodeRecord(HARD_STATE_FORMAT, 300, hardState));
     const body =
       '{"currentTerm":12,"votedFor":"n2","incarnation":7,' +
@@ -107,7 +107,7 @@ describe("a record file", () => {
     }
   });
 
-  it("is corrupt at every other length", () => {
+  it("is corrupt if it has the wrong length", () => {
     const bytes = encodeRecord(HARD_STATE_FORMAT, 300, hardState);
     for (let length = 0; length < bytes.length; length++)
       if (decodeRecord(HARD_STATE_FORMAT, bytes.subarray(0, length)).kind !== "corrupt")
@@ -130,7 +130,7 @@ describe("a record file", () => {
     ["a log made anew behind nothing", { reset: { nextOffset: 1, chain: 1, timestamp: 1 } }],
     ["compaction to nowhere", { compactedTo: -1 }],
     ["no word about trust", { trusted: undefined }],
-  ])("with %s is corrupt, though its checksum is right", (_, wrong) => {
+  ])("is corrupt if it has %s, though its checksum is right", (_, wrong) => {
     const format: RecordFormat<StoredHardState> = {
       ...HARD_STATE_FORMAT,
       encode: (value) => ({ ...HARD_STATE_FORMAT.encode(value), ...wrong }),
@@ -139,7 +139,7 @@ describe("a record file", () => {
     expect(found).toMatchObject({ kind: "corrupt", byte: 32 });
   });
 
-  it("of a newer version is not reported as corrupt, whatever its size", () => {
+  it("is not reported as corrupt if it has a newer version, whatever its size", () => {
     const newer = { ...HARD_STATE_FORMAT, versionOf: () => 9, fileBytes: 1024 };
     const bytes = encodeRecord(newer, 1, hardState);
     expect(decodeRecord(HARD_STATE_FORMAT, bytes)).toEqual({ kind: "newer", version: 9 });
@@ -147,7 +147,7 @@ describe("a record file", () => {
     expect(decodeRecord(HARD_STATE_FORMAT, bytes).kind).toBe("corrupt");
   });
 
-  it("of another kind is corrupt", () => {
+  it("is corrupt if it holds another kind of record", () => {
     const bytes = encodeRecord(IDENTITY_FORMAT, 1, identity);
     expect(decodeRecord(HARD_STATE_FORMAT, bytes)).toMatchObject({
       kind: "corrupt",

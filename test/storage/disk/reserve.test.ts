@@ -39,7 +39,7 @@ describe("the monitor of free space", () => {
     leave(disk, 9_999);
     expect(await space.check()).toEqual({ freeBytes: 13_999, low: true });
     expect(hasReserve(disk)).toBe(false);
-    // Low until there is room for the reserve, too: else it would be low again at once.
+    // Space stays low until the reserve fits too. Otherwise it would be low again at once.
     expect(await space.check()).toEqual({ freeBytes: 13_999, low: true });
     leave(disk, 14_000);
     expect(await space.check()).toEqual({ freeBytes: 10_000, low: false });

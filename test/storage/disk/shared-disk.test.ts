@@ -39,7 +39,7 @@ function diskBench(maxOpenFiles: number) {
 }
 
 describe("the disk that named logs share", () => {
-  it("runs four syncs at once, and those of votes first", async () => {
+  it("runs four syncs at once, and syncs votes first", async () => {
     const bench = diskBench(100);
     const files = await bench.keep(..."abcdef", "1/hard-state.0", "2/disks.1");
     const end = deferred<void>();
@@ -52,7 +52,7 @@ describe("the disk that named logs share", () => {
     expect(bench.syncs).toEqual([..."abcd", "1/hard-state.0", "2/disks.1", ..."ef"]);
   });
 
-  it("keeps the files open that were used last, and opens others again", async () => {
+  it("keeps the most recently used files open, and reopens the others", async () => {
     const bench = diskBench(2);
     const files = await bench.keep(..."abc");
     expect([...bench.open]).toEqual([..."bc"]);
@@ -63,7 +63,7 @@ describe("the disk that named logs share", () => {
     expect([...bench.open]).toEqual([]);
   });
 
-  it("does not close a file with bytes that are not synced, or one that is not kept", async () => {
+  it("never closes a file that has unsynced bytes or is open only briefly", async () => {
     const bench = diskBench(1);
     await bench.disk.open("renamed soon", "create");
     const [unsynced] = await bench.keep("unsynced");

@@ -39,14 +39,14 @@ function encrypted(offset: number, random: Random = seededRandom(1)): Frame {
   return encodeFrame(stampAt(offset), BATCH, 55, cipher.sealer(newId, random));
 }
 
-/** What makes the key of the cipher and its nonce: key id and random value, then the offset. */
+/** The values that determine the cipher's key and nonce: key id, random value and offset. */
 function nonceIn(frame: Frame): string {
   const cipherKey = Buffer.from(payloadOf(frame).subarray(0, 24)).toString("hex");
   return `${cipherKey} ${frame.header.baseOffset}`;
 }
 
 describe("an encrypted payload", () => {
-  it("is an ordinary frame that hides the batch, and opens with the keys alone", () => {
+  it("is in an ordinary frame, hides the batch, and needs only the keys to decrypt", () => {
     const { header, bytes } = encrypted(10);
     expect(decodeFrame(bytes, 0, 55)).toMatchObject({ header });
     expect(header.flags).toBe(ENCRYPTED_FLAG);
@@ -55,7 +55,7 @@ describe("an encrypted payload", () => {
     expect(Buffer.from(aesCipher([NEW]).open(bytes))).toEqual(BATCH);
   });
 
-  it("opens only in the log for which it was encrypted, and so does a name", () => {
+  it("can be decrypted only in its own log, like an encrypted name", () => {
     const logs = [undefined, "1-00000000000000aa", "2-00000000000000aa"];
     for (const logId of logs) {
       const own = cipher.forLog(logId);
@@ -87,14 +87,14 @@ describe("an encrypted payload", () => {
     }
   });
 
-  it("opens whatever chain and checksums are: they follow from the rest", () => {
+  it("decrypts with any chain and checksums, which follow from the other fields", () => {
     const { bytes } = encodeFrame(stampAt(3), BATCH, 1, cipher.sealer(newId, seededRandom(1)));
     const other = encodeFrame(stampAt(3), BATCH, 2, cipher.sealer(newId, seededRandom(1)));
     other.bytes.set(bytes.subarray(88), 88);
     expect(Buffer.from(cipher.open(other.bytes))).toEqual(BATCH);
   });
 
-  it("is refused when any byte of it is another one, or it is cut", () => {
+  it("is refused if any byte is changed or it is truncated", () => {
     const { bytes } = encrypted(10);
     for (let at = 88 + 8; at < bytes.length; at++) {
       const other = Uint8Array.from(bytes);
@@ -105,7 +105,7 @@ describe("an encrypted payload", () => {
       expect(() => cipher.open(bytes.subarray(0, length))).toThrowError(/not what was encrypted/);
   });
 
-  it("names the missing key, never garbage, where a node has others", () => {
+  it("names the missing key instead of giving garbage if a node has other keys", () => {
     const { bytes } = encrypted(10);
     const error = `the key ${newId} is missing here: this node has only ${oldId}`;
     expect(() => aesCipher([OLD]).open(bytes)).toThrowError(error);
@@ -133,7 +133,7 @@ describe("a nonce", () => {
     expect(new Set(nonces.map((nonce) => nonce.split(" ")[0])).size).toBe(1);
   });
 
-  it("does not return with an offset that was cut off the log and is written again", () => {
+  it("is not reused when a truncated offset is written again", () => {
     const sealer = cipher.sealer(newId, seededRandom(1));
     const offsets = [0, 1, 2, 1, 2, 2, 0, 1];
     const nonces = offsets.map((at) => nonceIn(encodeFrame(stampAt(at), BATCH, 0, sealer)));

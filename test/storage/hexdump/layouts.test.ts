@@ -51,7 +51,7 @@ const footer: Footer = {
   sha256: new Uint8Array(32).fill(0xaa),
 };
 
-/** What the fields say of `bytes`, by name. */
+/** Returns the values of the fields in `bytes`, by name. */
 function valuesOf(bytes: Uint8Array, fields: readonly Field[]): Record<string, string> {
   return Object.fromEntries(readFields(bytes, 0, fields).map(({ name, value }) => [name, value]));
 }

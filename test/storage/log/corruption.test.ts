@@ -134,7 +134,7 @@ describe("a cut file", () => {
   });
 });
 
-describe("an entry that has lost its identity", () => {
+describe("an entry whose frame and index entry are corrupt", () => {
   it("stops the log, which names the entry", async () => {
     const made = await oneSegment();
     for (let entry = 1; entry <= 4; entry++)
@@ -144,7 +144,7 @@ describe("an entry that has lost its identity", () => {
         harmed.flip(`${FIRST}.log`, position + byte);
         harmed.flip(`${FIRST}.index`, 48 + (entry - 1) * INDEX_ENTRY_BYTES + 13);
         const verdict = await look(harmed, made);
-        // The last index entry was all that vouched for the last entry.
+        // Only the last index entry proved that the last entry was synced.
         if (entry === 4) expect(verdict.kind).toBe("clean");
         else
           expect(placeOf(verdict)).toMatch(
@@ -155,7 +155,7 @@ describe("an entry that has lost its identity", () => {
       }
   });
 
-  it("does not exist while the header of its frame is intact", async () => {
+  it("is still identified if the header of its frame is intact", async () => {
     const made = await oneSegment();
     for (const byte of [88, FRAME_BYTES - 1]) {
       const harmed = made.disk.fork();
@@ -252,8 +252,8 @@ describe("a log directory with wrong files", () => {
     disk.kill();
     disk.cut(`${FIRST}.index`, 48 + INDEX_ENTRY_BYTES);
     disk.flip(`${FIRST}.log`, 200);
-    // The payload is bad and the header whole: which entry it was is certain without an index
-    // entry.
+    // The payload is corrupt but the header is intact, so the entry can be identified without its
+    // index entry.
     expect(faultyOf(await look(disk.fork(), { frames }))).toEqual([2]);
     disk.flip(`${FIRST}.log`, 90);
     expect(placeOf(await look(disk, { frames }))).toMatch(
@@ -265,7 +265,7 @@ describe("a log directory with wrong files", () => {
     const disk = await newDisk();
     const { log, heard, data: directory } = await openLog(disk.mount());
     const frames = append(log, 1, entries(3));
-    // The others were faster: the commit is known before the index entries are written.
+    // The other nodes were faster, so the commit is known before the index entries are written.
     log.committed(3 as LogIndex);
     await heard.until(() => heard.durable === 3);
     await directory.close();

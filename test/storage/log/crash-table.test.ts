@@ -36,7 +36,7 @@ async function after(act: Act, from?: Beginning): Promise<Beginning> {
   return { disk, frames };
 }
 
-/** Stops `act` at every boundary, leaves everything that a crash may leave, recovers each. */
+/** Stops `act` at every disk operation, and recovers each state that a crash there may leave. */
 async function survivesEveryCrash(
   beginning: Beginning,
   act: Act,
@@ -52,7 +52,7 @@ async function survivesEveryCrash(
   return seen.size;
 }
 
-/** As above, and then stops each recovery at every boundary, too, and recovers once more. */
+/** Does the same, then also stops each recovery at every disk operation and recovers again. */
 async function survivesCrashesOfRecovery(
   beginning: Beginning,
   act: Act,
@@ -87,7 +87,7 @@ function crashesDuring(
   return everyBoundary(() => new TrackedLog(beginning.frames), run, beginning.disk);
 }
 
-/** Different crashes often leave the same bytes, and the same promises: one of them is enough. */
+/** Different crashes often leave the same bytes and guarantees, so only one of them is checked. */
 function isNew(seen: Set<string>, disk: SimDisk, tracked: TrackedLog): boolean {
   const promised = tracked.required.at(-1)?.header;
   const { size } = seen;
@@ -105,10 +105,10 @@ const entries = (count: number) => Array.from({ length: count }, (_, at) => data
 /** Three segments: entries 1 to 4, 5 to 8, 9 to 10. */
 const threeSegments: Act = (tracked) => tracked.append(1, entries(10));
 
-/** With one, small groups go through the journal. */
+/** With a scheduler, small groups go through the journal. */
 let scheduler: Scheduler | undefined;
 
-/** With a journal each entry is written twice. Fewer tears of each write keep that in time. */
+/** With a journal, each entry is written twice. Tearing each write in fewer ways saves time. */
 function tearsWithJournal(): OutcomeLimits {
   return scheduler === undefined ? {} : { maxTears: 2 };
 }

@@ -84,8 +84,8 @@ describe("a write or sync that fails", () => {
   });
 });
 
-// Found by reading: it resolved, and the compacted files that the hard state still named were
-// removed as old ones. The node could never start again.
+// If this call resolved, the node would delete compacted files that the hard state still names, and
+// could never start again.
 describe("a snapshot that replaces a log whose disk has failed", () => {
   const replacements = [
     ["reset", (log: WriteAheadLog) => log.reset(FAR_AHEAD)],

@@ -74,7 +74,7 @@ async function walkOf(bytes: Uint8Array, known: Known = {}): Promise<SegmentWalk
   });
 }
 
-/** What a walk finds, in one line, and why it ends. */
+/** Summarizes in one line what a walk finds, and why it ends. */
 async function storyOf(bytes: Uint8Array, known?: Known): Promise<string> {
   const walk = await walkOf(bytes, known);
   const story: string[] = [];
@@ -191,7 +191,7 @@ describe("a walk through a segment", () => {
     expect(await storyOf(flipped([3, IN_HEADER]), { entries })).toContain("3 corrupt");
   });
 
-  it("recognizes the frame of another place or history", async () => {
+  it("recognizes a frame from another position or another history", async () => {
     const [first, second, third] = FRAMES;
     if (first === undefined || second === undefined || third === undefined)
       throw new Error("there are five entries");
@@ -244,7 +244,7 @@ describe("a walk through a segment", () => {
     expect(await storyOf(flipped([1, IN_PAYLOAD]), { start: laterTerm })).toMatch(/^lost at 1 /);
   });
 
-  it("goes on behind a lost entry, at the next one that can be identified", async () => {
+  it("continues after a lost entry, at the next one that can be identified", async () => {
     const contradiction = entriesWith({ chain: 1 });
     expect(
       await storyOf(flipped([3, IN_PAYLOAD], [4, IN_HEADER]), { entries: contradiction }),
@@ -272,7 +272,7 @@ describe("a walk through a segment", () => {
     expect(await storyOf(bytes, { proven: 2 })).toMatch(/^1, 2, lost at 3 .*was changed; \), 4, 5/);
   });
 
-  it("believes the first frame if nothing says where the segment begins", async () => {
+  it("trusts the first frame if the start of the segment is unknown", async () => {
     const behind = BYTES.subarray(positionOf(2));
     expect(await storyOf(behind, { start: undefined })).toBe(`2, 3, 4, 5, ${END}`);
     expect(await storyOf(flipped([1, IN_HEADER]), { start: undefined })).toMatch(
@@ -316,7 +316,7 @@ describe("the search for the next frame", () => {
     expect(await found(bytes, 1, { segment: "any" })).toEqual([0, 1]);
   });
 
-  it("finds a header across the border of two reads, but none behind the end", async () => {
+  it("finds a header that spans two reads, but none beyond the end", async () => {
     for (const before of [(1 << 20) - 1, (1 << 20) - 87, 1 << 20, 2 << 20]) {
       const header = BYTES.subarray(0, FRAME_HEADER_BYTES);
       const bytes = Buffer.concat([Buffer.alloc(before), header]);

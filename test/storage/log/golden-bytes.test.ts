@@ -14,7 +14,7 @@ import {
 } from "../../../src/storage/log/sealed-segment.ts";
 import { IndexEntryTable } from "../../../src/storage/log/segment.ts";
 
-/** These bytes lie on users' disks: a change here is a new format version, not a new golden. */
+/** These bytes are on users' disks. Changing them requires a new format version. */
 const START = {
   baseOffset: 48_211 as Offset,
   firstIndex: 7 as LogIndex,
@@ -58,8 +58,8 @@ const hex = (bytes: Uint8Array): readonly string[] =>
     .toString("hex")
     .match(/.{1,32}/g) ?? [];
 
-describe("the bytes of version 1", () => {
-  it("of a frame are fixed", () => {
+describe("format version 1", () => {
+  it("encodes a frame as fixed bytes", () => {
     expect(hex(FRAME.bytes)).toMatchInlineSnapshot(`
       [
         "01010000050000000700000000000000",
@@ -73,7 +73,7 @@ describe("the bytes of version 1", () => {
     expect(decodeFrame(FRAME.bytes, 0, START.prevChain)).toEqual(FRAME);
   });
 
-  it("of an index header are fixed", () => {
+  it("encodes an index header as fixed bytes", () => {
     const bytes = encodeIndexHeader(START);
     expect(hex(bytes)).toMatchInlineSnapshot(`
       [
@@ -85,7 +85,7 @@ describe("the bytes of version 1", () => {
     expect(decodeIndexHeader(bytes)).toMatchObject(START);
   });
 
-  it("of an index entry are fixed", () => {
+  it("encodes an index entry as fixed bytes", () => {
     const indexEntries = new IndexEntryTable(START);
     indexEntries.appendIndexEntry(indexEntryOf(FRAME.header, 0));
     expect(hex(indexEntries.encode(7 as LogIndex, 7 as LogIndex, 5))).toMatchInlineSnapshot(`
@@ -97,7 +97,7 @@ describe("the bytes of version 1", () => {
     `);
   });
 
-  it("of a footer are fixed", () => {
+  it("encodes a footer as fixed bytes", () => {
     const bytes = encodeFooter(FOOTER);
     expect(hex(bytes)).toMatchInlineSnapshot(`
       [
@@ -119,7 +119,7 @@ describe("the bytes of version 1", () => {
     expect(decodeFooter(bytes)).toEqual(FOOTER);
   });
 
-  it("of a later version are not reported as corrupt", () => {
+  it("does not report the bytes of a later version as corrupt", () => {
     const header = encodeIndexHeader(START);
     header[8] = 2;
     expect(decodeIndexHeader(header)).toBe("corrupt");

@@ -76,7 +76,7 @@ describe("an index entry", () => {
     }
   });
 
-  it("knows the commit index of its time, before or after its own entry", () => {
+  it("records the known commit index, whether below or above its own index", () => {
     for (const lag of [0x010203, 0, -5]) {
       const view = written((into) => {
         writeIndexEntry(into, 0, START, entry);
@@ -105,7 +105,7 @@ describe("the header of an index", () => {
     expect(decodeIndexHeader(changed(12, 64))).toBe("version");
   });
 
-  it("is absent where its file has no intact one", async () => {
+  it("is undefined if the file has no intact header", async () => {
     const disk = new SimDisk();
     disk.put("index", encodeIndexHeader(START));
     expect(await readIndexHeader(disk.mount(), "index")).toEqual({ ...START, crc: SEED });

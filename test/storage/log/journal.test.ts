@@ -59,7 +59,7 @@ async function contents(): Promise<JournalContents> {
   throw new Error(found.what);
 }
 
-/** What a start adds to a log that ends with `end`. */
+/** Returns the entries that recovery adds to a log that ends with `end`. */
 async function foundAfter(end: readonly Frame[]): Promise<readonly string[]> {
   const { groups } = await contents();
   return missingEntries(endOf(end), groups).map(({ frame }) => nameOf(frame));
@@ -68,7 +68,7 @@ async function foundAfter(end: readonly Frame[]): Promise<readonly string[]> {
 const nameOf = ({ header }: Frame) => `${header.index} of term ${header.term}`;
 
 describe("a journal", () => {
-  it("gives back the entries that the segment lacks, in all groups", async () => {
+  it("returns the entries that the segment lacks, from all groups", async () => {
     const first = after(segment, 1, 2);
     const second = after(first, 1, 1);
     await write(segment, first);

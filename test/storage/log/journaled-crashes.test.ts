@@ -128,8 +128,8 @@ describe("a log with a journal", () => {
       });
   });
 
-  // The group joined one of the largest size. A good frame so far behind a torn one proved that the
-  // torn one had been synced, and the node halted.
+  // The group is merged with one of the largest size. If an intact frame were too far after a torn
+  // one, it would prove that the torn one had been synced, and the node would halt.
   it("recovers a journaled group that was torn in its segment with a very large one", async () => {
     const disk = await newDisk();
     const { log, heard } = await openLog(disk.mount(), new Heard(), PATIENT);
@@ -178,7 +178,7 @@ describe("a log with a journal", () => {
     expect(log.durable).toBe(4);
   });
 
-  it("may create it only when it gets records", async () => {
+  it("can delay creating the journal until it gets records", async () => {
     const disk = await newDisk();
     const { log, heard } = await openLog(disk.mount(), new Heard(), LAZY);
     const exists: boolean[] = [];

@@ -116,7 +116,7 @@ describe("deleting a prefix", () => {
   });
 
   it("is not undone by a roll at the same time, which also writes the manifest", async () => {
-    // The roll once wrote the oldest segment that it knew of, and the drop's was overwritten.
+    // The roll must not overwrite the new first segment with the one that it knew before.
     for (let moment = 0; moment < 120; moment++) {
       const running = disk.fork();
       const opened = await openLog(running.mount());

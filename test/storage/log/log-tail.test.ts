@@ -45,7 +45,7 @@ function segmentsOf(
 }
 
 describe("a leader's stamp", () => {
-  it("gives dense indexes and offsets, and offsets that entries without records do not use", () => {
+  it("numbers indexes and offsets without gaps, and uses offsets only for records", () => {
     const inputs = [other("noop"), data(1, 3), other("config"), data(2, 2), data(3)];
     const frames = stampFrames(
       emptyTail(SEED),

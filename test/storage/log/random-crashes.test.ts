@@ -68,10 +68,10 @@ async function recovered(disk: SimDisk): Promise<readonly Frame[]> {
 }
 
 /**
- * Found here: a node killed between the write of a footer and its sync saw the footer in the page
- * cache after its restart, took the segment for sealed, sealed the next one, and lost power: the
- * older footer was gone, the newer one proved corruption, and the node halted for nothing. Recovery
- * now writes the newest footer again.
+ * Covers this case: a node is killed between writing a footer and syncing it. After the restart it
+ * sees the footer in the page cache, seals the next segment, and loses power. The older footer
+ * would be gone, and the newer one would make that look like corruption. Recovery prevents this by
+ * writing the newest footer again.
  */
 describe("a log that loses power many times", () => {
   it(`keeps what it acknowledged (${SEEDS} seeds, ${LIVES} starts each)`, async () => {

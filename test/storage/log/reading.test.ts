@@ -96,8 +96,8 @@ describe("a log that is read from disk", () => {
     }
   });
 
-  // Guessing by proportion alone took eleven reads where single records follow large batches.
-  it("finds offsets and times in two reads at most where they grow in leaps", async () => {
+  // Guessing by proportion alone takes eleven reads if single records follow large batches.
+  it("finds offsets and times in at most two reads even if they grow unevenly", async () => {
     const { log, frames, count } = await coldLog({ leaps: true });
     const random = seededRandom(3);
     for (let i = 0; i < 200; i++) {
@@ -189,7 +189,7 @@ describe("sealed segments", () => {
       for (let at = 0; at < inputs.length; at += size) {
         append(log, 1, inputs.slice(at, at + size));
         if (size === 7) {
-          // This one was led astray meanwhile.
+          // This node first gets entries that are truncated later.
           append(log, 1, [data(200, 1, 400)]);
           if (at % 2 === 0) await heard.until(() => log.durable === log.tail.last.index);
           log.truncateSuffix(log.tail.last.index);

@@ -53,7 +53,9 @@ async function nameActive(disk: SimDisk, activeSegment: SegmentRef): Promise<voi
   disk.kill();
 }
 
-/** What recovery finds and says; then it must find the same, and have nothing to say. */
+/**
+ * Returns the result and notes of a recovery. A second recovery must find the same, without notes.
+ */
 async function recover(disk: SimDisk): Promise<{ found: Buffer; notes: string; files: string[] }> {
   const first = await openLog(disk.mount());
   const found = await readAll(first.log);

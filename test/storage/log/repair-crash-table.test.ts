@@ -25,7 +25,7 @@ interface Told {
   readonly repaired: Set<number>;
 }
 
-/** Finds what is corrupt and gives it back, as a node does. */
+/** Finds the corrupt entries and repairs them, as a node does. */
 async function mend(fileSystem: FileSystem, told: Told, { frames }: Made): Promise<void> {
   const { log, data: directory } = await openLog(fileSystem);
   await scrubRound(log);
@@ -118,9 +118,9 @@ describe("a crash during a repair, before and after every disk operation,", () =
     expect(states).toBeGreaterThan(60);
   });
 
-  // Found here: an index entry file that was cut or absent got its header first. A start that was
-  // stopped then took the frames for ones that were never acknowledged, wrote them again in place,
-  // and a power loss during that tore acknowledged entries.
+  // A truncated or missing index file must not get its header first. After an interrupted start,
+  // the frames would look unacknowledged and be rewritten in place, and a power loss then would
+  // tear acknowledged entries.
   it("loses nothing when index entries, headers and footers are rebuilt", async () => {
     const made = await threeSegments(2);
     const harms: readonly ((disk: SimDisk) => void)[] = [

@@ -273,7 +273,8 @@ describe("a log with corrupt entries", () => {
       const possession = await log.possession({ index, term, chain });
       if (index === 2 || index === 9) expect(possession).toEqual({ kind: "haveFaulty" });
       else expect(possession).toEqual({ kind: "have", frame: Buffer.from(bytes) });
-      // Never a denial: an index and a term have one history, so one of the two is corrupt.
+      // The answer is never `dontHave`: an index and term identify one entry, so one copy is
+      // corrupt.
       const divergent = await log.possession({ index, term, chain: chain ^ 1 });
       expect(divergent).toEqual({ kind: "haveFaulty" });
       for (const stranger of [

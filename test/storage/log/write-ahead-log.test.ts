@@ -159,7 +159,7 @@ describe("a log", () => {
   });
 });
 
-describe("a log whose index entries take long", () => {
+describe("a log whose index entries are slow to write", () => {
   async function slowLog() {
     const disk = await newDisk();
     const released = deferred<void>();
@@ -167,7 +167,7 @@ describe("a log whose index entries take long", () => {
     return { ...opened, disk, release: () => released.resolve() };
   }
 
-  it("writes those of later groups together", async () => {
+  it("writes the index entries of later groups together", async () => {
     const { log, heard, release } = await slowLog();
     for (let at = 1; at <= 4; at++) {
       append(log, 1, [data(at)], LARGE_SEGMENTS);
@@ -179,7 +179,7 @@ describe("a log whose index entries take long", () => {
     expect(heard.persistedEntries.map(({ index }) => index)).toEqual([1, 4]);
   });
 
-  it("creates the next segment only after them", async () => {
+  it("creates the next segment only after they are written", async () => {
     const { log, heard, disk, release } = await slowLog();
     append(log, 1, [data(1, 1, 400), data(2, 1, 400)]);
     await setImmediate();
@@ -191,7 +191,7 @@ describe("a log whose index entries take long", () => {
     expect(heard.rolled).toMatchObject([first, { file: "00000000000000000001.log" }]);
   });
 
-  it("closes only after them", async () => {
+  it("closes only after they are written", async () => {
     const { log, heard, release } = await slowLog();
     append(log, 1, [data(1), data(2)]);
     const closed = log.close();

@@ -108,7 +108,7 @@ describe("a segment in the remote store", () => {
     }
   });
 
-  it("gives each entry without records, whatever was read before", async () => {
+  it("returns every entry without records, whatever was read before", async () => {
     const { log, source } = await stored(1 << 30, 400);
     const last = source.segments[0]?.lastIndex ?? 0;
     // They all have the offset 300, over several index entries.
@@ -152,7 +152,7 @@ describe("a segment in the remote store", () => {
     expect(disk.files().filter((path) => path.startsWith("data/remote-cache/"))).toEqual([]);
   });
 
-  it("is refused when the object is corrupt, and when it is another one", async () => {
+  it("is refused if the object is corrupt or holds another segment", async () => {
     const { disk, log, remote } = await stored();
     const [first, second] = remote as [RemoteSegment, RemoteSegment];
     const path = `share/${second.object}`;
@@ -168,7 +168,7 @@ describe("a segment in the remote store", () => {
 });
 
 describe("a folder that hangs", () => {
-  it("gets no late calls when it answers again, for which nobody waits any more", async () => {
+  it("does not receive the calls that timed out when it answers again", async () => {
     const disk = new SimDisk();
     const mount = disk.mount();
     await mount.makeDirectory("share");
@@ -189,10 +189,10 @@ describe("a folder that hangs", () => {
 });
 
 describe("a process whose share hangs", () => {
-  it("still ends", () => {
+  it("still exits", () => {
     const folder = mkdtempSync(join(tmpdir(), "balsa-hung-"));
     mkdirSync(join(folder, "c1"));
-    // To open a named pipe takes until somebody writes to it.
+    // Opening a named pipe blocks until somebody writes to it.
     execFileSync("mkfifo", [join(folder, "c1/1")]);
     const built = new URL("../../../dist/storage/node-remote-store.js", import.meta.url);
     const program = `
@@ -209,7 +209,7 @@ describe("a process whose share hangs", () => {
 });
 
 describe("an upload", () => {
-  it("creates no folder: the share may not be mounted", async () => {
+  it("creates no folder, because the share may not be mounted", async () => {
     const disk = new SimDisk();
     const store = new FolderStore(disk.mount(), "share/balsa");
     const content = async function* () {
@@ -225,7 +225,7 @@ describe("an upload", () => {
     expect(disk.files()).toEqual([]);
   });
 
-  it("is refused when the store has kept something else", async () => {
+  it("fails if the store has stored different bytes", async () => {
     const { disk, source, store } = await stored();
     const lying: RemoteStore = {
       place: "lying",

@@ -22,7 +22,7 @@ const checkpoint: Checkpoint = {
 };
 
 describe("a checkpoint file", () => {
-  it("has these bytes", () => {
+  it("is encoded as the expected bytes", () => {
     const bytes = Buffer.from(encodeCheckpoint(checkpoint));
     const head = Buffer.alloc(56);
     head.write("BALSACKP");
@@ -56,7 +56,7 @@ describe("a checkpoint file", () => {
     }
   });
 
-  it("is corrupt at every other length", () => {
+  it("is corrupt if it has the wrong length", () => {
     const bytes = encodeCheckpoint(checkpoint);
     for (let length = 0; length < bytes.length; length++)
       if (decodeCheckpoint(bytes.subarray(0, length)).kind !== "corrupt")
@@ -72,7 +72,7 @@ describe("a checkpoint file", () => {
     ["another length of the state", 12, 21],
     ["bytes that should be zero", 52, 1],
     ["an index beyond the safe integers", 20, 0xffff_ffff],
-  ])("with %s is corrupt, though its checksum is right", (_, at, value) => {
+  ])("is corrupt if it has %s, though its checksum is right", (_, at, value) => {
     const bytes = Buffer.from(encodeCheckpoint(checkpoint));
     bytes.writeUInt32LE(value, at);
     const sum = createHash("sha256").update(bytes.subarray(0, -32)).digest();
@@ -80,7 +80,7 @@ describe("a checkpoint file", () => {
     expect(decodeCheckpoint(bytes)).toMatchObject({ kind: "corrupt" });
   });
 
-  it("of a newer version is distinguished from a corrupt one", () => {
+  it("is not reported as corrupt if it has a newer version", () => {
     const bytes = Buffer.from(encodeCheckpoint(checkpoint));
     bytes.writeUInt32LE(9, 8);
     expect(decodeCheckpoint(bytes).kind).toBe("corrupt");

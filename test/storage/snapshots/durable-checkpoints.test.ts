@@ -133,7 +133,7 @@ describe("a corrupt checkpoint", () => {
 });
 
 describe("the checkpoints are intact after a crash at any file operation of", () => {
-  /** Checkpoints of before stay, and those whose save was reported are there and intact. */
+  /** Checks that earlier checkpoints remain, and that every acknowledged save is intact. */
   async function survives(
     from: SimDisk,
     act: (store: CheckpointStore) => Promise<void>,

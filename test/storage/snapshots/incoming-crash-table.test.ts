@@ -37,7 +37,7 @@ async function run(fileSystem: FileSystem, told: Told): Promise<void> {
 }
 
 describe("a snapshot that is being received, after a crash", () => {
-  it("is the beginning of what was sent, or nothing, and can be completed", async () => {
+  it("is a prefix of what was sent, or empty, and can be completed", async () => {
     let cells = 0;
     const seen = new Set<string>();
     const fresh = (): Told => ({ finished: false, extracted: false, discarded: false });
@@ -82,7 +82,7 @@ describe("a snapshot that is being received, after a crash", () => {
     expect(lost).toBeGreaterThan(0);
   });
 
-  it("does not count when there is a record and the content is lost", async () => {
+  it("is ignored if its record exists but its content is lost", async () => {
     const disk = new SimDisk();
     const incoming = await open(disk.mount());
     await stage(incoming, FIRST, 900);

@@ -38,7 +38,7 @@ describe("a snapshot that is being received", () => {
     expect(disk.files()).toEqual([]);
   });
 
-  it("is refused if it rots between its verification and the copy", async () => {
+  it("is refused if it becomes corrupt between verification and copying", async () => {
     const disk = new SimDisk();
     const incoming = await open(disk.mount());
     await stage(incoming, SNAPSHOT);
@@ -116,7 +116,7 @@ describe("corruption of a staged snapshot", () => {
     }
   });
 
-  it("is found when the sender made it", async () => {
+  it("is found when the sender caused it", async () => {
     const { offer, content } = SNAPSHOT;
     const wrong = content.slice();
     wrong[content.length - 1] = (wrong.at(-1) ?? 0) ^ 1;

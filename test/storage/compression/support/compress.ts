@@ -56,12 +56,12 @@ export async function readWhole(fileSystem: FileSystem, path: string): Promise<U
   return bytes.slice(0, filled);
 }
 
-/** What inflates to `bytes` zeros, and takes next to nothing. */
+/** Returns a few bytes that inflate to `bytes` zeros. */
 export function bomb(bytes: number): Uint8Array {
   return deflateRawSync(new Uint8Array(bytes));
 }
 
-/** A disk whose files of such names, where they are created, do something else. */
+/** Wraps a disk so that newly created files with matching names behave differently. */
 export function changedFiles(
   beneath: FileSystem,
   which: RegExp,

@@ -28,7 +28,7 @@ export interface Made {
   readonly frames: readonly Frame[];
   /** The commit index, as the node hears it again after each start. */
   readonly committed?: number;
-  /** How a process sees the disk; absent: as it is. */
+  /** Wraps the disk as a process sees it. If omitted, the disk is used directly. */
   readonly mount?: (disk: SimDisk) => FileSystem;
 }
 
@@ -60,7 +60,7 @@ export type Verdict =
   | { readonly kind: "halt"; readonly message: string }
   | {
       readonly kind: "clean" | "faulty";
-      /** By what the first round of reading and scrubbing found. */
+      /** The outcome is decided by the first round of reading and scrubbing. */
       readonly faulty: readonly FaultyEntry[];
       readonly bytes: Buffer;
       readonly notes: readonly string[];
@@ -150,7 +150,7 @@ export function frameAt(frames: readonly Frame[], index: number): Uint8Array {
   return frame.bytes;
 }
 
-/** In its segment's file. */
+/** The position is within the segment's file. */
 function positionOf(frames: readonly Frame[], index: number): number {
   const first = frames[index - 1]?.header.segmentFirstIndex ?? 1;
   return bytesOf(frames.slice(first - 1, index - 1)).length;

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import type { SimDisk } from "../../../../src/sim/disk/index.ts";
 
-/** By memory. Disks share that of files in which they do not differ. */
+/** Digests are cached by buffer, because disks share the buffers of their identical files. */
 const digests = new WeakMap<ArrayBufferLike, string>();
 
 function digestOfFile(bytes: Uint8Array): string {
@@ -12,7 +12,7 @@ function digestOfFile(bytes: Uint8Array): string {
   return digest;
 }
 
-/** Two disks have the same one if they have the same files and the same unsynced changes. */
+/** Two disks have the same digest if they have the same files and the same unsynced changes. */
 export function digestOf(disk: SimDisk): string {
   const parts: string[] = [];
   for (const path of disk.files())

@@ -74,7 +74,7 @@ export class Heard implements LogListener {
     this.#wake();
   }
 
-  /** Resolves once `holds`; asked again whenever something was heard. */
+  /** Resolves once `holds` is true. It is checked again after every event. */
   async until(holds: () => boolean): Promise<void> {
     while (!holds()) {
       await new Promise<void>((resolve) => {

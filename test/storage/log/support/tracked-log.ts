@@ -18,8 +18,8 @@ import {
 } from "./log-bench.ts";
 
 /**
- * A log and what it promised: whatever a crash leaves, recovery must give `required` and beyond it
- * nothing but the beginning of a history that was really appended.
+ * Tracks a log's guarantees. After any crash, recovery must return `required`, followed at most by
+ * a prefix of entries that were really appended.
  */
 export class TrackedLog extends Heard {
   /** Entries that were reported as durable, and not cut since. */
@@ -28,7 +28,7 @@ export class TrackedLog extends Heard {
   #current: readonly Frame[];
   readonly #histories: (readonly Frame[])[] = [];
   #opened: OpenLog | undefined;
-  /** Encrypts what is appended; absent: it stays plain. */
+  /** Encrypts the appended entries. If undefined, they stay plain. */
   sealer: PayloadSealer | undefined;
 
   constructor(before: readonly Frame[] = []) {
@@ -87,7 +87,7 @@ export class TrackedLog extends Heard {
   }
 }
 
-/** Recovers the disk and judges what is there; then that it works, and that it stays. */
+/** Recovers the disk and checks the log. Then checks that the log works and is durable. */
 export async function expectRecovery(disk: SimDisk, tracked: TrackedLog): Promise<void> {
   const first = await openLog(disk.mount());
   const found = await readAll(first.log);

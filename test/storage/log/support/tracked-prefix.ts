@@ -43,7 +43,7 @@ function termAt(log: WriteAheadLog, index: number): EntryId["term"] {
   throw new Error(`no term of entry ${index} is known`);
 }
 
-/** Somewhere another log ended: what a follower that is far behind is given. */
+/** The end of another log, as a follower that is far behind receives it. */
 export const FAR_AHEAD: LogStart = {
   last: { index: LogIndex(40), term: 7 as EntryId["term"] },
   nextOffset: Offset(9),
@@ -52,9 +52,8 @@ export const FAR_AHEAD: LogStart = {
 };
 
 /**
- * A log whose front goes, and what it promised: a crash leaves one of the simulations that are
- * possible at that moment, with every entry that was reported as durable, and every checkpoint that
- * was.
+ * Tracks the guarantees of a log whose prefix is deleted. A crash must leave one of the states that
+ * are possible at that moment, with every entry and checkpoint that was reported as durable.
  */
 export class TrackedPrefix extends Heard {
   possible: readonly Simulation[] = [];
@@ -168,7 +167,7 @@ async function framesOf(log: WriteAheadLog): Promise<readonly Frame[]> {
   return parseFrames(runs, start.chain);
 }
 
-/** Opens what a crash left, and judges it; then that it works, and that it stays. */
+/** Opens and checks what a crash left. Then checks that the log works and is durable. */
 export async function expectOneSimulation(disk: SimDisk, tracked: TrackedPrefix): Promise<void> {
   const first = await openLog(disk.mount());
   const { log } = first;
@@ -238,7 +237,7 @@ export interface TableOptions {
   readonly wrap?: (fileSystem: FileSystem) => FileSystem;
 }
 
-/** Stops `act` at every boundary, leaves everything that a crash may leave, judges each. */
+/** Stops `act` at every disk operation, and checks each state that a crash there may leave. */
 export async function survivesEveryCrash(
   from: SimDisk,
   act: PrefixAct,
@@ -252,7 +251,7 @@ export async function survivesEveryCrash(
   };
   for await (const stopped of everyBoundary(() => new TrackedPrefix(), run, from)) {
     const { notes: tracked } = stopped;
-    // Stopped before its log was open: it has promised what the disk before had promised.
+    // The process stopped before its log was open, so the earlier guarantees still apply.
     if (tracked.possible.length === 0) continue;
     for (const outcome of sampledOutcomes(stopped.disk, limits)) {
       const label = `stopped ${stopped.label}; ${outcome.label}`;
@@ -280,7 +279,7 @@ async function crashesOfRecovery(
     }
 }
 
-/** Different crashes often leave the same bytes, and the same promises: one of them is enough. */
+/** Different crashes often leave the same bytes and guarantees, so only one of them is checked. */
 function isNew(seen: Set<string>, disk: SimDisk, tracked: TrackedPrefix): boolean {
   const simulations = tracked.possible.map(
     ({ start, frames }) => `${start.last.index}+${frames.length}`,

@@ -3,7 +3,7 @@
 // field that is not set is absent. Received bytes are views of the message's memory.
 import type { Method } from "../method.ts";
 
-/** The calls mean the default log. NamedLog has them for the other logs. */
+/** These calls apply to the default log. NamedLog has the same calls for the other logs. */
 export interface LogService {
   readonly Append: Method<AppendRequest, AppendResponse>;
   readonly AppendStream: Method<AppendStreamRequest, AppendStreamResponse>;
@@ -36,7 +36,7 @@ export interface WireHeader {
 
 export interface WireRecord {
   readonly key?: Uint8Array | undefined;
-  /** Absent: a tombstone. */
+  /** Unset for a tombstone. */
   readonly value?: Uint8Array | undefined;
   readonly headers: readonly WireHeader[];
 }
@@ -48,13 +48,16 @@ export interface WireRecordBatch {
 
 export interface AppendRequest {
   readonly batch: Uint8Array;
-  /** Number of records in the batch; 0: the node counts them. */
+  /** The number of records in the batch. If it is 0, the node counts them. */
   readonly recordCount: number;
-  /** 0: no producer. Otherwise the sequence of the batch's first record counts records. */
+  /**
+   * The producer's id, or 0 for an append without a producer. With a producer, producer_sequence
+   * is the sequence of the batch's first record, and counts records.
+   */
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly producerSequence: number;
-  /** W3C Trace Context, of an append that is traced: a stream's metadata cannot carry it. */
+  /** The W3C Trace Context of a traced append. A stream's metadata cannot carry it. */
   readonly traceparent?: string | undefined;
   /**
    * Append only if the first record gets this offset; otherwise the answer is EXPECTATION_FAILED.
@@ -69,14 +72,20 @@ export interface AppendRequest {
 export interface AppendResponse {
   readonly offset: number;
   readonly term: number;
-  /** 0: a repetition whose first copy is so old that the node does not know its offset. */
+  /**
+   * The entry's index. It is 0 for a duplicate whose first copy is so old that the node does not
+   * know its offset.
+   */
   readonly index: number;
-  /** A named producer had already appended it; the other fields are those of the first copy. */
+  /**
+   * True if a named producer had already appended the batch. The other fields then describe the
+   * first copy.
+   */
   readonly duplicate: boolean;
 }
 
 export interface AppendStreamRequest {
-  /** In the first message only. */
+  /** This is set only in the first message. */
   readonly open: OpenProducer | null;
   readonly appends: readonly StreamedAppend[];
 }
@@ -89,13 +98,13 @@ export interface OpenProducer {
 
 export interface StreamedAppend {
   readonly batch: Uint8Array;
-  /** As in AppendRequest. */
+  /** This has the same meaning as in AppendRequest. */
   readonly recordCount: number;
-  /** Sequence of the first record; it identifies the append in the answer. */
+  /** The sequence of the first record. It identifies the append in the answer. */
   readonly sequence: number;
-  /** As in AppendRequest. */
+  /** This has the same meaning as in AppendRequest. */
   readonly traceparent?: string | undefined;
-  /** As in AppendRequest. */
+  /** This has the same meaning as in AppendRequest. */
   readonly expectNextOffset?: number | undefined;
   readonly expectLastKeyOffset?: number | undefined;
   readonly expectNoKey?: boolean | undefined;
@@ -110,20 +119,20 @@ export interface AppendStreamResponse {
 export interface ProducerOpened {
   readonly term: number;
   /**
-   * Earlier epochs append nothing at or past this offset: an append of theirs without an
-   * acknowledgement is below it, or never will be in the log.
+   * Earlier epochs append nothing at or past this offset. So an unacknowledged append of an
+   * earlier epoch is either below this offset, or will never be in the log.
    */
   readonly barrier: number;
   readonly leaderId: string;
 }
 
-/** Columns: the i-th items belong to the same append. */
+/** Acknowledgements in columns: the i-th items of the lists belong to the same append. */
 export interface AppendAcks {
   readonly term: number;
   readonly sequences: readonly number[];
   readonly offsets: readonly number[];
   readonly indexes: readonly number[];
-  /** Those of the sequences that are repetitions, as AppendResponse.duplicate says. */
+  /** The sequences of the appends that are duplicates. See AppendResponse.duplicate. */
   readonly duplicates: readonly number[];
 }
 
@@ -131,65 +140,68 @@ export interface AppendFailure {
   readonly sequence: number;
   readonly code: string;
   readonly message: string;
-  /** True: the append may have been written. */
+  /** True if the append may have been written. */
   readonly unknown: boolean;
-  /** Client address of the leader, when known. */
+  /** The client address of the leader, if it is known. */
   readonly leader: string;
   /**
-   * With EXPECTATION_FAILED: the next offset that the log has, or that of the key's newest record;
-   * unset: the key has none.
+   * With EXPECTATION_FAILED, this is the log's next offset, or the offset of the key's newest
+   * record. Unset if the key has no record.
    */
   readonly actualOffset?: number | undefined;
 }
 
 export interface OpenNameRequest {
   readonly name: string;
-  /** A random number of the program. */
+  /** A random number that identifies the calling program. */
   readonly holder: number;
   /**
-   * The program has had the name already, and lost its connection. If another program has opened it
-   * since, the answer is PRODUCER_FENCED. A new program leaves this out, and takes the name.
+   * True if the program held the name before and lost its connection. If another program has
+   * opened the name since, the answer is PRODUCER_FENCED. A new program leaves this unset, and
+   * takes the name.
    */
   readonly resumes: boolean;
 }
 
 export interface OpenNameResponse {
-  /** For the appends of this program. Each opening has a new epoch. */
+  /** The id and epoch that the program uses for its appends. Each opening has a new epoch. */
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** The sequence after the last record that was appended under the name; 0: none was. */
+  /** The sequence after the last record that was appended under the name, or 0 if none was. */
   readonly nextSequence: number;
   readonly term: number;
-  /** As in ProducerOpened. */
+  /** This has the same meaning as in ProducerOpened. */
   readonly barrier: number;
 }
 
-/** The first message joins. Each message is a sign of life; an empty one is nothing else. */
+/** The first message joins the group. Every message, even an empty one, is a heartbeat. */
 export interface JoinGroupRequest {
   readonly join: JoinGroup | null;
   /**
-   * All records below this offset are processed: the group continues there. A late commit never
-   * moves it back.
+   * The member has processed all records below this offset, and the group continues there. A late
+   * commit never moves the group back.
    */
   readonly commit?: number | undefined;
-  /** With `commit`: also move the group back. */
+  /** If true, `commit` may also move the group back. */
   readonly mayGoBack?: boolean | undefined;
 }
 
 export interface JoinGroup {
   readonly group: string;
-  /** Without a sign of life for so long, another member takes over; 0: 3000. */
+  /** Another member takes over after this long without a heartbeat. 0 means 3000 ms. */
   readonly leaseMs: number;
   /**
-   * The epoch of an active member that has lost its leader, and goes on; 0: none. If another member
-   * has been active since, the answer is PRODUCER_FENCED: join again without it.
+   * The epoch of an active member that has lost its leader and wants to continue, or else 0. If
+   * another member has been active since, the answer is PRODUCER_FENCED, and the caller must join
+   * again without an epoch.
    */
   readonly epoch: number;
   /** Where a new group begins. */
   readonly firstOffset: number;
   /**
-   * The log that the group reads, as ResolveLog names it: all positions are its offsets. Unset: the
-   * log that has the group. A group keeps its first source, and refuses members with another one.
+   * The id, from ResolveLog, of the log that the group reads. All positions are offsets of that
+   * log. If it is unset, the group reads the log that stores it. A group keeps its first source,
+   * and refuses members with another one.
    */
   readonly sourceId?: string | undefined;
 }
@@ -197,7 +209,7 @@ export interface JoinGroup {
 export interface JoinGroupResponse {
   /** The caller is the active member from now on. */
   readonly active: GroupOpened | null;
-  /** Answer to `commit`. */
+  /** The answer to the request's `commit`. */
   readonly committed?: number | undefined;
 }
 
@@ -213,7 +225,7 @@ export interface GroupOpened {
 }
 
 export interface NamesRequest {
-  /** Do not ask a majority: answer at once with what this node knows. */
+  /** If true, the node answers at once with what it knows, without asking a majority. */
   readonly local?: boolean | undefined;
 }
 
@@ -222,34 +234,40 @@ export interface NamesResponse {
   readonly highWatermark: number;
   /** No majority has confirmed this answer. Names may be missing, and positions may be old. */
   readonly unconfirmed?: boolean | undefined;
-  /** A group that is before it has lost records. Nodes of earlier versions send 0. */
+  /** A group whose position is below this offset has lost records. Older nodes send 0. */
   readonly logStartOffset?: number | undefined;
 }
 
 export interface WireName {
-  /** producer | group */
+  /** The kind is "producer" or "group". */
   readonly kind: string;
-  /** Absent: it is encrypted with a key that this node does not have. */
+  /** Unset if the name is encrypted with a key that this node does not have. */
   readonly name?: string | undefined;
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** Of a producer: the next sequence. Of a group: the offset of the next record. */
+  /** The next sequence of a producer, or the offset of a group's next record. */
   readonly next: number;
-  /** Milliseconds since 1970 of its latest entry in the log. */
+  /** The time of the name's latest entry in the log, in milliseconds since 1970. */
   readonly usedTimestamp: number;
-  /** Of a group that reads another log. */
+  /** This is set only for a group that reads another log. */
   readonly source: WireGroupSource | null;
 }
 
 export interface WireGroupSource {
-  /** Empty: the default log. */
+  /** The id of the source log. It is empty for the default log. */
   readonly id: string;
-  /** Unset: it was deleted. Empty, and without a high watermark: the caller has no right to it. */
+  /**
+   * Unset if the source log was deleted. If the caller has no right to that log, the name is empty
+   * and there is no high watermark.
+   */
   readonly name?: string | undefined;
   readonly highWatermark: number;
-  /** A restore or a rescue has lost records that the group had passed. It needs a SeekGroup. */
+  /**
+   * True if a restore or a rescue has lost records that the group had passed. The group then needs
+   * a SeekGroup.
+   */
   readonly stopped: boolean;
-  /** As in NamesResponse. */
+  /** This has the same meaning as in NamesResponse. */
   readonly logStartOffset?: number | undefined;
   /** The source has no majority that confirms its offsets, so they may be too low. */
   readonly unconfirmed?: boolean | undefined;
@@ -258,14 +276,14 @@ export interface WireGroupSource {
 export interface SeekGroupRequest {
   readonly group: string;
   readonly nextOffset: number;
-  /** As in JoinGroup. */
+  /** This has the same meaning as in JoinGroup. */
   readonly sourceId?: string | undefined;
 }
 
 export type SeekGroupResponse = object;
 
 export interface ForgetNameRequest {
-  /** producer | group */
+  /** The kind is "producer" or "group". */
   readonly kind: string;
   readonly name: string;
 }
@@ -275,12 +293,15 @@ export type ForgetNameResponse = object;
 export interface LogRecord {
   readonly offset: number;
   readonly term: number;
-  /** Milliseconds since 1970, chosen by the leader; never less than that of the record before. */
+  /**
+   * The leader's timestamp, in milliseconds since 1970. It is never less than that of the previous
+   * record.
+   */
   readonly timestamp: number;
   readonly key?: Uint8Array | undefined;
   readonly value?: Uint8Array | undefined;
   readonly headers: readonly WireHeader[];
-  /** 0: none. */
+  /** The id of the record's producer, or 0 if it has none. */
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly producerSequence: number;
@@ -289,10 +310,10 @@ export interface LogRecord {
 
 export interface ReadRequest {
   readonly fromOffset: number;
-  /** Default 1 MiB; one batch may exceed it. */
+  /** The size limit of the answer. The default is 1 MiB, and a single batch may exceed it. */
   readonly maxBytes: number;
   readonly consistency: WireConsistency;
-  /** Answer raw frames instead of typed records. */
+  /** If true, the answer has raw frames instead of decoded records. */
   readonly rawFrames: boolean;
   /**
    * The node answers when its high watermark has reached this offset. It waits for a second at
@@ -306,9 +327,9 @@ export interface ReadResponse {
   readonly frames: Uint8Array;
   readonly highWatermark: number;
   readonly logStartOffset: number;
-  /** Offset for the next request. */
+  /** The offset from which the next request should read. */
   readonly nextOffset: number;
-  /** As in TailResponse. */
+  /** This has the same meaning as in TailResponse. */
   readonly compactedTo: number;
 }
 
@@ -316,13 +337,18 @@ export interface TailRequest {
   readonly fromOffset: number;
   readonly consistency: WireConsistency;
   readonly rawFrames: boolean;
-  /** Bytes of records per message; default 1 MiB. */
+  /** The limit for the bytes of records in one message. The default is 1 MiB. */
   readonly maxBytes: number;
-  /** As in ReadRequest, for the first message, which has the end of the log. */
+  /**
+   * This works as in ReadRequest. It delays the first message, which reports the end of the log.
+   */
   readonly minHighWatermark?: number | undefined;
-  /** Only records whose key begins with it. */
+  /** If this is set, the node sends only records whose key begins with these bytes. */
   readonly keyPrefix?: Uint8Array | undefined;
-  /** Only the newest record of each key, and no tombstones, where the log is compacted by key. */
+  /**
+   * If true, and the log is compacted by key, the node sends only the newest record of each key,
+   * and no tombstones.
+   */
   readonly newestOnly?: boolean | undefined;
 }
 
@@ -331,17 +357,19 @@ export interface TailResponse {
   readonly frames: Uint8Array;
   readonly highWatermark: number;
   readonly logStartOffset: number;
-  /** Offsets below it may have holes: only the newest record of each key is left there. */
+  /** Below this offset there may be gaps, because only the newest record of each key is left. */
   readonly compactedTo: number;
-  /** Later messages have no records below it. */
+  /** Later messages have no records below this offset. */
   readonly nextOffset: number;
   /**
-   * With newest_only: records may be left out here whose keys have newer ones, below this offset.
+   * With newest_only, this message may omit records whose keys have newer records below this
+   * offset.
    */
   readonly supersededTo?: number | undefined;
   /**
-   * Compaction has dropped tombstones below it. A reader that has applied earlier records, and gets
-   * this message at a lower offset, may have missed a deletion. Unset: this message lacks none.
+   * Compaction has dropped tombstones below this offset. A reader that has applied earlier
+   * records, and gets this message at a lower offset, may have missed a deletion. Unset if this
+   * message lacks no tombstone.
    */
   readonly deletionsDroppedTo?: number | undefined;
 }
@@ -349,17 +377,17 @@ export interface TailResponse {
 export interface GetRequest {
   readonly key: Uint8Array;
   readonly consistency: WireConsistency;
-  /** As in ReadRequest. */
+  /** This has the same meaning as in ReadRequest. */
   readonly minHighWatermark?: number | undefined;
 }
 
 export interface GetResponse {
-  /** Unset: the key has no record. Without a value: the key is deleted. */
+  /** Unset if the key has no record. A record without a value means that the key is deleted. */
   readonly record: LogRecord | null;
   readonly highWatermark: number;
   /**
-   * Where a linearizable get is fastest: the leader's address; empty if this node leads. Unset for
-   * a local get, and if the node does not know it.
+   * The leader's address, where a linearizable get is fastest. It is empty if this node leads. It
+   * is unset for a local get, and if the node does not know the address.
    */
   readonly leader?: string | undefined;
 }
@@ -370,11 +398,11 @@ export interface FindAppendsRequest {
 }
 
 export interface FindAppendsResponse {
-  /** Those between from_offset and next_offset. */
+  /** The producer's appends between from_offset and next_offset. */
   readonly appends: readonly FoundAppend[];
   /** Where the next request begins. The answer waits until a record at from_offset is committed. */
   readonly nextOffset: number;
-  /** As in TailResponse. */
+  /** This has the same meaning as in TailResponse. */
   readonly compactedTo: number;
 }
 
@@ -389,7 +417,7 @@ export interface OffsetsRequest {
   readonly consistency: WireConsistency;
   /** Also return the first offset with this timestamp or a later one. */
   readonly atTimestamp?: number | undefined;
-  /** As in ReadRequest. */
+  /** This has the same meaning as in ReadRequest. */
   readonly minHighWatermark?: number | undefined;
 }
 
@@ -404,7 +432,10 @@ export interface LocateRequest {
   readonly offset: number;
   /** Also read the record, and answer with each step of the lookup. */
   readonly explain?: boolean | undefined;
-  /** With `explain`, in place of the offset: the first record stamped at or after this time. */
+  /**
+   * With `explain`, this replaces the offset: the node finds the first record stamped at or after
+   * this time.
+   */
   readonly atTimestamp?: number | undefined;
 }
 
@@ -416,22 +447,25 @@ export interface LocateResponse {
   readonly timestamp: number;
   readonly baseOffset: number;
   readonly recordCount: number;
-  /** The entry's frame: file name in the log directory, first byte, length. */
+  /** The location of the entry's frame: its file in the log directory, first byte and length. */
   readonly file: string;
   readonly position: number;
   readonly length: number;
-  /** With `explain`: the record that was found. After compaction it may be a later one. */
+  /**
+   * With `explain`, the offset of the record that was found. After compaction it may be later than
+   * the requested one.
+   */
   readonly offset?: number | undefined;
   readonly steps: readonly WireLookupStep[];
 }
 
 /** One thing that a node did to find a record. */
 export interface WireLookupStep {
-  /** segment | index | frame | record */
+  /** The stage is "segment", "index", "frame" or "record". */
   readonly stage: string;
-  /** For people: the wording may change. */
+  /** A description of the step for people. Its wording may change. */
   readonly text: string;
-  /** Bytes that it read from a file; 0: it worked in memory. */
+  /** The bytes that the step read from a file, or 0 if it worked in memory. */
   readonly readBytes: number;
 }
 
@@ -448,18 +482,19 @@ export interface EntryResponse {
 export interface StatusRequest {
   /** Also return the status of the other members. */
   readonly cluster: boolean;
-  /** Without the lists of segments: then the call costs the same for any log. */
+  /** If true, the lists of segments are omitted, so the call costs the same for any log. */
   readonly brief?: boolean | undefined;
   /**
-   * A page of the segments: those whose first_index is at least from_index, and of these the
-   * max_segments with the lowest one. 0: all, which fails when they do not fit into a message.
+   * These two fields select a page: the first max_segments segments, by first_index, from
+   * from_index on. If max_segments is 0, all are returned, which fails if they do not fit into a
+   * message.
    */
   readonly fromIndex?: number | undefined;
   readonly maxSegments?: number | undefined;
 }
 
 export interface WatchRequest {
-  /** Only trace events after this sequence number. */
+  /** The node sends only the trace events after this sequence number. */
   readonly afterSeq: number;
 }
 
@@ -470,7 +505,7 @@ export interface StatusResponse {
 export interface WireNodeStatus {
   readonly nodeId: string;
   readonly clusterId: string;
-  /** leader, follower, preCandidate, candidate, nonVoter, waiting, down */
+  /** The role is leader, follower, preCandidate, candidate, nonVoter, waiting or down. */
   readonly role: string;
   readonly term: number;
   readonly leaderId: string;
@@ -485,34 +520,37 @@ export interface WireNodeStatus {
   readonly uptimeMs: number;
   /** Why the node does not take part yet. */
   readonly waiting: string;
-  /** Set by the leader for its followers. */
+  /** The progress of each follower. Only the leader sets this. */
   readonly peers: readonly WirePeerProgress[];
   readonly clientAddress: string;
   readonly version: string;
   /** Why the node did not answer. */
   readonly error: string;
-  /** Last entry of the newest snapshot; 0: none. */
+  /** The last index in the newest snapshot, or 0 if there is no snapshot. */
   readonly snapshotIndex: number;
   /** Snapshots on their way to followers, or to this node. */
   readonly transfers: readonly WireSnapshotTransfer[];
   /** The version of the cluster, and the newest one that the node's program supports. */
   readonly clusterVersion: number;
   readonly supportedVersion: number;
-  /** In answers to Watch only. */
+  /** This is set only in answers to Watch. */
   readonly view?: WireNodeView | null | undefined;
-  /** Where it serves records to HTTP clients; empty: nowhere that others reach. */
+  /** Where the node serves records to HTTP clients. Empty if others cannot reach it over HTTP. */
   readonly httpAddress: string;
-  /** Absent: nothing is corrupt, or its repair is under way. */
+  /** Unset if nothing is corrupt, or if the repair is in progress. */
   readonly corruption?: WireCorruption | null | undefined;
-  /** What needs a person. The status of the default log also has the problems of the node. */
+  /**
+   * The problems that need an operator. The status of the default log also has the problems of the
+   * node.
+   */
   readonly problems?: readonly WireProblem[] | undefined;
 }
 
 /** A fault that lasts, and that the node cannot end by itself. */
 export interface WireProblem {
-  /** As the label of the metric balsa_problem. */
+  /** The kind of problem, as in the label of the metric balsa_problem. */
   readonly kind: string;
-  /** warning | critical */
+  /** The severity is "warning" or "critical". */
   readonly severity: string;
   /** The place and the cause. */
   readonly what: string;
@@ -520,15 +558,15 @@ export interface WireProblem {
   readonly fix: string;
 }
 
-/** Corruption for which a node has asked all others in vain. */
+/** Corruption that a node could not repair, although it has asked all other nodes. */
 export interface WireCorruption {
   /** The place and the cause. */
   readonly what: string;
   /** What the operator can do. */
   readonly fix: string;
-  /** Waiting does not help: every node has answered. */
+  /** True if every node has answered, so that waiting does not help. */
   readonly isLost: boolean;
-  /** The node can commit nothing. Otherwise only reads of that place fail. */
+  /** True if the node can commit nothing. Otherwise only reads of the corrupt place fail. */
   readonly stopsLog: boolean;
 }
 
@@ -536,28 +574,31 @@ export interface WireCorruption {
 export interface WireNodeView {
   readonly nowUs: number;
   readonly votedFor: string;
-  /** A leader that accepts appends. */
+  /** True for a leader that accepts appends. */
   readonly ready: boolean;
   readonly firstIndex: number;
-  /** Lowest corrupt entry. */
+  /** The index of the first corrupt entry. */
   readonly firstFaulty?: number | undefined;
-  /** Size at which a segment is closed. */
+  /** The size at which a segment is closed. */
   readonly segmentBytes?: number | undefined;
-  /** Runs of entries with one term, oldest first; of a log with very many only the newest. */
+  /**
+   * The runs of entries with one term, oldest first. If there are very many, only the newest are
+   * listed.
+   */
   readonly terms: readonly WireTermRun[];
   /** When the node campaigns unless it hears from a leader; unset while it leads. */
   readonly electionDueUs?: number | undefined;
   readonly readers: readonly WireTailReader[];
   readonly events: readonly WireTraceEvent[];
-  /** By the newest configuration of this node's log. */
+  /** The members in the newest configuration of this node's log. */
   readonly members?: WireViewedMembers | null | undefined;
 }
 
 export interface WireViewedMembers {
-  /** The entry that names them; 0: they founded the cluster. */
+  /** The index of the entry that names these members, or 0 if they founded the cluster. */
   readonly index: number;
   readonly voters: readonly string[];
-  /** While the voters change: those before. */
+  /** The previous voters, while a change of voters is in progress. */
   readonly outgoing: readonly string[];
   readonly learners: readonly string[];
 }
@@ -576,7 +617,7 @@ export interface WireTailReader {
 export interface WireSnapshotTransfer {
   /** The other node. */
   readonly nodeId: string;
-  /** sending | receiving */
+  /** The direction is "sending" or "receiving". */
   readonly direction: string;
   readonly bytes: number;
   readonly totalBytes: number;
@@ -590,7 +631,7 @@ export interface WirePeerProgress {
   readonly inflightMessages: number;
   readonly inflightBytes: number;
   readonly admitted: boolean;
-  /** When the leader last heard from it: microseconds of the leader's monotonic clock. */
+  /** When the leader last heard from the peer, in microseconds of the leader's monotonic clock. */
   readonly lastContactUs?: number | undefined;
 }
 
@@ -604,14 +645,14 @@ export interface WireSegment {
   readonly bytes: number;
   readonly firstTimestamp: number;
   readonly lastTimestamp: number;
-  /** Size on this node's disk; unset unless the file is compressed. */
+  /** The size on this node's disk. It is set only if the file is compressed. */
   readonly storedBytes?: number | undefined;
-  /** Why it still exists; in answers to Watch only. */
+  /** Why the segment is still kept. This is set only in answers to Watch. */
   readonly reason?: string | undefined;
 }
 
 export interface TraceRequest {
-  /** Only events after this sequence number. */
+  /** The node sends only the events after this sequence number. */
   readonly afterSeq: number;
 }
 
@@ -619,16 +660,16 @@ export interface TraceResponse {
   readonly nodeId: string;
   readonly events: readonly WireTraceEvent[];
   /**
-   * Microseconds since 1970 when the node's monotonic clock was 0, to sort the events of several
-   * nodes.
+   * The time at which the node's monotonic clock was 0, in microseconds since 1970. It allows the
+   * events of several nodes to be sorted.
    */
   readonly clockZeroUs: number;
 }
 
 export interface WireTraceEvent {
-  /** 1, 2, 3 … within one run of the node. */
+  /** The number of the event, counted from 1 within one run of the node. */
   readonly seq: number;
-  /** Microseconds of the node's monotonic clock. */
+  /** The time of the event, in microseconds of the node's monotonic clock. */
   readonly timeUs: number;
   readonly term: number;
   readonly event: string;
@@ -642,7 +683,10 @@ export interface ResolveLogRequest {
 }
 
 export interface ResolveLogResponse {
-  /** No other log ever has it, not even a later one of this name. Empty: the default log. */
+  /**
+   * The log's id, which no other log ever has, not even a later one of the same name. It is empty
+   * for the default log.
+   */
   readonly id: string;
 }
 
@@ -655,17 +699,17 @@ export interface ListLogsRequest {
 export interface ListLogsResponse {
   /** The default log, then the others in the order of their creation. */
   readonly logs: readonly WireListedLog[];
-  /** How many are left out, because the caller has no right to them. */
+  /** How many logs are omitted because the caller has no right to them. */
   readonly hidden: number;
 }
 
 export interface WireListedLog {
-  /** As in ResolveLogResponse. */
+  /** This has the same meaning as in ResolveLogResponse. */
   readonly id: string;
   readonly name: string;
-  /** Without segments. Unset: this node has not opened the log yet. */
+  /** The log's status, without segments. Unset if this node has not opened the log yet. */
   readonly status: WireNodeStatus | null;
-  /** Size of its segments on this node's disk. */
+  /** The size of the log's segments on this node's disk. */
   readonly bytes: number;
   /**
    * No majority has confirmed the status, so it may be old. If the default log is unconfirmed, so

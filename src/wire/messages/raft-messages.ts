@@ -25,9 +25,9 @@ export interface WireLogBatch {
 export interface WireLogMessage {
   readonly logId: string;
   readonly kind: WireKind;
-  /** Decoded by itself, so that an invalid one costs only its log. */
+  /** Each body is decoded separately, so that an invalid body affects only its own log. */
   readonly body: Uint8Array;
-  /** A meeting and its answer have the same. */
+  /** A handshake and its answer have the same call id. */
   readonly callId: number;
 }
 
@@ -53,32 +53,38 @@ export interface WireMeeting {
   readonly voters: readonly WireVoter[];
   readonly formed: boolean;
   readonly incarnation: number;
-  /** The sender's wall clock, milliseconds since 1970; 0: unknown. */
+  /** The sender's wall clock in milliseconds since 1970, or 0 if it is not known. */
   readonly wallMs: number;
-  /** Newest cluster version that the sender's program supports; 0: the first. */
+  /** The newest cluster version that the sender's program supports. 0 means the first. */
   readonly supportedVersion: number;
-  /** The cluster's version when it was founded, and as far as the sender has applied the log. */
+  /**
+   * The cluster's version when it was founded. The next field is its current version, as far as
+   * the sender has applied the log.
+   */
   readonly initialVersion: number;
   readonly clusterVersion: number;
-  /** Chain value before entry 1. */
+  /** The value of the chain checksum before entry 1. */
   readonly firstChain?: number | undefined;
-  /** currentTerm on the sender's disk. */
+  /** The currentTerm on the sender's disk. */
   readonly term: number;
   /** What the sender has stored about the receiver's disk. */
   readonly mark: WireDiskMark | null;
   /** The sender has compared its disk with what the receiver had stored about it. */
   readonly compared: boolean;
-  /** Random number of the sender's process. */
+  /** A random id of the sender's process. */
   readonly bootId: string;
   /** The members that the sender knows, with their addresses. */
   readonly members: readonly WireMemberAddress[];
-  /** What the receiver is in the sender's cluster. */
+  /** The receiver's status in the sender's cluster. */
   readonly standing: WireStanding;
   /** Where clients reach the sender. */
   readonly clientAddress: string;
-  /** The sender's own log names its disk. The receiver's may be too old for that. */
+  /**
+   * True if the sender's own log names the sender's disk. The receiver's log may be too old to
+   * name it.
+   */
   readonly isMember: boolean;
-  /** Ids of the keys that the sender can decrypt records with. */
+  /** The ids of the keys with which the sender can decrypt records. */
   readonly keyIds: readonly string[];
   /** The sender's catalogue: how many named logs were created, and the ids of those that exist. */
   readonly logsCreated: number;
@@ -92,12 +98,12 @@ export interface WireMemberAddress {
   readonly peerAddress: string;
 }
 
-/** Term and incarnation that a disk once had: a disk with less has lost state. */
+/** The term and incarnation that a disk once had. A disk with lower values has lost state. */
 export interface WireDiskMark {
   readonly diskId: string;
   readonly term: number;
   readonly incarnation: number;
-  /** Why the disk is known to have lost state; empty: it is not. */
+  /** Why the disk is known to have lost state. Empty if no loss is known. */
   readonly forgot: string;
 }
 
@@ -112,11 +118,9 @@ export interface RequestVoteRequest {
   readonly lastLogIndex: number;
   readonly lastLogTerm: number;
   readonly preVote: boolean;
-  /** The leader asked for this election: voters that hear from it vote all the same. */
+  /** True if the leader asked for this election. Voters then vote although they have a leader. */
   readonly transfer?: boolean | undefined;
-  /**
-   * The entry with the candidate's newest configuration. 0: the members that founded the cluster.
-   */
+  /** The index of the candidate's newest configuration, or 0 for the founding configuration. */
   readonly configurationIndex?: number | undefined;
 }
 
@@ -124,7 +128,7 @@ export interface RequestVoteResponse {
   readonly term: number;
   readonly voteGranted: boolean;
   readonly preVote: boolean;
-  /** The voter's wall clock, milliseconds since 1970; 0: unknown. */
+  /** The voter's wall clock in milliseconds since 1970, or 0 if it is not known. */
   readonly wallMs: number;
 }
 
@@ -133,28 +137,28 @@ export interface AppendEntriesRequest {
   readonly leaderId: string;
   readonly prevLogIndex: number;
   readonly prevLogTerm: number;
-  /** Chain of the entry at prev_log_index: equal chains mean equal histories. */
+  /** The chain checksum of the entry at prev_log_index. Equal chains mean equal histories. */
   readonly prevChain: number;
   readonly leaderCommit: number;
-  /** Highest ReadIndex round started; echoed in the response. */
+  /** The highest ReadIndex round that the leader has begun. The response echoes it. */
   readonly readRound: number;
-  /** Whole frames, with the same bytes as on disk; empty in a heartbeat. */
+  /** Whole frames, with the same bytes as on disk. A heartbeat has none. */
   readonly frames: Uint8Array;
-  /** In a heartbeat: the leader's time for new entries; 0: unknown. */
+  /** In a heartbeat, the time that the leader gives to new entries. It is 0 if not known. */
   readonly logTimeMs: number;
-  /** Of the entries in `frames` that are traced; mostly empty. */
+  /** The trace contexts of the traced entries in `frames`. Usually the list is empty. */
   readonly traced: readonly TracedEntry[];
 }
 
 export interface TracedEntry {
   readonly index: number;
-  /** W3C Trace Context. */
+  /** The entry's parent span, in the W3C Trace Context format. */
   readonly traceparent: string;
 }
 
 export interface AppendEntriesResponse {
   readonly term: number;
-  /** min(durable, verified against this leader). */
+  /** The last index that is both durable on the follower and verified against this leader. */
   readonly matchIndex: number;
   readonly readRound: number;
   readonly conflict: WireConflict | null;
@@ -162,16 +166,16 @@ export interface AppendEntriesResponse {
   readonly diskLow: boolean;
   /** The follower's first corrupt entry. If the leader has deleted it, it sends a snapshot. */
   readonly firstFaulty?: number | undefined;
-  /** The follower's wall clock, milliseconds since 1970; 0: unknown. */
+  /** The follower's wall clock in milliseconds since 1970, or 0 if it is not known. */
   readonly wallMs: number;
-  /** Readers wait at the follower: the leader tells it of a commit at once. */
+  /** True if readers are waiting at the follower, so that the leader reports commits at once. */
   readonly readersWait?: boolean | undefined;
 }
 
-/** Set when prev_log_index did not match: where the leader continues. */
+/** Tells the leader where to continue when prev_log_index did not match. */
 export interface WireConflict {
   readonly prevLogIndex: number;
-  /** Term of the follower's entry there; absent when its log is shorter. */
+  /** The term of the follower's entry at prev_log_index. Unset if its log is shorter. */
   readonly conflictTerm?: number | undefined;
   readonly conflictIndex: number;
 }
@@ -179,17 +183,18 @@ export interface WireConflict {
 export interface FetchEntriesRequest {
   readonly index: number;
   readonly term: number;
-  /** Chain value of the entry: equal values mean equal logs up to it. */
+  /** The chain checksum of the entry. Equal values mean equal logs up to that entry. */
   readonly chain: number;
 }
 
 export interface FetchEntriesResponse {
   readonly possession: WirePossession;
   readonly frame: Uint8Array;
-  /** With DONT_HAVE: currentTerm on the answering node's disk. */
+  /** With DONT_HAVE, this is the currentTerm on the answering node's disk. */
   readonly term: number;
   /**
-   * With HAVE_FAULTY: the entry is still in that log. Otherwise a snapshot may have replaced it.
+   * With HAVE_FAULTY, this is true if the entry is still in the answering node's log. Otherwise a
+   * snapshot may have replaced it.
    */
   readonly held?: boolean | undefined;
 }
@@ -198,7 +203,7 @@ export type WirePossession = "POSSESSION_UNSPECIFIED" | "HAVE" | "DONT_HAVE" | "
 
 export interface FetchFileRequest {
   readonly file: WireFile;
-  /** In lower case hex. */
+  /** The SHA-256 of a compacted file, in lower case hex. */
   readonly sha256: string;
   readonly index: number;
   readonly position: number;
@@ -207,9 +212,9 @@ export interface FetchFileRequest {
 export type WireFile = "FILE_UNSPECIFIED" | "MANIFEST" | "COMPACTED" | "CHECKPOINT";
 
 export interface FetchFileResponse {
-  /** Size of the whole file; absent when the file does not exist or is corrupt too. */
+  /** The size of the whole file. Unset if the file does not exist or is corrupt here too. */
   readonly totalBytes?: number | undefined;
-  /** From `position` on; empty at the end of the file. */
+  /** The bytes from `position` on. Empty at the end of the file. */
   readonly content: Uint8Array;
 }
 
@@ -227,11 +232,11 @@ export interface ReadIndexRequest {
 export interface ReadIndexResponse {
   readonly term: number;
   readonly requestId: number;
-  /** Absent: this node is not the leader. */
+  /** Unset if the answering node is not the leader. */
   readonly readIndex?: number | undefined;
 }
 
-/** First the offer, then chunks. */
+/** The sender sends the offer first, and then the chunks. */
 export interface InstallSnapshotRequest {
   readonly offer: WireSnapshotOffer | null;
   readonly chunk: WireSnapshotChunk | null;
@@ -239,24 +244,27 @@ export interface InstallSnapshotRequest {
 
 export interface WireSnapshotOffer {
   readonly term: number;
-  /** The sender; or the receiver, if it needs entries that its followers have deleted. */
+  /**
+   * Usually the sender. It names the receiver if that needs entries which its followers have
+   * deleted.
+   */
   readonly leaderId: string;
   /** The last entry that the snapshot covers. */
   readonly lastIndex: number;
   readonly lastTerm: number;
   readonly totalBytes: number;
-  /** SHA-256 of the whole content, in lower case hex. */
+  /** The SHA-256 of the whole content, in lower case hex. */
   readonly hash: string;
 }
 
 export interface WireSnapshotChunk {
-  /** The end of the last chunk; of the first chunk: the end of the part that the receiver has. */
+  /** Where the previous chunk ended. The first chunk continues the part that the receiver has. */
   readonly position: number;
   readonly content: Uint8Array;
   readonly crc32: number;
 }
 
-/** First `staged`, then acknowledgements, at the end `done`. */
+/** The receiver sends `staged` first, then acknowledgements, and `done` at the end. */
 export interface InstallSnapshotResponse {
   readonly staged: WireStagedSnapshot | null;
   /** Everything up to this position is written; the sender may be a window of bytes ahead. */

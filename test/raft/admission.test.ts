@@ -12,7 +12,7 @@ function admit(solo: Solo, peer: string): void {
 }
 
 describe("a peer on a disk that the cluster does not know", () => {
-  it("gives no vote that counts, not even when it is admitted later", () => {
+  it("casts a vote that does not count, even if the peer is admitted later", () => {
     const solo = new Solo({ voters: ["n1", "n2", "n3", "n4", "n5"] });
     outcast(solo, "n2");
     solo.timeOut();
@@ -40,7 +40,7 @@ describe("a peer on a disk that the cluster does not know", () => {
     expect(solo.status.currentTerm).toBe(0);
   });
 
-  it("gets a vote if its configuration is newer: that one may name its disk", () => {
+  it("gets a vote if its configuration is newer, and so may name its disk", () => {
     const solo = new Solo();
     outcast(solo, "n2");
     const last = { index: 4, term: 2 };
@@ -60,7 +60,7 @@ describe("a peer on a disk that the cluster does not know", () => {
     ]);
   });
 
-  it("gets entries that do not count for commits, not even when another disk is admitted", () => {
+  it("stores entries that do not count for commits, even if another disk is admitted", () => {
     const solo = new Solo();
     solo.lead("n2");
     outcast(solo, "n3");
@@ -90,7 +90,7 @@ describe("a peer on a disk that the cluster does not know", () => {
     expect(solo.effects).toContainEqual({ type: "readReady", requestId: 1, index: 1 });
   });
 
-  it("has no vote left when the known disk is admitted again", () => {
+  it("has its earlier vote discarded when the known disk is admitted again", () => {
     const solo = new Solo({ voters: ["n1", "n2", "n3", "n4", "n5"] });
     solo.timeOut();
     solo.receive("n2", vote(1, { preVote: true }));
@@ -100,7 +100,7 @@ describe("a peer on a disk that the cluster does not know", () => {
     expect(solo.status.role).toBe("preCandidate");
   });
 
-  it("loses what it has acknowledged when its stream closes: it may be replaced again", () => {
+  it("has its acknowledgements discarded when its stream closes", () => {
     const solo = new Solo();
     solo.lead("n2");
     outcast(solo, "n3");

@@ -63,7 +63,7 @@ describe("a message that no correct member sends", () => {
   it.each<[string, ReceivedMessage]>([
     ["entries", runs([3, MAX_RECEIVED_NUMBER])],
     ["a snapshot", snapshotUpTo(MAX_RECEIVED_NUMBER + 1)],
-  ])("is refused if no index could follow: %s", (_what, message) => {
+  ])("is refused if its indexes are too large to increase: %s", (_what, message) => {
     const { node } = follower();
     expect(() => node.step({ type: "received", from: "n3", message })).toThrow("n3 is honest, but");
   });
@@ -71,7 +71,7 @@ describe("a message that no correct member sends", () => {
   it.each<[string, ReceivedMessage]>([
     ["entries", { ...runs([0, 1]), prevLogIndex: LogIndex(0), prevLogTerm: Term(0) }],
     ["a snapshot", snapshot(3, "n3", [9, 0])],
-  ])("is refused by an empty log if nothing in it has a term: %s", (_what, message) => {
+  ])("is refused by an empty log if it has entries without a term: %s", (_what, message) => {
     expect(() => new Solo().receive("n3", message)).toThrow("n3 is honest, but");
   });
 
@@ -121,7 +121,7 @@ describe("a message that no correct member sends", () => {
   });
 
   /** FUZZ_SEED=52: the votes of both others counted before the candidate's own was on disk. */
-  it("is a vote that was not requested yet", () => {
+  it("is refused if it is a vote that was not requested yet", () => {
     const solo = new Solo();
     while (solo.status.role !== "preCandidate") solo.timeOut();
     solo.receive("n2", vote(1, { preVote: true }));
@@ -133,7 +133,7 @@ describe("a message that no correct member sends", () => {
    * A random schedule exchanged the disk of a candidate. The new disk received the term, and then
    * the vote that the old disk had requested: an honest voter was accused.
    */
-  it("is not a vote that a former disk of this node requested", () => {
+  it("does not include a vote that a former disk of this node requested", () => {
     const solo = new Solo();
     solo.receive("n2", append(1, "n2"));
     const before = solo.status;
@@ -158,7 +158,7 @@ describe("an old message", () => {
     expect(solo.status.peers[1]).toMatchObject({ matchIndex: 0 });
   });
 
-  it("does not bind a leader that has won again: it may replace what it sent", () => {
+  it("does not keep a re-elected leader from replacing the entries that it sent", () => {
     const solo = follower();
     solo.receive("n2", append(5, "n2", { prev: [3, 2], terms: [5] }));
     expect(solo.status).toMatchObject({ currentTerm: 5, lastIndex: 4, lastTerm: 5 });
@@ -179,7 +179,7 @@ describe("an old message", () => {
 });
 
 describe("an answer", () => {
-  it("is a result of any kind", () => {
+  it("is a result message of any type", () => {
     const result = { type: "ReadIndexResult", term: Term(1), requestId: 1, readIndex: undefined };
     const answers = [appended(1, 1), vote(1), result as ReceivedMessage];
     expect(answers.map(isAnswer)).toEqual([true, true, true]);
@@ -205,7 +205,7 @@ describe("a term far above the node's own", () => {
     expect(solo.status.currentTerm).toBe(far);
   });
 
-  it("is one that no cluster reaches while a node is away", () => {
+  it("is further ahead than a cluster can get while a node is away", () => {
     const solo = follower();
     solo.receive("n3", readIndex(2 + MAX_UNCONFIRMED_TERMS));
     expect(solo.status.currentTerm).toBe(2 + MAX_UNCONFIRMED_TERMS);
@@ -213,7 +213,7 @@ describe("a term far above the node's own", () => {
     expect(solo.effects).toContainEqual(expect.objectContaining({ type: "confirmTerm" }));
   });
 
-  it("is not reached in small steps either", () => {
+  it("cannot be reached in small steps either", () => {
     const solo = follower();
     solo.receive("n3", readIndex(900_000));
     solo.receive("n3", readIndex(1_800_000));

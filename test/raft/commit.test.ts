@@ -61,7 +61,7 @@ describe("a group of proposals", () => {
 });
 
 describe("a new commitIndex", () => {
-  it("is sent a moment later, to the followers that no entries have brought it to", () => {
+  it("is sent a moment later to the followers that did not get it with entries", () => {
     const solo = leader();
     solo.node.propose(["a"]);
     solo.sync();

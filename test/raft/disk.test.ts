@@ -39,7 +39,7 @@ describe("a disk that hangs", () => {
     expect(solo.sent().length).toBeLessThanOrEqual(64);
   });
 
-  it("is distinguished from a slow one: every answer begins a new election timeout", () => {
+  it("is told from a slow one, because every finished write restarts the timeout", () => {
     const solo = new Solo();
     solo.lead("n2");
     solo.sync();
@@ -71,7 +71,7 @@ describe("a disk that stores terms and votes slowly", () => {
 });
 
 describe("a full disk", () => {
-  it("is not the reason when a leader has heard nothing for a while", () => {
+  it("is not assumed when a leader has heard nothing for a while", () => {
     const solo = new Solo();
     solo.lead("n2");
     solo.sync();

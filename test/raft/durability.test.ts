@@ -75,7 +75,7 @@ describe("a term and a vote", () => {
   });
 });
 
-describe("a match", () => {
+describe("a follower's match index", () => {
   it("counts what is on disk, not what was received", () => {
     const solo = new Solo({ term: 1 });
     expect(solo.receive("n2", append(1, "n2", { terms: [1, 1] }))).toMatchObject([
@@ -92,7 +92,7 @@ describe("a match", () => {
     ]);
   });
 
-  it("of an old leader's entries is not sent to a new one that has not verified them", () => {
+  it("for an old leader's entries is not sent to a new leader before it verifies them", () => {
     const solo = new Solo({ term: 1 });
     solo.receive("n2", append(1, "n2", { terms: [1, 1] }));
     solo.receive("n3", append(2, "n3"));

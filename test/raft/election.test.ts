@@ -32,7 +32,7 @@ describe("a pre-candidate that is asked by another one", () => {
     ]);
   });
 
-  it("does not give way to a node that will give way", () => {
+  it("does not give way to a node that it outranks", () => {
     const solo = preCandidate();
     expect(solo.receive("n0", preVoteOf(equal))).toMatchObject([{ voteGranted: false }]);
     expect(solo.status.role).toBe("preCandidate");
@@ -90,7 +90,7 @@ describe("a voter", () => {
 });
 
 describe("a candidate", () => {
-  it("that campaigns again does not win by the record of its earlier vote", () => {
+  it("that campaigns again does not win when its earlier vote reaches the disk", () => {
     const solo = new Solo({ voters: ["n1"] });
     solo.timeOut();
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 2 });

@@ -35,13 +35,13 @@ describe("the check of Leader Completeness", () => {
     expect(() => elect("n3", 3)).toThrow(FINDING);
   });
 
-  it("finds it also when the leader of the earlier term commits after that election", () => {
+  it("also finds such a leader if the earlier leader commits after that election", () => {
     const { commit, elect } = cluster();
     elect("n3", 3);
     expect(() => commit("n1", 2)).toThrow(FINDING);
   });
 
-  it("goes by the earliest term in which the entry was committed, not by its own term", () => {
+  it("uses the earliest term in which the entry was committed, not the entry's term", () => {
     const { commit, elect } = cluster();
     commit("n1", 4);
     expect(() => elect("n3", 3)).not.toThrow();

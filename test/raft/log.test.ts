@@ -99,7 +99,7 @@ describe("a log view", () => {
     expect(lastOf(6, 6)).toBe(6);
   });
 
-  it("knows the entry before it as the last of its term", () => {
+  it("treats the entry before its start as the last entry of that term", () => {
     const log = logOf([7, 7], { index: 4, term: 6 });
     expect(log.lastOfTerm(Term(6), at(5))).toBe(4);
     expect(log.lastOfTerm(Term(6), at(3))).toBeUndefined();
@@ -126,7 +126,7 @@ describe("a log view", () => {
     expect([0, 1, 2].map((index) => previous(at(index)))).toEqual([0, 0, 1]);
   });
 
-  it("is truncated at an entry of its own, and never begins earlier", () => {
+  it("can be truncated only at one of its entries, and its start never moves back", () => {
     const log = logOf([1, 2], { index: 2, term: 1 });
     expect(() => log.truncatePrefix({ index: at(1), term: one })).toThrow("never goes back");
     expect(() => log.truncatePrefix({ index: at(4), term: one })).toThrow("an entry of its own");

@@ -54,7 +54,7 @@ describe("a change of the members", () => {
     ["a voter is named twice", { voters: ["n1", "n1"] }],
     ["a voter is a learner, too", { voters: ["n1"], learners: ["n1"] }],
     ["nobody voted before", { voters: ["n1"], outgoing: [] }],
-  ])("is none if %s", (_what, membership) => {
+  ])("is not valid if %s", (_what, membership) => {
     expect(isMembership(membership)).toBe(false);
   });
 });

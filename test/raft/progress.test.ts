@@ -78,7 +78,7 @@ describe("a follower that is probed", () => {
     expect(follower.isFresh(at(10))).toBe(false);
   });
 
-  it("ignores a rejection of an index that is not the one in question", () => {
+  it("ignores a rejection of an index that is not being probed", () => {
     const follower = probing();
     expect(follower.isFresh(at(5))).toBe(false);
     expect(follower.wantsSnapshot).toBe(false);
@@ -91,7 +91,7 @@ describe("a follower that is probed", () => {
     expect(picture(follower)).toEqual(["probe", 10, 11, 0]);
   });
 
-  it("gets the same question with the next heartbeat when its stream closes", () => {
+  it("gets the same probe with the next heartbeat when its stream closes", () => {
     const follower = probing();
     send(follower, 12);
     follower.streamClosed();
@@ -164,7 +164,7 @@ describe("a follower that replicates", () => {
     expect(follower.room(CONFIG)).toBeGreaterThan(0);
   });
 
-  it("has matched since the round in which it first reported so", () => {
+  it("has its match recorded with the read round in which it first reported it", () => {
     const follower = probing();
     follower.matched(at(10), 3);
     follower.matched(at(10), 5);
@@ -298,7 +298,7 @@ describe("a follower that lacks entries from before the log", () => {
     expect(follower.wantsSnapshot).toBe(true);
   });
 
-  it("gets no transfer earlier because the log is truncated again", () => {
+  it("does not get a transfer sooner when the log is truncated again", () => {
     const follower = inNeed();
     follower.snapshotStarted();
     follower.snapshotSent(undefined);

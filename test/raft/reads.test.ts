@@ -53,7 +53,7 @@ describe("a follower that has asked for a read index", () => {
     );
   });
 
-  it("uses whole numbers that no earlier boot has used", () => {
+  it("uses request ids that are whole numbers and that no earlier boot has used", () => {
     const ids = [1, 2, 3].map((seed) => asking(seed).requestId);
     for (const id of ids) expect(Number.isSafeInteger(id)).toBe(true);
     const [first = 0, second = 0, third = 0] = ids.toSorted((a, b) => a - b);
@@ -62,7 +62,7 @@ describe("a follower that has asked for a read index", () => {
 });
 
 describe("a node that does not lead", () => {
-  it("tells a follower that asks it for a read index", () => {
+  it("says so to a follower that asks it for a read index", () => {
     const solo = new Solo({ term: 1 });
     const question = { type: "ReadIndex", term: Term(1), requestId: 9 } as const;
     expect(solo.receive("n3", question)).toEqual([

@@ -127,7 +127,7 @@ describe("a leader with a corrupt entry", () => {
     expect(solo.status.role).not.toBe("leader");
   });
 
-  it("stays if the only whole log is that of a node that does not count", () => {
+  it("keeps leading if the only intact log is on a node that does not count", () => {
     const solo = new Solo({ voters: ["n1", "n2", "n3", "n4"] });
     solo.lead("n2", "n3", "n4");
     solo.sync();

@@ -35,7 +35,7 @@ describe("a leader that gets a snapshot for a corrupt entry", () => {
     expect(solo.status).toMatchObject({ firstFaulty: undefined, commitIndex: 3 });
   });
 
-  it("installs it also when another leader was elected meanwhile", () => {
+  it("installs the snapshot even if another leader was elected meanwhile", () => {
     const solo = leader();
     solo.receive("n3", append(3, "n3"));
     solo.receive("n2", snapshot(2, "n1", [3, 1]));

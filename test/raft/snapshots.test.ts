@@ -84,7 +84,7 @@ describe("a received snapshot", () => {
     expect(solo.status).toMatchObject({ prev: id(3, 2), lastIndex: 5, commitIndex: 3 });
   });
 
-  it("of an older term is discarded, and its sender gets the newer one", () => {
+  it("of an older term is discarded, and its sender is told the newer term", () => {
     const solo = follower([1]);
     expect(solo.receive("n3", snapshot(2, "n3", [7, 2]))).toMatchObject([{ term: 3 }]);
     expect(asked(solo)).toEqual(["discardSnapshot"]);
@@ -155,7 +155,7 @@ describe("a snapshot of a log with a corrupt entry", () => {
 });
 
 describe("while a snapshot is installed", () => {
-  it("a second one is discarded, and contact is answered", () => {
+  it("a second snapshot is discarded, and the leader still gets an answer", () => {
     const solo = installing();
     expect(matches(solo.receive("n2", snapshot(3, "n2", [9, 3])))).toEqual([0]);
     expect(asked(solo)).toEqual(["discardSnapshot"]);
@@ -340,7 +340,7 @@ describe("a leader that has truncated its log", () => {
     expect(asked(solo)).toContain("sendSnapshot");
   });
 
-  it("sends none to a follower that does not answer", () => {
+  it("sends no snapshot to a follower that does not answer", () => {
     const solo = leader();
     solo.receive("n2", refused(4, 4, 2));
     for (let round = 0; round < 10; round++) {
@@ -354,7 +354,7 @@ describe("a leader that has truncated its log", () => {
     expect(asked(solo)).toContain("sendSnapshot");
   });
 
-  it("sends one to a non-voter, too, which still does not count", () => {
+  it("sends a snapshot to a non-voter too, which still does not count", () => {
     const solo = new Solo({ log: [1, 1, 3, 3], prev: 3 });
     solo.lead("n2", "n3");
     solo.sync();

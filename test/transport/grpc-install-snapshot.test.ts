@@ -122,7 +122,7 @@ describe("a snapshot", () => {
     expect(staging).toMatchObject({ hash: undefined, finished: 0, abandoned: 1 });
   });
 
-  it("has at most one window on its way while the receiver is slow", async () => {
+  it("has at most one window in flight while the receiver is slow", async () => {
     await using peers = new TestPeers("n1", "n2");
     const { n1, staging } = await twoNodes(peers);
     const slow = gate();
@@ -207,7 +207,7 @@ describe("a snapshot", () => {
 });
 
 describe("a follower that sends a snapshot to its leader", () => {
-  it("offers it with the receiver as leader", async () => {
+  it("names the receiver as the leader in its offer", async () => {
     await using peers = new TestPeers("n1", "n2");
     const [n1, n2] = [await peers.start("n1"), await peers.start("n2")];
     const staging = new MemoryStaging();

@@ -288,7 +288,7 @@ describe("fetching a piece of a file", () => {
     { file: { kind: "checkpoint", index: LogIndex(7) }, position: 1 },
   ];
 
-  it.each(asked)("asks for $file.kind, and takes what is there", async (request) => {
+  it.each(asked)("asks for $file.kind, and returns what the peer has", async (request) => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
@@ -309,7 +309,7 @@ describe("fetching a piece of a file", () => {
   });
 });
 
-describe("meetings", () => {
+describe("handshakes", () => {
   it("exchange what both nodes know", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
@@ -336,7 +336,7 @@ describe("meetings", () => {
     expect(theirs.identity.clusterId).toBe("yours");
   });
 
-  it("fail when the node is down, or another one answers", async () => {
+  it("fail when the node is down, or another node answers", async () => {
     await using peers = new TestPeers("n1", "n2", "n3");
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");

@@ -116,7 +116,7 @@ describe("the multiplexer", () => {
     expect([a, b, c].map(({ handler }) => handler.busy)).toEqual([["n2"], [], []]);
   });
 
-  it("counts it for late followers, but not after their leader has stepped down", () => {
+  it("counts moving data as contact for late followers, until their leader steps down", () => {
     const { a, b, c, time, logs, stream } = node();
     const incoming = logs.accept("n2", stream);
     const message = alone(appendEntries("n2", 1));

@@ -102,7 +102,7 @@ describe("named logs over gRPC", () => {
     await expect(Promise.all(transfers)).resolves.toHaveLength(2);
   });
 
-  it("tell of a step-down only the followers of that log", async () => {
+  it("report a step-down only to the followers of that log", async () => {
     await using peers = new TestPeers("n1", "n2");
     const { n1, orders, expectBillsUntouched } = await twoLogs(peers);
     n1.transport.closeStreams();
@@ -134,7 +134,7 @@ describe("named logs over gRPC", () => {
     expect(bills.follower.handler.streams).toEqual(events);
   });
 
-  it("give nothing of a deleted log to its successor or to the default log", async () => {
+  it("deliver no message of a deleted log to its successor or to the default log", async () => {
     await using peers = new TestPeers("n1", "n2");
     const { n2, orders, expectBillsUntouched } = await twoLogs(peers);
     orders.follower.channel.close();
@@ -175,7 +175,7 @@ describe("named logs over gRPC", () => {
     expect(served).not.toHaveBeenCalled();
   });
 
-  it("take no answers, foreign names or invalid bodies from a caller, and go on", async () => {
+  it("refuse answers, false names and invalid bodies from a caller, and keep working", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n2 = await peers.start("n2");
     const orders = open(n2, ORDERS);
@@ -218,7 +218,7 @@ describe("named logs over gRPC", () => {
     expect([...follower.handler.messages, ...leader.handler.streams]).toEqual([]);
   });
 
-  it("are followed again over a renewed connection before the renewal goes on", async () => {
+  it("are followed again over one renewed connection before the next is renewed", async () => {
     await using peers = new TestPeers("n1", "n2");
     const { n1, orders } = await twoLogs(peers);
     const { leader, follower } = orders;

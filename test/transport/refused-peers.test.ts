@@ -44,7 +44,7 @@ describe("a refused peer", () => {
     expect(n2.handler.messages).toEqual([]);
   });
 
-  it("is one that is not configured", async () => {
+  it("is any node that is not configured", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n2 = await peers.start("n2");
     for (const stranger of ["n9", "n2", "constructor"]) {
@@ -73,7 +73,7 @@ describe("a refused peer", () => {
     await expect(n4.transport.fetch("n2", entry, 10_000)).resolves.toEqual({ kind: "haveFaulty" });
   });
 
-  it("can meet a member, and so learn what it is in its cluster", async () => {
+  it("can make a handshake with a member, and so learn its status in that cluster", async () => {
     await using peers = new TestPeers("n1", "n2");
     const [n2, n4] = [await peers.start("n2"), await peers.start("n4")];
     const ours = { identity: identityOf("n4", "c9"), voters: [], formed: true };
@@ -101,7 +101,7 @@ describe("a refused peer", () => {
       "a huge number",
       { "balsa-node-id": "n1", "balsa-disk-id": "d", "balsa-incarnation": "9".repeat(16) },
     ],
-  ])("is one with %s", async (_what, headers) => {
+  ])("is any node with %s", async (_what, headers) => {
     await using peers = new TestPeers("n1", "n2");
     const n2 = await peers.start("n2");
     const metadata = new Metadata();
@@ -154,7 +154,7 @@ describe("a peer that answers", () => {
     ]);
   });
 
-  it("is ignored when it has another name than its address", async () => {
+  it("is ignored when it is not the node that is expected at its address", async () => {
     await using peers = new TestPeers("n1", "n2", "n3");
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
@@ -168,7 +168,7 @@ describe("a peer that answers", () => {
   });
 });
 
-describe("a message that cannot be true", () => {
+describe("an invalid message", () => {
   it("ends the stream of the leader that sent it", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");

@@ -105,7 +105,7 @@ describe("a leader that does not read its results", () => {
 });
 
 describe("a member that accepts connections and is silent", () => {
-  it("does not collect them", async () => {
+  it("does not accumulate open connections", async () => {
     const silent = await startSilentSocket();
     const time = new ManualScheduler();
     const [n1, n2] = await startWithManualTime(time, new Map([["n3", silent.address]]));
@@ -127,7 +127,7 @@ describe("a member that accepts connections and is silent", () => {
 });
 
 describe("a peer that calls", () => {
-  it("is called at once, however long this node would wait after failed attempts", async () => {
+  it("is called back at once, even during the backoff after failed attempts", async () => {
     const time = new ManualScheduler();
     const [n1, n2] = await startWithManualTime(time);
     n2.handler.refusal = "it has just started";
@@ -223,7 +223,7 @@ describe("a call that is never answered", () => {
 });
 
 describe("a client that does not disconnect", () => {
-  it("does not delay the end with an unfinished request", async () => {
+  it("does not delay the shutdown with an unfinished request", async () => {
     const time = new ManualScheduler();
     const [n1, n2] = await startWithManualTime(time);
     const session = http2.connect(`http://${n1.transport.address}`);
@@ -238,7 +238,7 @@ describe("a client that does not disconnect", () => {
     session.destroy();
   });
 
-  it("does not delay the end with an open stream", async () => {
+  it("does not delay the shutdown with an open stream", async () => {
     const time = new ManualScheduler();
     const [n1, n2] = await startWithManualTime(time);
     n1.transport.send("n2", alone(appendEntries("n1", 0)));
@@ -251,7 +251,7 @@ describe("a client that does not disconnect", () => {
 });
 
 describe("an address that cannot be listened on", () => {
-  it("is named when another program has it", async () => {
+  it("is named in the error when another program uses it", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
     const listen = n1.transport.address ?? "";
@@ -263,7 +263,7 @@ describe("an address that cannot be listened on", () => {
   });
 
   it.each(["192.0.2.1:7201", "no-such-host.invalid:7201", "127.0.0.1:99999", "127.0.0.1"])(
-    "is named when it cannot be one of this machine: %s",
+    "is named in the error when it does not belong to this machine: %s",
     async (listen) => {
       await using peers = new TestPeers("n1", "n2");
       const failed = await peers.start("n1", { listen }).catch((thrown: unknown) => thrown);

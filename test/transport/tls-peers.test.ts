@@ -104,7 +104,7 @@ describe("nodes with TLS", () => {
     expect(transport.port.connections.closed.stranger).toBe(reasons.length);
   });
 
-  it("speak only in their own name", async () => {
+  it("can send messages only in their own name", async () => {
     await using peers = new TestPeers("n1", "n2", "n3");
     const tls = await authority.load("balsa:node:n1");
     const { transport, handler } = await peers.start("n1", { tls });
@@ -116,7 +116,7 @@ describe("nodes with TLS", () => {
   });
 
   // A handshake without the rest of the identity was once accepted in every name.
-  it("meet only in their own name", async () => {
+  it("can make a handshake only in their own name", async () => {
     await using peers = new TestPeers("n1", "n2", "n3");
     const tls = await authority.load("balsa:node:n1");
     const { transport } = await peers.start("n1", { tls });
@@ -154,7 +154,7 @@ describe("nodes with TLS", () => {
     expect(theirs.identity.nodeId).toBe("n1");
   });
 
-  it("send nothing to a node that is another than the one they want", async () => {
+  it("send nothing to a node other than the expected one", async () => {
     await using peers = new TestPeers("n1", "n2", "n3");
     const n1 = await peers.start("n1", { tls: await authority.load("balsa:node:n1") });
     const n3 = await peers.start("n3", { tls: await authority.load("balsa:node:n3") });

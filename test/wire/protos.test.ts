@@ -18,7 +18,7 @@ import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { schemaOf } from "../../src/wire/schemas.ts";
 import { samplesOf } from "./samples.ts";
 
-describe("the public file", () => {
+describe("the public schema", () => {
   it("is served by reflection with unchanged names and without maps", () => {
     const { fileDescriptorProtos } = publicPackages()["balsa.log.v1.LogRecord"] as {
       fileDescriptorProtos: Buffer[];

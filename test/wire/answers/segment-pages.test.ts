@@ -33,7 +33,7 @@ async function listsOf(at: (call: number) => Record<string, Segments | undefined
 }
 
 describe("the pages of one node's segments", () => {
-  it.each([0, 1, 1999, 2000, 2001, 3999, 4000])("give all of %i once", async (count) => {
+  it.each([0, 1, 1999, 2000, 2001, 3999, 4000])("list each of %i segments once", async (count) => {
     const all = run(1, count);
     expect((await allSegments((page) => answer(pageOf(all, page)))).segments).toEqual(all);
     // An older node ignores the request.
@@ -45,7 +45,7 @@ describe("the pages of one node's segments", () => {
     expect((await allSegments((page) => answer(pageOf(all, page)))).segments).toEqual(all);
   });
 
-  it("show a segment that was sealed between two of them as sealed", async () => {
+  it("show a segment as sealed if it was sealed between two pages", async () => {
     const lists = [[...run(1, 1999), ...run(2000, 2000, "active")], run(1, 2001)];
     const { segments } = await allSegments((page) => answer(pageOf(lists.shift() ?? [], page)));
     expect(segments).toEqual(run(1, 2001));

@@ -196,7 +196,7 @@ describe("the private parts of a grpc-js server", () => {
 });
 
 describe("the wording of grpc-js", () => {
-  it("tells a call that was never sent, and why", async () => {
+  it("identifies a call that was never sent, and gives the reason", async () => {
     const { failure } = await pair(echo, (socket) => {
       socket.destroy();
       return Promise.reject(new Error("the reason"));
@@ -207,19 +207,19 @@ describe("the wording of grpc-js", () => {
     expect(STATUS_WORDING.lastError.exec(details)?.[1]).toBe("the reason");
   });
 
-  it("does not say so of a call whose connection broke", async () => {
+  it("does not report a call whose connection broke as never sent", async () => {
     const { failure, sockets } = await pair(() => void sockets[0]?.destroy());
     expect((await failure()).details).not.toMatch(STATUS_WORDING.neverSent);
   });
 
-  it("tells a message that is too large", async () => {
+  it("identifies a message that is too large", async () => {
     const { failure } = await pair(echo, undefined, { "grpc.max_receive_message_length": 1 });
     const { code, details } = await failure();
     expect(code).toBe(status.RESOURCE_EXHAUSTED);
     expect(details).toMatch(STATUS_WORDING.tooLarge);
   });
 
-  it("tells a call that lost its right", async () => {
+  it("identifies a call that lost its permission", async () => {
     const { http2, failure } = await pair();
     interceptStreams(http2, ({ stream }) =>
       stream.on("error", () => undefined).close(constants.NGHTTP2_INADEQUATE_SECURITY),

@@ -111,7 +111,7 @@ describe("a full port", () => {
 });
 
 describe("a port with TLS", () => {
-  it("begins only so many handshakes at a time, half of them for one address", () => {
+  it("limits the handshakes that begin at a time, and allows one address half of them", () => {
     const time = new ManualScheduler();
     const connections = new Connections({ connections: 32, perAddress: 24 }, time, true);
     let port = 0;

@@ -62,13 +62,13 @@ describe("silence", () => {
     expect(new Link({ hasSessionEnded: true }).fallSilent().endMs).toBe(6000);
   });
 
-  it("ends the contact on a fast link at once", () => {
+  it("stops counting as contact at once on a fast link", () => {
     const link = new Link();
     link.receive("fast", 8, 1 << 20);
     expect(link.fallSilent()).toEqual({ contactMs: 0, endMs: 4000 });
   });
 
-  it("may be a stall of TCP on a slow link, but not for long", () => {
+  it("is tolerated briefly on a slow link, where TCP may stall", () => {
     const link = new Link();
     link.receive("slow", 8, ONE_MBIT);
     expect(link.fallSilent()).toEqual({ contactMs: 2000, endMs: 6000 });
@@ -76,7 +76,7 @@ describe("silence", () => {
 });
 
 describe("the window of a connection", () => {
-  it("holds one second of a slow link", () => {
+  it("holds the bytes that a slow link carries in one second", () => {
     const link = new Link();
     link.receive("slow", 8, ONE_MBIT);
     expect(link.windowBytes).toBe(4 * ONE_MBIT);

@@ -3,16 +3,19 @@ import { MIN_OPEN_FILES, RESERVED_FILES } from "../../../src/common/limits.ts";
 import { portLimits } from "../../../src/wire/ports/port-limits.ts";
 
 describe("the limits of a node's ports", () => {
-  it.each([MIN_OPEN_FILES, 256, 1024, 20_000])("reserve the log's files of %i", (openFiles) => {
-    const { client, peer, http } = portLimits(openFiles);
-    const connections = client.connections + peer.connections + http.connections;
-    expect(connections).toBeLessThanOrEqual(openFiles - RESERVED_FILES);
-    for (const port of [client, peer, http]) {
-      expect(port.perAddress).toBeGreaterThan(port.connections / 2);
-      expect(port.perAddress).toBeLessThan(port.connections);
-    }
-    expect(peer.connections, "room for the members of five").toBeGreaterThanOrEqual(16);
-  });
+  it.each([MIN_OPEN_FILES, 256, 1024, 20_000])(
+    "reserve files for the log when the process may open %i",
+    (openFiles) => {
+      const { client, peer, http } = portLimits(openFiles);
+      const connections = client.connections + peer.connections + http.connections;
+      expect(connections).toBeLessThanOrEqual(openFiles - RESERVED_FILES);
+      for (const port of [client, peer, http]) {
+        expect(port.perAddress).toBeGreaterThan(port.connections / 2);
+        expect(port.perAddress).toBeLessThan(port.connections);
+      }
+      expect(peer.connections, "room for the members of five").toBeGreaterThanOrEqual(16);
+    },
+  );
 
   it("fail with one line when the process may open too few files", () => {
     expect(() => portLimits(64)).toThrow(

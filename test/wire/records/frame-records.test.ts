@@ -81,7 +81,7 @@ describe("raw frames", () => {
     expect(records[0]?.value?.buffer, "without a copy").toBe(bytes.buffer);
   });
 
-  it("are none in an empty answer", () => {
+  it("yield no records for an empty answer", () => {
     expect(recordsOf(Buffer.alloc(0))).toEqual([]);
   });
 

@@ -20,7 +20,7 @@ const chunked = fc
   });
 
 describe("lines", () => {
-  it("do not depend on the chunks, and joined they are the input", () => {
+  it("do not depend on the chunks, and equal the input when they are joined", () => {
     fc.assert(
       fc.property(chunked, (chunks) => {
         const whole = Buffer.concat(chunks);

@@ -31,7 +31,7 @@ function codeOf(run: () => unknown): string {
 }
 
 describe("a record batch", () => {
-  it("is encoded to these bytes", () => {
+  it("is encoded to the expected bytes", () => {
     const records: BatchRecord[] = [
       value("hi"),
       { key: Buffer.from("k"), value: undefined, headers: [] },
@@ -68,7 +68,7 @@ describe("a record batch", () => {
     );
   });
 
-  it("of one record has its size, a tag and a length", () => {
+  it("of one record takes the record's size plus a tag and a length", () => {
     fc.assert(
       fc.property(someRecords, ([record]) => {
         fc.pre(record !== undefined);
@@ -112,7 +112,7 @@ describe("decoding", () => {
       "0a14" + "2801" + "310102030405060708" + "12026869" + "3d01020304",
     ],
     ["a known field of another wire type", "0a06" + "0801" + "12026869"],
-  ])("takes %s", (_what, hex) => {
+  ])("accepts %s", (_what, hex) => {
     const expected = hex.includes("0a016b") ? [{ ...hi[0], key: "6b" }] : hi;
     expect(decoded(hex)).toEqual(expected);
   });
@@ -178,7 +178,7 @@ describe("counting", () => {
     expect(codeOf(() => countRecords(batch))).toBe("RECORD_TOO_LARGE");
   });
 
-  it("accepts the most records of a batch and refuses one more", () => {
+  it("accepts the maximum number of records and refuses one more", () => {
     const empty: BatchRecord = { key: undefined, value: undefined, headers: [] };
     const most = Array.from({ length: MAX_BATCH_RECORDS }, () => empty);
     expect(countRecords(encodeRecordBatch(most))).toBe(MAX_BATCH_RECORDS);

@@ -149,7 +149,7 @@ describe.each(["in each party's file", "in the file of authorities"])(
       return { n1, alice, upper: new X509Certificate(upper.pem), ask, isEnded };
     }
 
-    it("is accepted by both sides until the own certificate is revoked", async () => {
+    it("is accepted by both sides until the party's own certificate is revoked", async () => {
       const { n1, alice, ask, isEnded } = await connected();
       n1.revoked = new Set([alice.certificate?.serialNumber ?? ""]);
       expect([isEnded(), await ask()]).toEqual([true, "its certificate was revoked"]);
@@ -183,7 +183,7 @@ describe.each(["in each party's file", "in the file of authorities"])(
 );
 
 describe("a TLS port", () => {
-  it("knows each client by its certificate, or why it does not", async () => {
+  it("identifies each client by its certificate, or gives the reason why it cannot", async () => {
     const { port, address } = await serve(await authority.load("balsa:node:n1"));
     const as = async (files: Parameters<typeof TlsCredentials.load>[0]) => {
       const socket = await call(port, await TlsCredentials.load(files), { address });
@@ -306,7 +306,7 @@ describe("a TLS port", () => {
     for (const socket of [first, second]) socket.destroy();
   });
 
-  it("closes what is no TLS, and what stops in the midst of the handshake", async () => {
+  it("closes connections that do not use TLS, or that stop during the handshake", async () => {
     const { port, callers } = await serve(await authority.load("balsa:node:n1"), 50);
     const [noise, silent] = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
     for (const socket of [noise, silent]) socket.on("error", () => undefined).resume();
@@ -325,7 +325,7 @@ describe("a TLS client", () => {
       (thrown: Error) => thrown.message.replace(`${address}: no TLS connection: `, ""),
     );
 
-  it("accepts the node that it wants, and no other", async () => {
+  it("accepts the expected node, and no other", async () => {
     const { port, address } = await serve(await authority.load("balsa:node:n1"));
     const n2 = await authority.load("balsa:node:n2");
     const as = (node: string | undefined) => reason(address, call(port, n2, { address, node }));

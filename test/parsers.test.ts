@@ -153,7 +153,7 @@ describe("Input that was costly", () => {
   const headers = Array.from({ length: 160_000 }, (_, i) => `"${i}":""`).join();
 
   it.each<[string, () => unknown]>([
-    ["are no object", () => read(`{"value":"a","headers":"${"x".repeat(2e6)}"}`)],
+    ["are not an object", () => read(`{"value":"a","headers":"${"x".repeat(2e6)}"}`)],
     ["has headers of more than", () => read(`{"value":"a","headers":{${headers}}}`)],
     ["is not a duration", () => quantity.parseDurationMs("1".repeat(1 << 20))],
     ["more than 1000000 numbers", () => parseSkip(`${"0-999999,".repeat(1000)}1`)],

@@ -239,7 +239,7 @@ export function fromFetchFileRequest(wire: FetchFileRequest): PieceRequest {
       return { file: { kind: "checkpoint", index: wire.index as LogIndex }, position };
     case "FILE_UNSPECIFIED":
     default:
-      throw new LogError("INVALID_ARGUMENT", "a file of no kind that is known here");
+      throw new LogError("INVALID_ARGUMENT", "this node does not know the requested kind of file");
   }
 }
 
@@ -277,7 +277,7 @@ export function fromInstallSnapshotRequest(
   const { offer, chunk } = wire;
   if (offer !== null && chunk === null) return { kind: "offer", offer: fromWireOffer(offer) };
   if (chunk === null || offer !== null)
-    return new LogError("INVALID_ARGUMENT", "a request is an offer or a chunk");
+    return new LogError("INVALID_ARGUMENT", "a request must be either an offer or a chunk");
   const { position, content, crc32 } = chunk;
   return { kind: "chunk", position, bytes: content, crc32 };
 }

@@ -13,24 +13,27 @@ import { secure } from "../wire/tls/tls-client.ts";
 import { readIdentity, writeIdentity } from "./call-codec.ts";
 import type { PeerHandler } from "./peer-transport.ts";
 
-/** Shortest and longest wait between attempts to reach a peer: elections must not wait for them. */
+/**
+ * The limits of the wait between attempts to reach a peer. They are short, so as not to delay
+ * elections.
+ */
 const MIN_BACKOFF_MS = 20;
 export const MAX_BACKOFF_MS = 500;
 
 /** A vote or read index that takes longer is of no use: the next election has begun. */
 export const CALL_TIMEOUT_MS = 1000;
 
-/** Votes and read indexes under way to, or from, one peer. */
+/** The maximum number of vote and read index calls in progress to or from one peer. */
 export const MAX_CALLS = 256;
 
-/** HTTP/2 window: one message of frames is on its way while the next is encoded. */
+/** The HTTP/2 window. It lets one message of frames travel while the next one is encoded. */
 export const RECEIVE_WINDOW_BYTES = 2 << 20;
 
 /** A peer that vanished is noticed after six seconds at the latest. */
 export const KEEPALIVE: KeepaliveTimes = { everyMs: 2000, timeoutMs: 4000, withoutCalls: true };
 
 const COMMON_OPTIONS: ChannelOptions = {
-  // Channelz keeps a record of every message of every call.
+  // Channelz would keep a record of every message of every call.
   "grpc.enable_channelz": 0,
   "grpc.max_send_message_length": MAX_MESSAGE_BYTES,
   "grpc.max_receive_message_length": MAX_MESSAGE_BYTES,
@@ -51,23 +54,23 @@ const CLIENT_OPTIONS: ChannelOptions = {
 
 export const SERVER_OPTIONS: ChannelOptions = {
   ...COMMON_OPTIONS,
-  // For each connection: one stream, the calls of one peer, and room to replace them.
+  // A connection needs room for the streams and calls of one peer, and for their replacements.
   "grpc.max_concurrent_streams": 2 * MAX_CALLS,
 };
 
 /**
- * The gRPC connection to one other node. It checks who answers there.
+ * The gRPC connection to one other node. It checks the identity of the node that answers.
  *
- * grpc-js does not end a connection that is still being made when its client closes. The kernel of
- * a paused peer accepts connections that nobody answers, so it would collect one with every
- * attempt. Therefore the sockets are destroyed here.
+ * This class destroys the sockets itself, because grpc-js does not end a connection that is still
+ * being made when its client closes. The kernel of a paused peer accepts connections that nobody
+ * answers, so every attempt would leave one more socket open.
  */
 export class PeerConnection {
   readonly nodeId: NodeId;
   readonly address: string;
   readonly handler: PeerHandler;
   readonly congestion = new Congestion();
-  /** Called while data moves on the connection. */
+  /** A callback that is called while data moves on the connection. */
   onData: (() => void) | undefined;
   readonly #tls: TlsCredentials | undefined;
   readonly #warn: ((message: string) => void) | undefined;
@@ -75,7 +78,7 @@ export class PeerConnection {
   #client: Client;
   #closed = false;
 
-  /** `warn`: learns why TLS fails. */
+  /** @param warn receives the reason when TLS fails */
   constructor(
     nodeId: NodeId,
     address: string,
@@ -100,7 +103,9 @@ export class PeerConnection {
     return writeIdentity(this.handler.identity());
   }
 
-  /** Why the answers of the node that sent `metadata` are refused; undefined when they are not. */
+  /**
+   * Returns why this node refuses answers from the sender of `metadata`, or undefined to accept.
+   */
   refusal(metadata: Metadata | undefined): string | undefined {
     const identity = metadata && readIdentity(metadata);
     if (identity === undefined) return "it does not say who it is";
@@ -120,8 +125,8 @@ export class PeerConnection {
   }
 
   /**
-   * Replaces the connection. One over a dead link waits for TCP, longer and longer; a new one gets
-   * through as soon as the link works.
+   * Replaces the connection. Over a dead link, TCP waits longer and longer between retries, whereas
+   * a new connection gets through as soon as the link works again.
    */
   reconnect(): void {
     if (this.#closed) return;
@@ -151,14 +156,14 @@ export class PeerConnection {
       });
       return carrier;
     });
-    // The name of the host is resolved again for each connection: it may have another address.
+    // The host name is resolved again for each connection, because its address may have changed.
     const client: Client = new Client(`dns:${this.address}`, credentials, CLIENT_OPTIONS);
     return client;
   }
 
   async #secure(socket: Socket): Promise<Socket> {
     if (this.#tls === undefined) return socket;
-    // A node that joins knows only the address.
+    // A node that is joining knows only the peer's address, not its name.
     const node = this.nodeId === this.address ? undefined : this.nodeId;
     try {
       return await secure(socket, this.#tls, { address: this.address, node });

@@ -275,7 +275,7 @@ export class RaftService {
   }
 
   #requestVote(peer: NodeId, request: RequestVoteRequest): Promise<RequestVoteResponse> {
-    if (request.candidateId !== peer) throw invalid("candidate_id is not the node that speaks");
+    if (request.candidateId !== peer) throw invalid("candidate_id is not the sender");
     const key = voteKey(peer, request.preVote);
     const answered = this.#votes.add(key, request);
     const fault = this.#handler.received(peer, withoutFrames(fromRequestVoteRequest(request)));
@@ -304,7 +304,7 @@ export class RaftService {
     // The port has checked this name against the certificate, even if other metadata is missing.
     const [speaker] = call.metadata.get(NODE_ID_KEY);
     if (speaker !== undefined && speaker !== theirs.identity.nodeId)
-      return reply(toStatus(invalid("the meeting is in the name of another node")));
+      return reply(toStatus(invalid("the handshake is in the name of another node")));
     this.#isUp(theirs.identity.nodeId);
     respond(reply, async () => toWireHandshake(await this.#handler.meet(theirs)));
   }
@@ -453,7 +453,7 @@ class IncomingStream {
   /** Passes the request to the handler. Returns the reason if the request is invalid. */
   #receive(request: Received<AppendEntriesRequest>): string | undefined {
     if (request instanceof LogError) return request.message;
-    if (request.leaderId !== this.#peer) return "leader_id is not the node that speaks";
+    if (request.leaderId !== this.#peer) return "leader_id is not the sender";
     this.#spans.received(request.traced);
     return this.#handler.received(this.#peer, fromAppendEntriesRequest(request));
   }

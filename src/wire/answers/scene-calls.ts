@@ -134,7 +134,7 @@ export async function changeSize(
   const pattern = /^(segmentBytes|retentionBytes|localRetentionBytes):(\d{1,15}|unlimited)$/;
   const [, key, value] = pattern.exec(change) ?? [];
   if (key === undefined)
-    throw new LogError("INVALID_ARGUMENT", `"${change}" is no size: give a number of bytes`);
+    throw new LogError("INVALID_ARGUMENT", `"${change}" is not a size: give a number of bytes`);
   const request =
     value === "unlimited"
       ? { changes: null, unlimited: [UNLIMITED_SETTINGS.get(key) ?? key] }

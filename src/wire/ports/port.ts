@@ -128,7 +128,8 @@ function explain({ listen, purpose }: PortOptions, thrown: unknown): FatalError 
     case "ENOTFOUND":
     case "EAI_AGAIN": {
       const fix = "choose one that is, or 127.0.0.1";
-      return new FatalError("config", `${place}: no address of this machine; ${fix}`, thrown);
+      const cause = "it is not an address of this machine";
+      return new FatalError("config", `${place}: ${cause}; ${fix}`, thrown);
     }
     default: {
       const reason = thrown instanceof Error ? thrown.message : String(thrown);

@@ -48,7 +48,7 @@ function converterFrom(encoding: string): (chunk?: Buffer) => Buffer {
     try {
       return Buffer.from(decoder.decode(chunk, { stream: chunk !== undefined }));
     } catch {
-      throw new LogError("INVALID_ARGUMENT", "the input begins as UTF-16, but does not stay so", {
+      throw new LogError("INVALID_ARGUMENT", "the input begins as UTF-16, but becomes invalid", {
         hint: "it may be cut off, or joined from several files: save it as UTF-8",
       });
     }

@@ -96,7 +96,7 @@ export class JsonRecords {
         isOtherLayout ? ONE_PER_LINE : `${(error as Error).message}; ${EXAMPLE}`,
       );
     }
-    if (!text.startsWith("{")) throw this.#refusal("is no JSON object");
+    if (!text.startsWith("{")) throw this.#refusal("is not a JSON object");
   }
 
   #notUtf8(line: Buffer): LogError {
@@ -144,14 +144,14 @@ export class JsonRecords {
   #headers(source: string): RecordInput["headers"] {
     if (source === "null") return undefined;
     const hint = 'headers are names with texts: "headers":{"source":"shop"}';
-    if (!source.startsWith("{")) throw this.#refusal("has headers that are no object", hint);
+    if (!source.startsWith("{")) throw this.#refusal("has headers that are not an object", hint);
     const headers = new Map<string, string>();
     let leastBytes = 0;
     for (const { name, source: value } of membersOf(source)) {
       const quoted = () => JSON.stringify(shortened(name));
       if (headers.has(name)) throw this.#refusal(`has the header ${quoted()} twice`, hint);
       if (!value.startsWith('"'))
-        throw this.#refusal(`has a header that is no text: ${quoted()}`, hint);
+        throw this.#refusal(`has a header that is not a text: ${quoted()}`, hint);
       const text = this.#wellFormed("header", textOf(value));
       headers.set(this.#wellFormed("header", name), text);
       leastBytes += LEAST_HEADER_BYTES + name.length + text.length;

@@ -178,7 +178,7 @@ export function countRecords(bytes: Uint8Array, from = 0, to = bytes.length): nu
   const reader = new ProtoReader(bytes, from, to, "INVALID_ARGUMENT");
   let count = 0;
   while (reader.at < reader.end) {
-    if (reader.tag() !== FIRST_FIELD) reader.fail("a field that is no record");
+    if (reader.tag() !== FIRST_FIELD) reader.fail("a field is not a record");
     const length = reader.length();
     if (length > MAX_RECORD_BYTES) throw recordTooLarge(count, length);
     if (++count > MAX_BATCH_RECORDS)

@@ -66,7 +66,8 @@ function handshakeFault(
     return message.replace(/^.*altnames: /, "its certificate is for other names: ");
   if (/^ERR_SSL_(WRONG_VERSION|PACKET|HTTP)/.test(code)) return "it does not use TLS";
   if (code === "ECONNRESET") return undefined;
-  if (code.includes("NO_APPLICATION_PROTOCOL")) return "it speaks no gRPC: is this the right port?";
+  if (code.includes("NO_APPLICATION_PROTOCOL"))
+    return "it does not use gRPC: is this the right port?";
   if (code.includes("ALERT")) return "it refuses this certificate";
   if (/ISSUER|SELF_SIGNED|VERIFY_LEAF/.test(code))
     return `its certificate is from an authority that ${ca} does not have`;

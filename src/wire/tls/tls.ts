@@ -169,7 +169,7 @@ function loadedFrom(files: TlsFiles, texts: Texts, owner: string | undefined): L
   if (intermediates === undefined)
     throw wrong(
       `${files.cert}: no authority in ${files.ca} has signed it`,
-      `${MAKE}; intermediate certificates belong into ${files.cert}, after the own one`,
+      `${MAKE}; intermediate certificates belong in ${files.cert}, after the first one`,
     );
   const fault = expiredAmong(intermediates);
   if (fault !== undefined)
@@ -194,6 +194,6 @@ function privateKeyIn(path: string, text: string) {
   try {
     return createPrivateKey(text);
   } catch {
-    throw wrong(`${path}: is no private key in PEM format without a password`, MAKE);
+    throw wrong(`${path}: is not a private key in PEM format without a password`, MAKE);
   }
 }

@@ -293,7 +293,7 @@ describe("POST /records of a file as people write it", () => {
       Buffer.from('{"key":"Mü","value":""}', "latin1"),
       NDJSON,
     ],
-    ["are no object", 400, Buffer.from(`{"value":"a","headers":"${"x".repeat(2e6)}"}`), NDJSON],
+    ["are not an object", 400, Buffer.from(`{"value":"a","headers":"${"x".repeat(2e6)}"}`), NDJSON],
     ["line 2 makes a record of", 413, Buffer.from(`\n{"value":"${"x".repeat(2e6)}"}`), NDJSON],
     ["does not say so", 400, gzipSync("a"), {}],
     ['"br" is not decoded', 415, Buffer.from("a"), { "content-encoding": "br" }],

@@ -194,6 +194,6 @@ describe("counting", () => {
   it("refuses a batch without records, or with other fields", () => {
     expect(() => countRecords(Buffer.alloc(0))).toThrow(/at least one record/);
     const extended = Buffer.concat([encodeRecordBatch([value("a")]), Buffer.from("1001", "hex")]);
-    expect(() => countRecords(extended)).toThrow(/no record/);
+    expect(() => countRecords(extended)).toThrow(/a field is not a record/);
   });
 });

@@ -64,7 +64,7 @@ describe("certificate files", () => {
     expect(await failure({ ...n1, cert: n1.key })).toBe(
       "n1.key: has no valid certificate in PEM format",
     );
-    expect(await failure({ ...n1, key: n1.cert })).toMatch(/^n1.crt: is no private key/);
+    expect(await failure({ ...n1, key: n1.cert })).toMatch(/^n1.crt: is not a private key/);
     expect(await failure({ ...foreign, ca: n1.ca })).toMatch(/no authority in ca.crt has signed/);
     expect(await failure(old)).toMatch(/^old.crt: its certificate expired on \d{4}-\d\d-\d\d$/);
     expect(await failure(n2, "balsa:node:n1")).toBe(

@@ -9,9 +9,9 @@ export interface Issued {
   readonly key: string;
 }
 
-/** Whom a certificate is for. */
+/** The owner of a certificate. */
 export interface Subject {
-  /** `balsa:node:n1` or `balsa:client:alice`. */
+  /** The owner's name, such as `balsa:node:n1` or `balsa:client:alice`. */
   readonly name: string;
   /** Names and IP addresses under which clients reach a node. */
   readonly hosts: readonly string[];
@@ -25,7 +25,9 @@ export interface Validity {
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const DAY_MS = 86_400_000;
-/** The clocks of other machines may be behind. */
+/**
+ * A certificate is valid from this long ago, because the clocks of other machines may be behind.
+ */
 const CLOCK_SKEW_MS = 3_600_000;
 
 export function validFor(days: number): Validity {
@@ -60,7 +62,7 @@ export class Authority {
     return new Authority(certificate, keys.privateKey);
   }
 
-  /** @throws when one of the texts is no PEM, or the key is of another kind */
+  /** @throws if one of the texts is not PEM, or the key is of another kind */
   static async read({ certificate, key }: Issued): Promise<Authority> {
     const der = x509.PemConverter.decodeFirst(key);
     const imported = await webcrypto.subtle.importKey("pkcs8", der, ALGORITHM, true, ["sign"]);
@@ -88,7 +90,7 @@ export class Authority {
           { type: "url", value: name },
           ...hosts.map((value) => ({ type: isIP(value) > 0 ? "ip" : "dns", value }) as const),
         ]),
-        // A client cannot pretend to be a node.
+        // Only a node's certificate may serve, so that a client cannot pretend to be a node.
         new x509.ExtendedKeyUsageExtension(isNode ? [serverAuth, clientAuth] : [clientAuth]),
         new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
         await x509.AuthorityKeyIdentifierExtension.create(this.#certificate),

@@ -19,12 +19,12 @@ import { invalidValue } from "./failure.ts";
 
 const POLL_MS = 100;
 
-/** What a backup reads the cluster with. */
+/** The clients and arguments with which a backup reads the cluster. */
 export interface BackupAccess {
   readonly client: Client;
   readonly connections: NodeConnections;
   readonly args: ClusterArguments;
-  /** The only node that may be copied; absent: any. */
+  /** The only node that may be copied. If undefined, any node may be. */
   readonly wanted: string | undefined;
 }
 
@@ -59,7 +59,7 @@ export async function logsToCopy(
   return all;
 }
 
-/** This waits for an election, which a single call does not. */
+/** Whether corruption has stopped the default log. It uses a call that waits out an election. */
 async function isDefaultLogStopped(client: Client): Promise<boolean> {
   try {
     await client.offsets();
@@ -70,14 +70,16 @@ async function isDefaultLogStopped(client: Client): Promise<boolean> {
   }
 }
 
-/** The names of the other logs that the groups of a log read; none if it does not answer. */
+/**
+ * Returns the names of the other logs that this log's groups read, or none if it does not answer.
+ */
 async function sourcesOfGroups(log: Log): Promise<readonly string[]> {
   try {
-    // This waits for an election, and the next call does not.
+    // This call waits out an election, which the next one does not.
     await log.offsets();
     return (await log.admin.names()).groups.flatMap(({ source }) => source ?? []);
   } catch (thrown) {
-    // The copy of the log reports such a fault.
+    // The attempt to copy the log will report such a fault.
     if (isFaultOfLog(thrown) || LogError.from(thrown).code === "LOG_NOT_FOUND") return [];
     throw thrown;
   }

@@ -3,28 +3,35 @@ import type { ClusterConnection } from "./connection/cluster-connection.ts";
 import { EXIT, Failure } from "./failure.ts";
 import type { OutputFormat } from "./output/output.ts";
 
-/** One flag or positional. The parser, the help and the type of the arguments are made of it. */
+/**
+ * One flag or positional. The parser, the help and the arguments' type are all derived from this.
+ */
 export interface Flag<T = unknown> {
   readonly describe: string;
-  /** One letter. */
+  /** The one-letter form of the flag. */
   readonly alias?: string;
-  /** Section of the help; default: the command's own flags. */
+  /**
+   * The section of the help that lists the flag. By default it is among the command's own flags.
+   */
   readonly group?: string;
-  /** A flag without a value. All others take a text. */
+  /** `boolean` marks a flag without a value. All other flags take a text. */
   readonly type?: "boolean";
   readonly choices?: readonly string[];
-  /** The hint for a value that is none of them. */
+  /** The hint for a value that is not among the choices. */
   readonly choiceHint?: string;
-  /** Values that the shell offers. */
+  /** Returns the values that the shell's completion offers. */
   readonly complete?: () => readonly string[];
-  /** Makes the value of the text. @throws InvalidValue */
+  /** Converts the text to the flag's value. @throws InvalidValue */
   readonly read?: (text: string) => T;
   /** The text that an absent flag stands for. */
   readonly default?: string;
-  /** The text that a flag without a value stands for: `--watch`. */
+  /** The text that is assumed if the flag is given without a value, as in `--watch`. */
   readonly bare?: string;
   readonly required?: boolean;
-  /** An empty text is a value. For other flags it is refused: it is probably an unset variable. */
+  /**
+   * Whether an empty text is allowed. By default it is refused, as it is probably an unset
+   * variable.
+   */
   readonly mayBeEmpty?: boolean;
   /** A positional that takes all remaining words, or a flag that may be given several times. */
   readonly many?: boolean;
@@ -74,7 +81,7 @@ export interface OutputArguments {
 interface Documented {
   /** What a reader of `--help` wants to know beyond the summary and the flags. */
   readonly details?: string;
-  /** Command line and what it does. */
+  /** Pairs of a command line and what it does. */
   readonly examples: readonly (readonly [string, string])[];
 }
 
@@ -117,17 +124,17 @@ export function defineCommand<const P extends Flags = {}, const F extends Flags 
   return { positionals: {}, flags: {}, ...command };
 }
 
-/** The words of the command line make no sense. */
+/** Returns the error for a command line that cannot be understood. */
 export function badUsage(message: string, hint: string): Failure {
   return new Failure(EXIT.badFlags, "INVALID_ARGUMENT", message, hint);
 }
 
-/** Names the help of the command or group at `path`. */
+/** Returns a hint that points to the help of the command or group at `path`. */
 export function helpHint(path: readonly string[]): string {
   return `see \`${["balsa", ...path].join(" ")} --help\``;
 }
 
-/** A whole number. Digits only: neither `1e3` nor `0x10`. */
+/** Returns a parser for a whole number. It accepts only digits, so neither `1e3` nor `0x10`. */
 export function integer(least = 0): (text: string) => number {
   return (text) => {
     const value = parseInteger(text);

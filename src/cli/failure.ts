@@ -34,7 +34,7 @@ export interface FailureReport {
   readonly hint: string | undefined;
   readonly retryable: boolean;
   readonly outcome: Outcome;
-  /** More keys of the error as JSON. */
+  /** Additional keys for the JSON form of the error. */
   readonly details?: object;
 }
 
@@ -56,7 +56,7 @@ const FATAL_CODES = {
   removed: "CLOSED",
 } as const;
 
-/** Makes a report of anything that was thrown. */
+/** Builds the report for anything that was thrown. */
 export function reportOf(thrown: unknown): FailureReport {
   if (thrown instanceof ReportedFailure) return thrown.report;
   if (thrown instanceof Failure) return { ...pick(thrown), retryable: false, outcome: "failed" };
@@ -77,12 +77,12 @@ export function reportOf(thrown: unknown): FailureReport {
   return plain(EXIT.error, "INTERNAL", message);
 }
 
-/** The value of `flag` cannot be used. */
+/** Returns the error for a value of `flag` that cannot be used. */
 export function invalidValue(flag: string, message: string, hint?: string): Failure {
   return new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", `${flag}: ${message}`, hint);
 }
 
-/** A command found corrupt data at `places`, which must not be empty. */
+/** Returns the error for corrupt data at `places`, which must not be empty. */
 export function corruptionFound(what: string, places: readonly string[], hint?: string): Failure {
   const more = places.length === 1 ? "" : `, and ${places.length - 1} more`;
   return new Failure(EXIT.corruption, "CORRUPT", `${what}: ${places[0]}${more}`, hint);

@@ -24,9 +24,9 @@ export function exitOnUnexpected(logger: NodeLogger): void {
 }
 
 /**
- * Resolves to an exit code when the process has to stop; a second signal ends it at once. Called
- * once the node runs: before that, signals have their default effect, and a start that fails must
- * not wait for its stdin.
+ * Resolves to an exit code when the process is asked to stop. A second signal ends it at once. Call
+ * this only when the node runs: until then signals should have their default effect, and a start
+ * that fails must not wait for its stdin.
  */
 export function stopRequests(): Promise<number> {
   const requested = deferred<number>();
@@ -38,7 +38,8 @@ export function stopRequests(): Promise<number> {
   process.on("SIGINT", () => request(EXIT.interrupted));
   process.on("SIGTERM", () => request(EXIT.terminated));
   if (process.env["BALSA_SUPERVISED"] !== undefined) {
-    // The supervisor holds the other end and never writes: the end means that it is gone.
+    // The supervisor holds the other end and never writes, so the end of stdin means that it is
+    // gone.
     process.stdin.on("end", () => request(EXIT.terminated)).resume();
     process.stdin.on("error", () => request(EXIT.terminated));
   }

@@ -29,7 +29,7 @@ interface Line {
   log?: CommandLog | undefined;
 }
 
-/** Runs one command line; never throws. Resolves to the exit code. */
+/** Runs one command line, and resolves to the exit code. It never throws. */
 export async function runCommandLine(words: readonly string[]): Promise<number> {
   const line: Line = { words, path: [], reached: BALSA };
   try {
@@ -92,7 +92,10 @@ function addCommands(parser: Argv, line: Line, path: readonly string[], group: C
     .demandCommand(1, `${path.length === 0 ? "say what to do" : "say which"}: ${usage}`);
 }
 
-/** The file of the command is loaded when yargs calls the builder: when the line names it. */
+/**
+ * The command's file is loaded only when the line names the command, as yargs then calls the
+ * builder.
+ */
 function commandModule(
   line: Line,
   group: readonly string[],
@@ -119,7 +122,7 @@ function commandModule(
       // yargs takes a last word `help` for the flag. Here it is a value: `balsa append help`.
       if (words.includes("help") && !words.includes("--help") && !words.includes("-h"))
         parser.help(false);
-      // Runs before the checks of yargs, whose messages have no hints.
+      // This runs before the checks of yargs, whose messages have no hints.
       return parser.config(contextFlags(command, words)).middleware((argv) => {
         reordered = withCommandFirst(parser, path, words);
         if (argv["help"] || reordered !== undefined) return;
@@ -153,7 +156,7 @@ function describeCommand(
   for (const [example, meaning] of examples) parser.example(`$0 ${example}`, meaning);
 }
 
-/** Commands that lock or sync a directory, or signal groups of processes. */
+/** These commands lock or sync a directory, or signal groups of processes. */
 const NEED_UNIX = /^(start|cluster|chaos run|backup|restore|repair|rescue|maelstrom)\b/;
 
 /** @throws Failure when the command, such as `cluster up`, cannot work on this system */

@@ -1,6 +1,6 @@
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 
-/** Puts a whole file in the place of an older one, whatever mode that had. */
+/** Replaces a file atomically. The new file has `mode`, whatever mode the old one had. */
 export function replaceFile(path: string, text: string, mode: number): void {
   const next = `${path}.new`;
   rmSync(next, { force: true });

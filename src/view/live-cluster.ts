@@ -10,15 +10,15 @@ import type { Access } from "../wire/tls/identity.ts";
 import type { WireNodeStatus, WireNodeView } from "../wire/messages/log-messages.ts";
 import { TraceScene } from "./trace-scene.ts";
 
-/** How often the processes are looked at, and a node is asked that does not answer. */
+/** How often the processes are checked, and how often a silent node is asked again. */
 const LOOK_EVERY_MS = 100;
 /** A node that does not answer for so long is shown as unreachable. */
 const PATIENCE_MS = 500;
-/** After a longer pause nobody knows which messages went between two pictures. */
+/** After a longer gap between two pictures, the messages in between cannot be inferred. */
 const MAX_GAP_MS = 1000;
-/** A later contact with a follower is a change only when it is so much later. */
+/** A newer contact with a follower is reported only if it is at least this much newer. */
 const CONTACT_STEP_MS = 1000;
-/** Differences of an answer's way are smaller: the deadline is still the same. */
+/** Deadlines that differ by less count as equal, because the travel time of an answer varies. */
 const SAME_DEADLINE_MS = 5;
 
 /** How often the nodes are asked who the members are. */
@@ -27,15 +27,18 @@ const FIND_EVERY_MS = 5000;
 /** A node of a running cluster. */
 export interface LiveNode {
   readonly nodeId: string;
-  /** `host:port` for clients. */
+  /** The node's client address, as `host:port`. */
   readonly address: string;
-  /** What the supervisor of its process knows; absent: the node has none here. */
+  /**
+   * Returns what the supervisor knows of the node's process. Undefined if it has no supervisor
+   * here.
+   */
   readonly process?: () => { readonly state: ProcessState; readonly reason?: string | undefined };
 }
 
 /**
- * Tells the scene of running nodes. From `start` to `stop` each of them sends its status ten times
- * a second; otherwise they do nothing for it.
+ * Produces the scene of running nodes. Between `start` and `stop`, each node sends its status ten
+ * times a second. At other times the scene costs the nodes nothing.
  */
 export class LiveCluster {
   readonly #nodes = new Map<string, WatchedNode>();
@@ -47,8 +50,8 @@ export class LiveCluster {
   #running: AbortController | undefined;
 
   /**
-   * The scene begins at `originMs`, in milliseconds since 1970; nothing older is in it.
-   * @param find the nodes of now: those that join later become part of the scene
+   * @param originMs when the scene begins, in milliseconds since 1970; older events are left out
+   * @param find returns the current nodes, so that nodes which join later become part of the scene
    */
   constructor(
     nodes: readonly LiveNode[],
@@ -84,7 +87,7 @@ export class LiveCluster {
 
   async #follow(find: () => Promise<readonly LiveNode[]>, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      // No node answers: those that are known show it.
+      // If no node answers, the known nodes already show as unreachable.
       for (const node of await find().catch(() => [])) {
         const known = this.#nodes.get(node.nodeId);
         if (known !== undefined) known.node = node;
@@ -100,13 +103,13 @@ export class LiveCluster {
     }
   }
 
-  /** Calls to one node; absent: there is no such node. */
+  /** Returns the channel for calls to one node, or undefined if the node is not known. */
   channelTo(nodeId: string): Channel | undefined {
     const address = this.#nodes.get(nodeId)?.node.address;
     return address === undefined ? undefined : this.#connections.channel(address);
   }
 
-  /** The node that leads the highest term, as far as the scene has told. */
+  /** The node that leads the highest term, according to the scene so far. */
   get leader(): string | undefined {
     const pictures = [...this.#nodes.keys()].map((node) => ({
       node,
@@ -116,7 +119,7 @@ export class LiveCluster {
     return leaders.sort((a, b) => (b.term ?? 0) - (a.term ?? 0))[0]?.node;
   }
 
-  /** The next `start` continues the scene. */
+  /** Stops watching. The next `start` continues the scene. */
   stop(): void {
     this.#running?.abort();
     this.#running = undefined;
@@ -130,7 +133,7 @@ export class LiveCluster {
 
 /** One node, and what was last heard from it. */
 class WatchedNode {
-  /** Replaced when it has another address. */
+  /** This is replaced when the node gets another address. */
   node: LiveNode;
   readonly #connections: NodeConnections;
   readonly #scene: TraceScene;
@@ -140,9 +143,9 @@ class WatchedNode {
   #seq = 0;
   #uptimeMs = 0;
   #answeredMs = Number.NEGATIVE_INFINITY;
-  /** Since when an answer is due. */
+  /** The time since which the node owes an answer. */
   #waitingSinceMs = 0;
-  /** When its process got its present state. */
+  /** When the node's process entered its current state. */
   #enteredMs = 0;
 
   constructor(
@@ -159,7 +162,7 @@ class WatchedNode {
     this.#emit = emit;
   }
 
-  /** Tells what is new on the node, until `signal` is aborted. Never rejects. */
+  /** Reports the node's changes until `signal` is aborted. It never rejects. */
   async watch(signal: AbortSignal): Promise<void> {
     this.#waitingSinceMs = this.#nowMs();
     while (!signal.aborted) {
@@ -168,14 +171,17 @@ class WatchedNode {
           await this.#follow(signal);
         } catch (thrown) {
           if (signal.aborted) return;
-          // Its supervisor will know in a moment what has become of the process.
+          // A supervisor will soon know what became of the process, so only nodes without one are
+          // marked.
           if (this.#known === undefined) this.#enter("unreachable", LogError.from(thrown).message);
         }
       await sleep(systemScheduler, LOOK_EVERY_MS);
     }
   }
 
-  /** Tells what its supervisor knows, and when it has been silent for too long. */
+  /**
+   * Reports what the supervisor knows of the process, or that the node has been silent too long.
+   */
   look(): void {
     const known = this.#known;
     const nowMs = this.#nowMs();
@@ -206,7 +212,7 @@ class WatchedNode {
       for await (const status of channel.serverStream("Watch", { afterSeq: this.#seq }, signal)) {
         const isNewRun = status.uptimeMs < this.#uptimeMs;
         this.#uptimeMs = status.uptimeMs;
-        // Each run counts its events from 1: ask again for all of them.
+        // A restarted node counts its events from 1 again, so all of them must be requested.
         if (isNewRun && this.#seq > 0) {
           this.#seq = 0;
           return;
@@ -214,7 +220,7 @@ class WatchedNode {
         this.#answered(status);
       }
     } catch (thrown) {
-      // An older node has no such call.
+      // A node of an earlier release lacks the call `Watch`.
       if (LogError.from(thrown).code !== "INVALID_ARGUMENT") throw thrown;
       const { nodes } = await channel.unary("Status", { cluster: false }, signal);
       if (nodes[0] !== undefined) this.#answered(nodes[0]);
@@ -222,14 +228,14 @@ class WatchedNode {
   }
 
   #answered(status: WireNodeStatus): void {
-    // It was sent before the process was paused or killed.
+    // This status was sent before the process was paused or killed.
     if ((this.#known?.state ?? "up") !== "up") return;
     const { nodeId } = this.node;
     const nowMs = this.#nowMs();
     this.#waitingSinceMs = nowMs;
     const { view } = status;
     const { process } = this.#scene.pictures.of(nodeId);
-    // It went on before the first thing that it did since.
+    // The process must have resumed before its first new event.
     if (process === "paused" || process === "unreachable") {
       const [first] = view?.events ?? [];
       const wentOnMs = first === undefined ? nowMs : timeOf(first.timeUs, view, nowMs);
@@ -254,7 +260,9 @@ class WatchedNode {
     }
   }
 
-  /** Entries that a leader has sent since its last picture, and those that were acknowledged. */
+  /**
+   * Reports the entries that a leader has sent since its last picture, and the acknowledgements.
+   */
   #tellEntries(before: Partial<NodePicture>, now: PictureChanges, timeMs: number): void {
     if (before.term !== now.term) return;
     const { nodeId: leader } = this.node;
@@ -286,7 +294,7 @@ class WatchedNode {
     }
   }
 
-  /** Tells what became of the process, and an event when it is worth one. */
+  /** Records the new state of the process, and emits an event if the change has one. */
   #enter(process: ProcessState, reason: string | undefined, timeMs = this.#nowMs()): void {
     const { nodeId } = this.node;
     const { process: before } = this.#scene.pictures.of(nodeId);
@@ -311,13 +319,13 @@ class WatchedNode {
   }
 }
 
-/** The name of what happened to a process, as in the scene of a simulation. */
+/** Returns the event for a change of a process, with the name that a simulation would give it. */
 function eventOf(
   before: ProcessState | undefined,
   now: ProcessState,
   reason: string | undefined,
 ): string | undefined {
-  // What happened before somebody watched is in the trace of the node.
+  // What happened before the page began to watch is in the node's own trace.
   if (before === undefined) return undefined;
   if (now === "paused") return "world.paused";
   if (now === "unreachable") return "world.unreachable";
@@ -375,7 +383,9 @@ function membersOf({
   return { ...members, ...(outgoing.length > 0 && { outgoing }) };
 }
 
-/** A node tells only when its time is over: it was set when that changed. */
+/**
+ * A node reports only when its election timer expires. The timer was set when that time changed.
+ */
 function deadlineOf(
   dueMs: number,
   { electionDeadline: before }: Partial<NodePicture>,
@@ -400,7 +410,7 @@ function peersOf(
   });
 }
 
-/** The time in the scene of a time of the node's clock; to 0.1 ms, which saves bytes. */
+/** Converts a time of the node's clock to scene time. Rounding to 0.1 ms saves bytes. */
 function timeOf(us: number, view: WireNodeView | null | undefined, nowMs: number): number {
   const agoMs = ((view?.nowUs ?? us) - us) / 1000;
   return Math.round((nowMs - agoMs) * 10) / 10;

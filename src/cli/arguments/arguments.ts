@@ -27,7 +27,9 @@ export const commonFlags = {
   verbose: { type: "boolean", group: "Output:", describe: "Show where an error comes from" },
 } as const satisfies Flags;
 
-/** A parser that knows the flags of every command. Text stays text: `007`, `1e3`. */
+/**
+ * Returns a parser with the flags of every command. It does not turn `007` or `1e3` into numbers.
+ */
 export function newParser(): Argv {
   return yargs()
     .locale("en")
@@ -41,7 +43,7 @@ export function newParser(): Argv {
     .options(optionsOf(commonFlags));
 }
 
-/** The arguments that the command `name` would get from the words behind it. It does not run. */
+/** Parses `words` as the arguments of the command `name`, without running the command. */
 export function readArguments(name: string, command: Command, words: readonly string[]): object {
   const parser = newParser().help(false).version(false).fail(false);
   const line = [name, ...words];
@@ -70,7 +72,7 @@ function optionOf(flag: Flag): Options {
     demandOption: flag.required,
     requiresArg: flag.type === undefined && flag.bare === undefined,
     ...(flag.default === undefined ? {} : { default: flag.default }),
-    // yargs would also refuse a wrong choice that a later one replaces.
+    // Without this, yargs would refuse a wrong choice even if a later one replaces it.
     ...(flag.choices === undefined || flag.many ? {} : { coerce: lastOf }),
   };
 }
@@ -80,8 +82,9 @@ function lastOf(typed: unknown): unknown {
 }
 
 /**
- * Positionals are declared for the help alone, and read from `argv._`. Those in the name of a
- * yargs command are parsed again as flags, which loses `-` and all that follows `--`.
+ * Declares a command's flags. Positionals are declared only for the help, and are read from
+ * `argv._`. If they stood in the yargs command's name, yargs would parse them again as flags, and
+ * lose `-` and everything after `--`.
  */
 export function declareFlags(parser: Argv, { positionals, flags }: Command): Argv {
   for (const [name, { describe, choices }] of Object.entries(positionals))
@@ -90,8 +93,9 @@ export function declareFlags(parser: Argv, { positionals, flags }: Command): Arg
 }
 
 /**
- * The words with the command first, if a value stands before it. yargs takes `--yes x` for a flag
- * with a value while it looks for the command, and then has the command's name in its place.
+ * Returns the words with the command moved to the front, if a value stands before it. While yargs
+ * looks for the command, it takes `--yes x` for a flag with a value, and later puts the command's
+ * name in the place of that value.
  */
 export function withCommandFirst(
   { parsed }: Argv,
@@ -108,9 +112,9 @@ export function withCommandFirst(
 }
 
 /**
- * Makes the arguments of the command at `path` of what yargs has parsed.
- * @param warn gets what the line says and the command does not follow
- * @throws Failure with exit code 128, or 3 where only a value is wrong
+ * Builds the arguments of the command at `path` from what yargs has parsed.
+ * @param warn receives a warning for each part of the line that has no effect
+ * @throws Failure with exit code 128, or 3 if only a value is wrong
  */
 export function argumentsOf(
   { parsed }: Argv,
@@ -174,7 +178,7 @@ export function argumentsOf(
   return { ...args, writeOut: args["json"] === true ? "json" : args["writeOut"] };
 }
 
-/** The words in which flags may stand. */
+/** Returns the words before `--`, which are the only ones that can be flags. */
 function beforeDashes(words: readonly string[]): readonly string[] {
   return words.includes("--") ? words.slice(0, words.indexOf("--")) : words;
 }
@@ -183,7 +187,9 @@ function spellingsOf(long: string, { alias }: Flag): readonly string[] {
   return alias === undefined ? [`--${long}`] : [`--${long}`, `-${alias}`];
 }
 
-/** The value of `--dry-run=yes`, if the flag has one. yargs takes all but `true` for false. */
+/**
+ * Returns the value of a switch such as `--dry-run=yes`. yargs would take all but `true` for false.
+ */
 function switchOf(long: string, flag: Flag, words: readonly string[]): boolean | undefined {
   const spellings = [...spellingsOf(long, flag), `--no-${long}`];
   const last = beforeDashes(words).findLast((word) =>
@@ -197,13 +203,14 @@ function switchOf(long: string, flag: Flag, words: readonly string[]): boolean |
 }
 
 /**
- * The texts of a flag that takes a value. yargs gives `false` for `--no-producer`, which cancels
- * the flag. @throws Failure where the command would have a value all the same
+ * Returns the texts that were given for a flag with a value. yargs reports `--no-producer` as
+ * `false`, which cancels the flag.
+ * @throws Failure if the flag is cancelled, but would still get a value from elsewhere
  */
 function textsOf(long: string, flag: Flag, typed: unknown, hint: string): readonly string[] {
   const all: readonly unknown[] = [typed ?? []].flat();
   if (flag.bare === "true") return all.map((text) => String(text) || "true");
-  // Those of the cluster and of a node may also come from a variable, a context or a file.
+  // The flags of the cluster and of a node may also come from a variable, a context or a file.
   const hasOtherSource = flag.group !== undefined || long === "log" || long === "config";
   if (all.at(-1) === false && (hasOtherSource || flag.default !== undefined))
     throw badUsage(`--${long} takes a value, and cannot be switched off with --no-${long}`, hint);
@@ -217,7 +224,7 @@ function flagValueOf(flag: Flag, shown: string, text: string): unknown {
   throw invalidValue(shown, "the value is empty", "give one, or leave the flag out");
 }
 
-/** Warnings of flags that have no effect in their combination. */
+/** Returns warnings about flags that have no effect in their combination. */
 function ignoredIn(
   { ignores = [], positionals }: Command,
   args: Readonly<Record<string, unknown>>,
@@ -234,7 +241,7 @@ function ignoredIn(
     .map(([name, when, other]) => `${shown(name)} has no effect ${when} ${shown(other)}`);
 }
 
-/** yargs takes the `true` of `append -q true` for the value of the flag: no record is left. */
+/** Warns of lines such as `append -q true`, where yargs takes the record for the flag's value. */
 function takenAsSwitches(
   { flags, positionals }: Command,
   args: Readonly<Record<string, unknown>>,
@@ -264,7 +271,7 @@ function valueOf({ choiceHint, choices, read }: Flag, shown: string, text: strin
   }
 }
 
-/** `-n` or `--count`, as it stands on the command line. */
+/** Returns the flag as the user typed it, such as `-n` or `--count`. */
 function asTyped(name: string, { alias }: Flag, words: readonly string[]): string {
   const isLong = words.some((word) => word.split("=", 1)[0] === `--${name}`);
   return isLong || alias === undefined ? `--${name}` : `-${alias}`;

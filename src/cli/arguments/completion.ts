@@ -1,15 +1,17 @@
 import type { FallbackCompletionFunction } from "yargs";
 import type { Command, CommandGroup } from "../command.ts";
 
-/** The completion script gives this flag, and then the line so far. */
+/** The completion script passes this flag, followed by the line that was typed so far. */
 export const COMPLETE = "--get-yargs-completions";
 
-/** Without the word that is being typed, which yargs would take for a whole one. Shells filter. */
+/**
+ * Blanks the word that is being typed, which yargs would take as complete. The shell filters by it.
+ */
 export function completionWords(words: readonly string[]): readonly string[] {
   return words.length === 1 ? words : words.with(-1, "");
 }
 
-/** Adds values that are no fixed choices, such as names of nodes, to what yargs offers. */
+/** Adds values that are not fixed choices, such as names of nodes, to what yargs offers. */
 export function completionFor(line: {
   readonly words: readonly string[];
   readonly reached: CommandGroup | Command;

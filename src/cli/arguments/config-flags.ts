@@ -1,7 +1,7 @@
 import { CONFIG_KEYS, type ConfigKey, environmentName } from "../../runtime/config/keys.ts";
 import { argumentName, type Flag, type Flags } from "../command.ts";
 
-/** What a value looks like. */
+/** How the help shows a value of each kind. */
 const VALUES: Readonly<Record<Exclude<ConfigKey["kind"], "switch" | "choice">, string>> = {
   name: "NAME",
   path: "DIR",

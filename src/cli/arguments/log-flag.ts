@@ -14,15 +14,15 @@ export interface LogArguments {
 }
 
 /**
- * The name that the flag gives, else the variable; it may be that of the default log.
- * @throws Failure when no log can have it
+ * Returns the log name from `--log`, or else from `BALSA_LOG`. It may name the default log.
+ * @throws Failure if the name is not a valid log name
  */
 export function chosenLog({ log }: LogArguments): string | undefined {
   const name = log ?? (process.env["BALSA_LOG"] || undefined);
   return name === undefined ? name : logNameIn(log === undefined ? "BALSA_LOG" : "--log", name);
 }
 
-/** @throws Failure when no log can have this name */
+/** @throws Failure if the name is not a valid log name */
 export function logNameIn(source: string, name: string): string {
   try {
     return checkLogName(name);
@@ -32,7 +32,7 @@ export function logNameIn(source: string, name: string): string {
   }
 }
 
-/** For a command in a hint, with a space in front; empty for the default log. */
+/** Returns ` --log NAME` for a command in a hint, or an empty text for the default log. */
 export function logOption(args: LogArguments): string {
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
   return name === DEFAULT_LOG_NAME ? "" : ` --log ${name}`;

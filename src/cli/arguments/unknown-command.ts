@@ -2,7 +2,7 @@ import { nearest } from "../../common/nearest.ts";
 import { badUsage, helpHint, type CommandGroup } from "../command.ts";
 import type { Failure } from "../failure.ts";
 
-/** The error for a word that is no command of the group at `path`, with what may be meant. */
+/** Returns the error for a word that is not a command of the group at `path`, with a suggestion. */
 export function unknownCommand(
   word: string,
   path: readonly string[],
@@ -17,7 +17,7 @@ export function unknownCommand(
   return badUsage(`unknown command "${word}"${meant}`, helpHint(path));
 }
 
-/** Commands of similar programs, and the command here. */
+/** The commands of similar programs, each with a hint that names Balsa's equivalent. */
 const ELSEWHERE: readonly (readonly [words: RegExp, hint: string])[] = [
   [/^(topics?|streams?)$/, "they are called logs here: `balsa log list`, `balsa log create`"],
   [/^logs$/, "`balsa log list` lists the logs, `balsa cluster logs` prints what the nodes say"],
@@ -30,7 +30,7 @@ const ELSEWHERE: readonly (readonly [words: RegExp, hint: string])[] = [
   [/^(nodes?|info|endpoint)$/, "`balsa status` shows all nodes"],
 ];
 
-/** What to type for the command of another program, or for one that is in a group here. */
+/** Returns a hint if `word` is a command of another program, or belongs to a group of commands. */
 function elsewhere(word: string, program: CommandGroup): string | undefined {
   const [, hint] = ELSEWHERE.find(([words]) => words.test(word)) ?? [];
   const inGroup = ["cluster", "segments", "snapshot"].find((name) => {

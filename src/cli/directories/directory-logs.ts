@@ -9,7 +9,7 @@ import { say } from "../output/terminal.ts";
 
 /** One log of a data directory. */
 export interface LogPlace {
-  /** Its id where the files do not say the name. */
+  /** The name of the log, or its id if the files do not have the name. */
   readonly name: string;
   readonly path: string;
 }
@@ -20,9 +20,10 @@ export const onlyLogFlag = {
 } as const;
 
 /**
- * The logs of a data directory, the default log first; any other path stands for itself.
- * @param only the name of the one that is wanted
- * @throws Failure when there is none of that name
+ * Returns the logs of a data directory, the default log first. Any other path is returned as one
+ * log.
+ * @param only the name of the only log to return
+ * @throws Failure if there is no log of that name
  */
 export async function logsIn(path: string, only?: string): Promise<readonly LogPlace[]> {
   const { ready } = await storedLogs(nodeFileSystem, path);
@@ -36,7 +37,9 @@ export async function logsIn(path: string, only?: string): Promise<readonly LogP
   throw invalidValue("--log", `${path} has no log ${only}`, hint);
 }
 
-/** The path of the log that a command shows. Without a choice it names the others. */
+/**
+ * Returns the path of the log that a command shows. If the user chose none, it mentions the others.
+ */
 export async function pathOfLog(path: string, args: LogArguments): Promise<string> {
   const identity = await storedIdentity(nodeFileSystem, path);
   const isDataDirectory = identity !== undefined && identity.log === undefined;
@@ -50,7 +53,7 @@ export async function pathOfLog(path: string, args: LogArguments): Promise<strin
   return first?.path ?? path;
 }
 
-/** The id of the named log whose directory is `path`, or has it in one of its folders. */
+/** Returns the id of the named log whose directory is `path` or contains it. */
 export async function logIdAt(path: string): Promise<LogId | undefined> {
   for (const directory of [path, dirname(path), dirname(dirname(path))]) {
     const identity = await storedIdentity(nodeFileSystem, directory);

@@ -6,8 +6,8 @@ import { holdsSnapshots, nonDataFrames } from "../../storage/recovery/dump.ts";
 import { describedFiles } from "../../storage/recovery/list.ts";
 
 /**
- * The state of the log in a directory: that of the newest checkpoint, and the entries after it.
- * Absent: there is no checkpoint, and the log does not begin with entry 1.
+ * Returns the state of the log in a directory, from the newest checkpoint and the entries after it.
+ * Returns undefined if there is no checkpoint and the log does not begin with entry 1.
  */
 export async function stateIn(path: string): Promise<LogState | undefined> {
   try {
@@ -30,7 +30,7 @@ async function readState(path: string): Promise<LogState | undefined> {
   }
   const after = state?.appliedIndex ?? LogIndex(0);
   for await (const frame of nonDataFrames(nodeFileSystem, path, after)) {
-    // A leader begins with an entry that is not data.
+    // A leader's first entry is never a data entry, so this loop sees entry 1 if the log has it.
     if (frame.header.index === 1) state ??= new LogState();
     state?.apply(frame);
   }

@@ -11,20 +11,20 @@ import {
 
 /** One thing that `dump` prints, such as a frame. */
 export interface DumpItem {
-  /** File, and byte in it. */
+  /** The file and the position in it. */
   readonly place: string;
-  /** The entry that it belongs to, if it belongs to one. */
+  /** The index of the entry that the item belongs to, if any. */
   readonly index: number | undefined;
-  /** Why it is corrupt, if it is. */
+  /** Why the item is corrupt, if it is. */
   readonly fault: string | undefined;
-  /** Printed before the text when it differs from the one before. */
+  /** This is printed before the text, unless the previous item had the same heading. */
   readonly heading: string;
   readonly json: () => object;
-  /** Whole lines. */
+  /** Returns the item as whole lines of text. */
   readonly text: () => string;
 }
 
-/** Every byte of a file, or of a data directory, beside its meaning. */
+/** Yields every byte of a file, or of a data directory, beside its meaning. */
 export async function* hexdumpOf(path: string): AsyncIterable<DumpItem> {
   const isSnapshot = isSnapshotPath(path);
   if (isSnapshot || (await holdsSnapshots(nodeFileSystem, path)))
@@ -51,7 +51,7 @@ function* linesOf({ kind, position, index, fields, payload, fault }: Structure):
   const entry = index === undefined ? "" : `, entry ${index}`;
   const length = fields.reduce((bytes, field) => bytes + field.bytes.length, payload.length);
   const bad = fault === undefined ? "" : `  ✕ ${fault}`;
-  // In JSON its name stays `row`.
+  // The JSON output keeps the name `row`.
   const name = kind === "row" ? "index entry" : kind;
   yield `${name} at ${position}, ${length} bytes${entry}${bad}`;
   for (const field of fields) yield fieldLine(field);
@@ -63,13 +63,13 @@ function* linesOf({ kind, position, index, fields, payload, fault }: Structure):
 const LINE_BYTES = 16;
 const FIELD_BYTES = 8;
 
-/** `       8  01 00 00 00 00 00 00 00  index              1` */
+/** Formats one field: its position, its bytes, its name and its value. */
 export function fieldLine({ name, position, bytes, value }: ReadField): string {
   const shown = hex(bytes).padEnd(3 * FIELD_BYTES - 1);
   return `${place(position)}  ${shown}  ${name.padEnd(19)} ${value}`.trimEnd();
 }
 
-/** Sixteen bytes a line, in hexadecimal and as ASCII. */
+/** Formats sixteen bytes a line, in hexadecimal and as ASCII. */
 export function* byteLines(bytes: Uint8Array, position: number): Generator<string> {
   for (let at = 0; at < bytes.length; at += LINE_BYTES) {
     const line = bytes.subarray(at, at + LINE_BYTES);

@@ -9,7 +9,7 @@ export interface NeededKey {
   readonly logs: readonly string[];
 }
 
-/** By the names of the logs. */
+/** The segments of each log, by the log's name. */
 type Segments = Map<string, readonly Pick<SegmentView, "keyIds">[]>;
 
 /** The keys that the records of all logs need, on a node or in a data directory. */

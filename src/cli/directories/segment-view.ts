@@ -15,14 +15,14 @@ export const whereFlag = {
   describe: "Node (n1) or data directory; default: the leader",
 } as const;
 
-/** A segment of a node, or of a data directory, which does not know the last five fields. */
+/** A segment of a node or of a data directory. A directory cannot supply all optional fields. */
 export interface SegmentView
   extends Omit<WireSegmentOutlook, "reason" | "explanation" | "goesAt" | "keyIds" | "object"> {
-  /** Unknown for a compacted segment of a node. */
+  /** The number of records. A node does not report it for a compacted segment. */
   readonly records?: number | undefined;
   readonly reason?: string | undefined;
   readonly explanation?: string | undefined;
-  /** Milliseconds since 1970. */
+  /** When the segment will be deleted, in milliseconds since 1970. */
   readonly goesAt?: number | undefined;
   readonly keyIds?: readonly string[] | undefined;
   readonly object?: string | undefined;
@@ -32,11 +32,11 @@ export interface FoundSegments {
   /** The node that answered, or the path. */
   readonly where: string;
   readonly segments: readonly SegmentView[];
-  /** Absent for a directory. */
+  /** The offsets of a running node. Undefined for a directory. */
   readonly live: { readonly logStartOffset: number; readonly highWatermark: number } | undefined;
 }
 
-/** The compacted segments, then those of the log, oldest first. */
+/** Returns the compacted segments and then the other segments, oldest first. */
 export async function findSegments(
   args: LogCommandArguments & { readonly where: string | undefined },
 ): Promise<FoundSegments> {
@@ -58,7 +58,7 @@ export async function segmentsIn(path: string): Promise<readonly SegmentView[]> 
   return withKeys(path, [...views, ...segments.map(withRecords)]);
 }
 
-/** Adds the keys of each segment. */
+/** Adds the ids of the encryption keys that each segment needs. */
 async function withKeys(
   path: string,
   segments: readonly (SegmentView & { readonly keyId?: string | undefined })[],
@@ -71,7 +71,7 @@ async function withKeys(
   }));
 }
 
-/** The name of a node has no slash; anything that exists is a path. */
+/** Whether `where` is a path rather than a node's name: it has a slash, or such a file exists. */
 export function isPath(where: string): boolean {
   return where.includes("/") || existsSync(where);
 }

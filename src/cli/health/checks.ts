@@ -26,7 +26,9 @@ const MIN_FREE_SHARE = 0.1;
 const DAY_SECONDS = 86_400;
 const EXPIRES_SOON_DAYS = 30;
 const EXPIRES_NOW_DAYS = 3;
-/** Nodes try to reach each other every ten seconds, so they find one that is back late. */
+/**
+ * Nodes try to reach each other only every ten seconds, so a restarted node gets this much time.
+ */
 const REACHED_AFTER_MS = 30_000;
 
 export const CHECKS: Readonly<Record<string, Check>> = {
@@ -83,7 +85,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     return ofMetrics(cluster, "every node has room on its disk", (nodeId, page) => {
       const free = valueIn(page, "balsa_disk_free_bytes");
       const total = valueIn(page, "balsa_disk_total_bytes") ?? 0;
-      // A node that waits for its cluster has not measured it yet.
+      // A node that waits for its cluster has not measured its free space yet.
       if (free === undefined) return [];
       const room = `${nodeId} has ${bytesText(free)} left of ${bytesText(total)}`;
       const fix =
@@ -101,7 +103,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
       if (corruption) {
         const level = corruption.isLost || corruption.stopsLog ? critical : warning;
         const finding = level(`${nodeId}: ${corruption.what}`, corruption.fix);
-        // Each lost entry has a way out of its own.
+        // Lost entries are not merged into one finding, because each needs its own repair command.
         return [corruption.isLost ? finding : { ...finding, cause: nodeId }];
       }
       if (valueIn(page, "balsa_raft_damaged", cluster.name) !== 1) return [];
@@ -128,7 +130,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
       ),
     );
     const lost = [...worstByLog(cluster, "balsa_group_lost_records")].map(([log, sample]) => {
-      // An encrypted name is not in the metrics.
+      // The metrics of an encrypted log do not show the names of its groups.
       const { group } = sample.labels;
       const who = group === undefined ? "a group" : `the group ${printable(group)}`;
       return critical(
@@ -191,7 +193,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 };
 
-/** The other checks concern each log. */
+/** These checks run once for the nodes. The other checks run once for each log. */
 const OF_NODES: ReadonlySet<string> = new Set([
   "disk",
   "groups",
@@ -211,7 +213,7 @@ const KEEP_ALL =
 const SHOW_ELECTIONS = "`balsa trace --last 20s --event election,leader` shows what happened";
 const SEE_LOG = "the log of that node says more";
 
-/** Why a node does not take part in a log as it should; absent: it does. */
+/** Returns why a node does not take part in a log as it should, or undefined if it does. */
 function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | undefined {
   const { error, leaderId, nodeId, role, waiting } = node;
   if (isDown(node))
@@ -231,7 +233,7 @@ function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | u
   return warning(`${nodeId} does not follow ${leader}`, SHOW_ELECTIONS);
 }
 
-/** Nodes that follow the leader and do not reach each other could not elect the next one. */
+/** Finds followers that do not reach each other, and so could not elect the next leader. */
 function cutsBetween(cluster: Observed): readonly Finding[] {
   const leader = leaderOf(cluster.nodes)?.nodeId;
   const settled = cluster.nodes
@@ -255,7 +257,7 @@ function notReady(cluster: Observed): readonly Finding[] {
     .map(([nodeId]) => warning(`${nodeId} is not ready`, fix));
 }
 
-/** The metrics of the nodes that show them. */
+/** Returns the metrics of the nodes that have provided them. */
 function pagesOf({ metrics }: Observed): readonly (readonly [string, MetricsPage])[] {
   return [...metrics].flatMap(([nodeId, page]) =>
     page instanceof LogError ? [] : [[nodeId, page] as const],
@@ -273,7 +275,7 @@ function worstByLog(cluster: Observed, metric: string): ReadonlyMap<string, Metr
   return worst;
 }
 
-/** The nodes by the hash of the content that they have in force; 0: they have no such file. */
+/** Groups the nodes by the hash of the file that they enforce. Nodes without such a file have 0. */
 function nodesByHash(cluster: Observed, file: string): Map<number, readonly string[]> {
   const nodes = new Map<number, readonly string[]>();
   for (const [nodeId, page] of pagesOf(cluster)) {
@@ -283,7 +285,10 @@ function nodesByHash(cluster: Observed, file: string): Map<number, readonly stri
   return nodes;
 }
 
-/** Whether a node other than these has an access file. One that refuses this caller has one. */
+/**
+ * Whether a node that is not in `without` has an access file. A node that refuses this caller has
+ * one.
+ */
 function hasAccessFile({ metrics }: Observed, without: readonly string[]): boolean {
   return [...metrics].some(([nodeId, page]) =>
     page instanceof LogError ? page.code === "PERMISSION_DENIED" : !without.includes(nodeId),
@@ -298,7 +303,7 @@ function differing(what: string, groups: readonly (readonly string[])[]): Findin
   );
 }
 
-/** Looks at the metrics of every node that answers. */
+/** Applies `look` to the metrics of every node that answers. Returns `well` if it finds nothing. */
 function ofMetrics(
   { metrics }: Observed,
   well: string,
@@ -328,7 +333,7 @@ export async function findings(
     if (typeof result === "string") return [{ name, level: "ok", what: result, fix: "" }];
     return result.map(({ level, what, fix }) => ({ name, level, what, fix }));
   });
-  // Most reasons for it have a more exact finding.
+  // Readiness is reported only if nothing else is, because most causes have a more exact finding.
   if (stop === undefined && found.every(({ level }) => level === "ok"))
     found.push(...notReady(cluster).map((finding) => ({ name: "ready", ...finding })));
   if (cluster.unseen !== undefined)

@@ -1,6 +1,8 @@
 import type { Observed } from "./observed.ts";
 
-/** What is well in a sentence, or what is not. Without findings, the check does not apply. */
+/**
+ * A check returns a sentence if all is well, and otherwise findings. With none, it does not apply.
+ */
 export type Check = (cluster: Observed) => string | readonly Finding[];
 
 type Level = "ok" | "warning" | "critical" | "unknown";
@@ -8,7 +10,7 @@ type Level = "ok" | "warning" | "critical" | "unknown";
 export interface Finding {
   readonly level: Level;
   readonly what: string;
-  /** What to do; empty where all is well. */
+  /** What the operator should do. It is empty if all is well. */
   readonly fix: string;
   /** Findings of several logs with the same cause are shown as one. Default: `what`. */
   readonly cause?: string;

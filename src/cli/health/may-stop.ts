@@ -8,12 +8,12 @@ import { critical, type Finding } from "./finding.ts";
 import { valueIn } from "./metrics-page.ts";
 import { isDown, lagsOf, type Observed } from "./observed.ts";
 
-/** Whether the other nodes go on when this one stops. */
+/** Checks whether the other nodes can go on if this one stops. */
 export function mayStop(cluster: Observed, nodeId: string): string | readonly Finding[] {
   const { members, metrics, name, nodes } = cluster;
   const names = members.map((one) => one.nodeId);
   const member = members.find((one) => one.nodeId === nodeId);
-  // A named log that does not have the node yet, or has let it go, does not need it.
+  // A named log does not need a node that it has not added yet, or has removed already.
   if (member === undefined && name !== undefined && members.length > 0)
     return `${nodeId} is not a member`;
   const leader = leaderOf(nodes)?.nodeId;

@@ -4,10 +4,10 @@ import { isDown, lagsOf } from "./observed.ts";
 import { sentence } from "./finding.ts";
 import type { Findings } from "./checks.ts";
 
-/** From the best to the worst, with the exit codes of Nagios' plugins. */
+/** The levels from the best to the worst, each with its exit code as a Nagios plugin. */
 const PLUGIN_CODES = { ok: 0, unknown: 3, warning: 1, critical: 2 } as const;
 
-/** Text and exit code as a plugin of Nagios has them; never throws. */
+/** Returns the text and the exit code in the form of a Nagios plugin. It never throws. */
 export async function asPlugin(
   look: () => Promise<Findings>,
 ): Promise<{ readonly exitCode: number; readonly text: string }> {
@@ -33,7 +33,7 @@ export async function asPlugin(
   }
 }
 
-/** Behind a `|` are numbers. */
+/** Nagios reads what follows a `|` as performance data, so the text may not have one. */
 function pluginLine(text: string): string {
   return text.replaceAll(/[|\n]/g, " ");
 }

@@ -4,15 +4,15 @@ import { namingLog } from "../../common/log-hints.ts";
 import type { Check, Finding } from "./finding.ts";
 import type { Observed } from "./observed.ts";
 
-/** More logs with the same finding are only counted. */
+/** A finding names at most this many logs, and counts the rest. */
 const NAMES_SHOWN = 3;
 
 interface LogFinding extends Finding {
-  /** Absent: the default log. */
+  /** Undefined for the default log. */
   readonly log: string | undefined;
 }
 
-/** A check of one log as a check of all: the worst log decides, and each cause is shown once. */
+/** Runs a check on every log. The worst log decides the level, and each cause is shown once. */
 export function inEveryLog(check: Check): Check {
   return (cluster: Observed) => {
     const { named = [] } = cluster;
@@ -36,14 +36,18 @@ export function inEveryLog(check: Check): Check {
   };
 }
 
-/** One finding in the words of the worst log. It names the other logs that have the same cause. */
+/**
+ * Merges findings into one, in the words of the worst log, and names the other logs that are
+ * affected.
+ */
 function merged(all: readonly [LogFinding, ...LogFinding[]], hasNamedLogs: boolean): Finding {
   const { fix, level, log, what } = all.find((one) => one.level === "critical") ?? all[0];
   const logsOf = (some: readonly LogFinding[]) =>
     logsText(some.map((one) => one.log ?? DEFAULT_LOG_NAME));
   const same = all.filter((one) => one.what === what);
   const others = all.filter((one) => one.what !== what);
-  // What the default log says too, such as that a node is down, concerns no log in particular.
+  // A finding that the default log has too, such as a node that is down, concerns no log in
+  // particular.
   const prefix = log === undefined ? "" : `${logsOf(same)}: `;
   const suffix = others.length === 0 ? "" : `; likewise in ${logsOf(others)}`;
   // BALSA_LOG would send a command without `--log` to another log.
@@ -51,7 +55,7 @@ function merged(all: readonly [LogFinding, ...LogFinding[]], hasNamedLogs: boole
   return { level, what: `${prefix}${what}${suffix}`, fix: namingLog(fix, target) };
 }
 
-/** `log orders`, `logs a, b, c and 5 more`. */
+/** Formats names as `log orders` or `logs a, b, c and 5 more`. */
 export function logsText(names: readonly string[]): string {
   const more = names.length - NAMES_SHOWN;
   const shown = more > 0 ? [...names.slice(0, NAMES_SHOWN), `${more} more`] : names;

@@ -8,20 +8,20 @@ import { requireReachable } from "../connection/reachability.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { type MetricsPage, parseMetrics } from "./metrics-page.ts";
 
-/** What the checks look at. */
+/** The state of the cluster that the checks examine. */
 export interface Observed {
-  /** The name of the log; absent: the default log. */
+  /** The name of the log. Undefined for the default log. */
   readonly name?: string;
   readonly nodes: readonly WireNodeStatus[];
-  /** Why no majority confirms the leader; absent: it does. */
+  /** Why no majority has confirmed the leader. Undefined if one has. */
   readonly unconfirmed?: LogError | undefined;
-  /** Empty if no node has opened the log. */
+  /** The members. The list is empty if no node has opened the log. */
   readonly members: readonly WireMember[];
-  /** The page of each node, or why there is none. */
+  /** The metrics of each node, or the error with which the request for them failed. */
   readonly metrics: ReadonlyMap<string, MetricsPage | LogError>;
-  /** The same of each named log; the rest is of the default log. */
+  /** The observations of each named log. The other fields describe the default log. */
   readonly named?: readonly ObservedLog[];
-  /** Why there may be more logs than these. */
+  /** Why the list of named logs may be incomplete. */
   readonly unseen?: string | undefined;
 }
 
@@ -48,7 +48,7 @@ export function lagsOf({ nodes }: Observed): ReadonlyMap<string, number> {
   );
 }
 
-/** Asks all nodes. One that does not answer is a finding, and no error. */
+/** Asks all nodes. A node that does not answer becomes a finding, not an error. */
 export async function observe(args: ClusterArguments): Promise<Observed> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);

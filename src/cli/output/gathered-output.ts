@@ -3,10 +3,12 @@ import { write } from "./output.ts";
 
 let isFile: boolean | undefined;
 
-/** Resolves when the system has all bytes: unlike after {@link write}, none wait in the process. */
+/**
+ * Resolves when the system has taken all bytes. After {@link write}, some may wait in the process.
+ */
 async function writeThrough(bytes: Uint8Array): Promise<void> {
   isFile ??= fstatSync(process.stdout.fd).isFile();
-  // The stream takes it for a success when a full disk accepts only a part.
+  // The stream reports success even when a full disk has accepted only a part.
   if (isFile) return writeFileSync(process.stdout.fd, bytes);
   await new Promise<void>((resolve, reject) => {
     process.stdout.write(bytes, (error) => (error ? reject(error) : resolve()));
@@ -36,7 +38,7 @@ export class GatheredOutput {
     return this.#elements > 0;
   }
 
-  /** What is added next is an element of the JSON array that makes up the whole output. */
+  /** Begins the next element of the JSON array that makes up the whole output. */
   beginElement(): void {
     this.add(this.#elements++ === 0 ? "[\n " : ",\n ");
   }
@@ -45,7 +47,7 @@ export class GatheredOutput {
     this.add(this.#elements === 0 ? "[]\n" : "\n]\n");
   }
 
-  /** One byte, without the cost of a piece. */
+  /** Adds one byte, more cheaply than `add`. */
   addByte(byte: number): void {
     if (this.#length === this.#chunk.length) this.#turn();
     this.#chunk[this.#length++] = byte;
@@ -67,7 +69,10 @@ export class GatheredOutput {
     for (const bytes of this.#full.splice(0)) await writeThrough(bytes);
   }
 
-  /** Continues after the bytes so far, which the stream may still use, or in a new chunk. */
+  /**
+   * Closes the current chunk. Its bytes are never overwritten, because the stream may still use
+   * them.
+   */
   #turn(): void {
     if (this.#length === 0) return;
     this.#full.push(this.#chunk.subarray(0, this.#length));

@@ -26,13 +26,13 @@ export async function printRows<Row>(
   return write(rows.map((row) => `${cellsOf(row, columns).join("\t")}\n`).join(""));
 }
 
-/** Columns of the terminal; unlimited where the output goes elsewhere. */
+/** Returns the width of the terminal, or Infinity if the output does not go to one. */
 function terminalWidth(): number {
-  // The size is 0 where it is unknown.
+  // A terminal of unknown size reports 0.
   return process.stdout.isTTY ? process.stdout.columns || 80 : Number.POSITIVE_INFINITY;
 }
 
-/** Parts of a headline, in as many lines as the terminal needs. */
+/** Joins the parts of a headline into as many lines as the terminal's width needs. */
 export function wrapped(parts: readonly string[], maxWidth = terminalWidth()): string {
   const lines: string[] = [];
   for (const part of parts.map(printable)) {
@@ -73,7 +73,7 @@ export function asTable<Row>(
   return tables.map((chosen) => drawTable(lines, columns, widths, chosen)).join("\n");
 }
 
-/** One table of the chosen columns. */
+/** Draws one table with the chosen columns. */
 function drawTable(
   lines: readonly (readonly string[])[],
   columns: readonly Column<never>[],
@@ -114,7 +114,7 @@ export async function printVerdicts<Verdict>(
   return verdicts;
 }
 
-/** Prints one object as JSON, or `text` where the format is for people. */
+/** Prints one object as JSON, or prints `text` if the format is for people. */
 export async function printObject(
   format: OutputFormat,
   object: object,
@@ -130,13 +130,13 @@ export function writeText(text: string): Promise<void> {
   return write(printableLines(text));
 }
 
-/** Writes and, where the reader is slow, waits for it. */
+/** Writes to stdout, and waits if the reader is slow. */
 export async function write(data: string | Uint8Array): Promise<void> {
   if (data.length === 0) return;
   if (!process.stdout.write(data)) await once(process.stdout, "drain");
 }
 
-/** In columns: every character that tables use has one. */
+/** Returns the width in columns. Every character that tables use is one column wide. */
 function width(text: string): number {
   return [...text].length;
 }

@@ -35,7 +35,7 @@ function asText({ message, hint }: FailureReport, log?: CommandLog): readonly st
   return [...lines, ...linesOf(hint).map((line) => `  ${paint(color, "dim", line)}`)];
 }
 
-/** Looks at the words themselves: a command line that cannot be parsed has no parsed flags. */
+/** This reads the raw words, because a command line that cannot be parsed has no parsed flags. */
 function wantsJson(words: readonly string[]): boolean {
   return words.some((word, at) => {
     if (word === "--json") return true;

@@ -5,11 +5,14 @@ const CLEAR_LINE_END = "\u001B[K";
 const CLEAR_BELOW = "\u001B[J";
 const CLEAR_ALL = "\u001B[H\u001B[2J";
 
-/** A text that is redrawn in place on a terminal; elsewhere each version follows the last one. */
+/**
+ * Shows a changing text. A terminal redraws it in place, and other outputs get each version in
+ * turn.
+ */
 export class Screen {
   readonly #stream: NodeJS.WriteStream;
   #lines = 0;
-  /** Columns and rows of the last drawing. */
+  /** The terminal's columns and rows at the last drawing. */
   #size = "";
 
   constructor(stream: NodeJS.WriteStream) {
@@ -19,7 +22,7 @@ export class Screen {
   async draw(page: string): Promise<void> {
     const text = printableLines(page);
     if (this.#stream.isTTY !== true) return write(`${this.#lines++ === 0 ? "" : "\n"}${text}`);
-    // The size is 0 where it is unknown.
+    // A terminal of unknown size reports 0.
     const columns = this.#stream.columns || 80;
     const rows = this.#stream.rows || 24;
     // A wrapped line, or a text higher than the terminal, could not be redrawn in place.
@@ -34,7 +37,8 @@ export class Screen {
     if (this.#lines > 0 && size !== this.#size) begin = CLEAR_ALL;
     this.#size = size;
     this.#lines = lines.length;
-    // Clearing comes first: after a full line it would delete the last character.
+    // Each line is cleared before it is drawn. After a full line, clearing would delete the last
+    // character.
     const drawn = lines.map((line) => `${CLEAR_LINE_END}${line}\n`).join("");
     await write(`${begin}${drawn}${CLEAR_BELOW}`);
   }

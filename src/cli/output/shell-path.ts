@@ -30,7 +30,7 @@ function hasBalsa(folder: string): boolean {
   }
 }
 
-/** `text` as one word of a shell command, in quotes where it needs them. */
+/** Quotes `text` if necessary, so that a shell reads it as one word. */
 export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -87,7 +87,10 @@ export async function ask(question: string): Promise<string> {
   return answer.trim();
 }
 
-/** Data for stdout: byte for byte, unless a terminal would interpret it. */
+/**
+ * Returns the data unchanged for a pipe or a file, and with control characters escaped for a
+ * terminal.
+ */
 export function forStdout(data: string | Uint8Array): string | Uint8Array {
   return process.stdout.isTTY === true ? printableLines(data) : data;
 }

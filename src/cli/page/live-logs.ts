@@ -27,7 +27,7 @@ export class LiveLogs implements ViewSource {
   readonly #default: LiveSource;
   /** The named logs that a page has asked for. */
   readonly #named = new Map<LogId, LiveSource>();
-  /** By name, as the nodes last listed them. */
+  /** The ids of the logs by name, as the nodes last listed them. */
   #ids: ReadonlyMap<string, LogId> = new Map();
 
   constructor(
@@ -49,7 +49,8 @@ export class LiveLogs implements ViewSource {
     const endpoints = (await this.#findNodes()).map(({ address }) => address);
     const nodes = await this.#connection.askStatus(endpoints, ASK_TIMEOUT_MS);
     const { logs, unseen } = await askLogsOnNodes(this.#connection, nodes, ASK_TIMEOUT_MS);
-    // A node that is behind may still have the predecessor of a log, which comes first.
+    // A node that is behind may still list a deleted log of the same name. The newer log comes
+    // later and wins.
     const byName = new Map(logs.map((log) => [log.name, log]));
     this.#ids = new Map([...byName].map(([name, { id }]) => [name, id]));
     if (unseen === undefined && leaderOf(nodes) !== undefined) await this.#closeDeleted();

@@ -26,10 +26,12 @@ export function readPageFiles(): ReadonlyMap<string, Uint8Array> {
 /** The page of a cluster has the first of these ports that is free. */
 export const PAGE_PORTS: readonly number[] = Array.from({ length: 20 }, (_, at) => 7400 + at);
 
-/** A scene begins so long before somebody watches, as far as the nodes remember. */
+/**
+ * A scene begins this long before the page is opened, as far as the nodes remember their events.
+ */
 export const BEFORE_MS = 600_000;
 
-/** Records that the page appends at once: enough to see. */
+/** The page appends this many records at once, which is enough to see them travel. */
 const APPENDS_AT_ONCE = 3;
 const APPEND_TIMEOUT_MS = 10_000;
 const FETCH_TIMEOUT_MS = 5000;
@@ -39,17 +41,19 @@ export interface LocalProcesses {
   readonly verbs: readonly string[];
   run(verb: string, nodeId: string): Promise<void>;
   dataDirectoryOf(nodeId: string): string | undefined;
-  /** Who appends from the page; absent: whoever runs the command. */
+  /** The identity with which the page appends. If undefined, it is that of the command. */
   readonly client?: IdentityArguments | undefined;
 }
 
-/** One log of running nodes as the source of a page. Nothing is asked before a page is open. */
+/**
+ * The page's source for one log of running nodes. It asks the nodes nothing until a page is open.
+ */
 export class LiveSource implements ViewSource {
   readonly #connection: ClusterConnection;
   readonly #findNodes: () => Promise<readonly LiveNode[]>;
-  /** Absent: the page can only look. */
+  /** Undefined if the page can only watch. */
   readonly #processes: LocalProcesses | undefined;
-  /** Absent: the default log. */
+  /** Undefined for the default log. */
   readonly #log: NamedLog | undefined;
   #opened: Promise<OpenedScene> | undefined;
   #client: Promise<PageClient> | undefined;
@@ -143,7 +147,10 @@ export class LiveSource implements ViewSource {
     return channel;
   }
 
-  /** Of a node elsewhere: only what is committed, and without the index of its segment. */
+  /**
+   * Fetches an entry from a node on another machine, which serves only committed frames and no
+   * index.
+   */
   async #fetchEntry(node: string, index: number): Promise<readonly StructurePicture[]> {
     const channel = await this.#channelTo(node);
     const { pictureOfFrame } = await import("../../storage/hexdump/structures.ts");
@@ -166,9 +173,9 @@ export class LiveSource implements ViewSource {
     const { LiveCluster } = await import("../../view/live-cluster.ts");
     const nodes = await this.#findNodes();
     const access = await this.#connection.access(this.#log?.id);
-    // A whole second, so that the marks of the time axis are round.
+    // The origin is a whole second, so that the marks on the time axis are round numbers.
     const originMs = Math.floor((Date.now() - BEFORE_MS) / 1000) * 1000;
-    // To find a record changes nothing, so every page may.
+    // Finding a record changes nothing, so every page may do it.
     const verbs = [...(this.#processes?.verbs ?? []), "find"];
     const stream: SceneStream = new SceneStream(
       { balsaScene: 1, originMs, verbs, isLive: true, title: "running nodes" },
@@ -179,7 +186,7 @@ export class LiveSource implements ViewSource {
     return { stream, cluster, originMs, nodes };
   }
 
-  /** What becomes of the appends is part of the scene, as it is with simulated clients. */
+  /** Appends some records. Their outcomes become part of the scene, as with simulated clients. */
   async #append(): Promise<void> {
     const opened = await this.#watched();
     this.#client ??= this.#connect(opened.nodes).catch((thrown: unknown) => {
@@ -199,7 +206,7 @@ export class LiveSource implements ViewSource {
     );
     const log = client.log(this.#log?.name ?? DEFAULT_LOG_NAME, { id: this.#log?.id });
     log.on("leader", ({ id }) => (this.#leader = id));
-    // An entry for each record: one can see them come.
+    // Each record gets its own entry, so that the user sees them arrive one by one.
     return { client, producer: log.producer({ batchRecords: 1 }) };
   }
 
@@ -234,7 +241,9 @@ interface OpenedScene {
   readonly nodes: readonly LiveNode[];
 }
 
-/** All nodes of the cluster. Those that were named are asked at the address that was given. */
+/**
+ * Returns all nodes of the cluster. A node that the user named keeps the address that was given.
+ */
 export async function findNodes(
   connection: ClusterConnection,
   endpoints: readonly string[],

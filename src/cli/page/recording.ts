@@ -26,7 +26,7 @@ export function openSimulation(options: RunOptions): OpenedRecording {
   return { source: sceneSource([]), shown };
 }
 
-/** @throws Failure when the file is no recording */
+/** @throws Failure if the file is not a recording */
 export async function openRecording(file: string): Promise<OpenedRecording> {
   const first = await firstLineOf(file);
   const { balsaScene, balsaTrace, options, origin } = parseObject(first) ?? {};
@@ -56,10 +56,10 @@ export class SceneRecorder {
   readonly #cluster: LiveCluster;
   readonly #originMs: number;
   readonly #told = new Set<string>();
-  /** Rejects when the file cannot be written. */
+  /** This promise rejects if the file cannot be written. */
   readonly written: Promise<void>;
 
-  /** The scene begins at `originMs` (since 1970), as far as the nodes remember. */
+  /** The scene begins at `head.originMs`, as far as the nodes remember their events. */
   constructor(
     file: string,
     nodes: readonly LiveNode[],
@@ -79,12 +79,12 @@ export class SceneRecorder {
     this.#cluster.start();
   }
 
-  /** How many nodes it has a picture of. */
+  /** The number of nodes of which the recording has a picture. */
   get nodesTold(): number {
     return this.#told.size;
   }
 
-  /** `faults` have the times of `performance.now()`. */
+  /** Ends the recording. The times of `faults` are those of `performance.now()`. */
   async end(faults: readonly Fault[] = []): Promise<void> {
     this.#cluster.close();
     const zeroMs = this.#originMs - performance.timeOrigin;
@@ -110,7 +110,9 @@ async function linesOf<T>(
   return found;
 }
 
-/** A file that is no recording may have no end of a line at all. */
+/**
+ * The first line is limited, because a file that is not a recording may have no line end at all.
+ */
 const MAX_FIRST_LINE_BYTES = 16 << 20;
 
 async function firstLineOf(file: string): Promise<string> {

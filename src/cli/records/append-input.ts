@@ -15,7 +15,7 @@ const BATCH_RECORDS = 2_000;
 const BATCH_BYTES = 512 << 10;
 
 interface InputOptions {
-  /** Present: lines are records as `tail -w ndjson` prints them. */
+  /** If set, the lines are records in JSON, as `tail -w ndjson` prints them. */
   readonly json?: JsonRecords | undefined;
   /** Key of every record. */
   readonly key?: string | undefined;
@@ -23,12 +23,14 @@ interface InputOptions {
   readonly headers?: readonly (readonly [name: string, value: string])[];
   /** An empty value becomes a tombstone if the record has a key. */
   readonly tombstone?: boolean;
-  /** At most so many records in one batch. */
+  /** The largest number of records in one batch. */
   readonly maxRecords?: number | undefined;
   readonly notes?: InputNotes | undefined;
 }
 
-/** Collects what is stored as it came, but probably not as the user meant it. */
+/**
+ * Collects warnings about input that is stored as it came, but probably not as the user meant it.
+ */
 export class InputNotes {
   readonly marks: TextMarks;
   #withoutKey = 0;
@@ -45,13 +47,13 @@ export class InputNotes {
     return [this.marks.warning ?? [], this.#withoutKey === 0 ? [] : withoutKey].flat();
   }
 
-  /** @param name `line 3` */
+  /** @param name the place of the record in the input, such as `line 3` */
   lacksKeyDelimiter(name: string): void {
     if (this.#withoutKey++ === 0) this.#firstWithoutKey = name;
   }
 }
 
-/** The given values as batches. */
+/** Yields the given values in batches. */
 export function* batchesOfValues(
   values: readonly string[],
   options: InputOptions,
@@ -63,8 +65,8 @@ export function* batchesOfValues(
 }
 
 /**
- * The lines of a stream as batches. Lines that have arrived do not wait for later ones. `delimiter`
- * is the byte that ends a line; without one the whole stream is a line.
+ * Yields the lines of a stream in batches. Lines that have arrived do not wait for later ones.
+ * `delimiter` is the byte that ends a line. With `none`, the whole stream is one line.
  */
 export async function* batchesOfLines(
   stream: Readable,
@@ -74,7 +76,7 @@ export async function* batchesOfLines(
   const gather = new Gatherer(options);
   // The delimiter of the key is not stored.
   const maxTextBytes = MAX_RECORD_BYTES + Buffer.byteLength(options.keyDelimiter ?? "");
-  // In JSON a byte has up to six characters: \u0000.
+  // In JSON one byte takes up to six characters, as in \u0000.
   const maxBytes = options.json === undefined ? maxTextBytes : 7 * MAX_RECORD_BYTES;
   const refuse = (lineNumber: number) => {
     throw tooLarge(`line ${lineNumber}`);
@@ -123,7 +125,9 @@ class Gatherer {
     this.#maxRecords = Math.min(maxRecords, BATCH_RECORDS);
   }
 
-  /** `name` is for the error: `line 3`. @throws Failure when the record is too large */
+  /**
+   * Adds one line. `name`, such as `line 3`, is for the error. @throws Failure if it is too large
+   */
   *add(line: Buffer, name: string): Generator<Batch> {
     const input = this.#json === undefined ? this.#split(line) : this.#json.read(line, name);
     if (input === undefined) return;

@@ -9,8 +9,8 @@ interface Numbering {
 }
 
 /**
- * The error of an import that ended early, with the place to continue at.
- * @param lastOffset of the last record that was acknowledged
+ * Returns the error of an import that ended early, with the place at which to continue.
+ * @param lastOffset the offset of the last record that was acknowledged
  */
 export function importFailure(
   thrown: unknown,
@@ -54,7 +54,8 @@ function nextStep(
   const verb = code === "CLUSTER_MISMATCH" ? "had" : "has";
   const perhaps = unknown === 0 ? "" : `, and perhaps some of the next ${grouped(unknown)}`;
   const state = `the log ${verb} the first ${counted(written, "record")} of the input${perhaps}`;
-  // A name that was deleted would make a repetition write everything again.
+  // After a sequence conflict the producer's name may be deleted, and a repetition would write
+  // everything again.
   if (producer !== undefined && code !== "SEQUENCE_CONFLICT") {
     const flag = sequence === undefined ? ` and --sequence ${firstSequence}` : "";
     return `${state}: to continue, repeat the command with the same input${flag}`;
@@ -66,7 +67,7 @@ function nextStep(
   return `${state}: continue after the last one that \`balsa tail${from} -e\` shows`;
 }
 
-/** What is suspicious about the numbers of a named import, if anything. */
+/** Returns a warning if the sequence numbers of a named import look like a mistake. */
 export function importWarning(
   { beyondInput, knownEnd = 0, skipped, acknowledged }: ImportResult,
   { producer, sequence = knownEnd }: Numbering,

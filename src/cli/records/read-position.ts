@@ -1,7 +1,7 @@
 import { invalidValue } from "../failure.ts";
 import { type ReadFrom, readFromIn } from "../../wire/read-from.ts";
 
-/** At least one of them. */
+/** Where a read ends. At least one of the fields is set. */
 export interface ReadUntil {
   readonly offset?: number;
   readonly timestamp?: number;

@@ -16,7 +16,10 @@ const FIELDS: Readonly<Record<string, (record: LogRecord) => string | Uint8Array
 
 const ESCAPES: Readonly<Record<string, number>> = { n: 10, t: 9, r: 13, 0: 0, "\\": 92 };
 
-/** The escape that begins at `at`, if it is known: its byte, and where it ends. */
+/**
+ * Parses the escape that begins at `at`. Returns its byte and its end, or undefined if it is
+ * unknown.
+ */
 function escapeAt(text: string, at: number): { byte: number; end: number } | undefined {
   const [, hex] = /^\\x([0-9a-fA-F]{2})/.exec(text.slice(at)) ?? [];
   if (hex !== undefined) return { byte: Number.parseInt(hex, 16), end: at + 4 };

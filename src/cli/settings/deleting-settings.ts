@@ -4,7 +4,7 @@ import { valueText } from "./settings-text.ts";
 
 type Limit = "retentionMs" | "retentionBytes" | "deleteRetentionMs" | "minCompactionLagMs";
 
-/** The records that the settings `after` delete and the settings `before` keep, in words. */
+/** Describes the records that the settings `after` would delete and the settings `before` keep. */
 export function deletionsBy(before: LogSettings, after: LogSettings): readonly string[] {
   const found: string[] = [];
   const lowered = (name: Limit, applies: typeof deletes, records: (limit: string) => string) => {

@@ -26,7 +26,7 @@ export const SETTING_NAMES: ReadonlyMap<string, SettingName> = new Map(
   Object.entries(SETTING_KEYS).map(([name, key]) => [shortKey(key), name as SettingName]),
 );
 
-/** `segment.bytes` for `log.segment.bytes`; `snapshot.*` keeps its first word. */
+/** Shortens `log.segment.bytes` to `segment.bytes`. Keys such as `snapshot.*` stay as they are. */
 function shortKey(key: string): string {
   return key.replace(/^log\./, "");
 }
@@ -35,7 +35,7 @@ export function settingKey(name: SettingName): string {
   return shortKey(SETTING_KEYS[name]);
 }
 
-/** @throws Failure with a suggestion when `key` is no replicated setting */
+/** @throws Failure with a suggestion if `key` is not a replicated setting */
 export function settingNamed(key: string): SettingName {
   const meaning = meaningOf(key) ?? meaningOf(`log.${key}`);
   if (meaning?.type === "noEffect") throw invalidValue(key, `has no effect: ${meaning.reason}`);
@@ -59,7 +59,7 @@ function unknownSetting(key: string): Error {
 
 const UNLIMITED = "unlimited";
 
-/** @throws Failure when the text is no value of that setting */
+/** @throws Failure if the text is not a valid value of that setting */
 export function parseSetting(name: SettingName, text: string): LogSettings[SettingName] {
   if (isUnlimited(SETTING_KEYS[name], text)) return null;
   if (text === UNLIMITED) throw invalidValue(settingKey(name), "cannot be unlimited");
@@ -76,7 +76,7 @@ export function parseSetting(name: SettingName, text: string): LogSettings[Setti
   }
 }
 
-/** The text that `config set` takes. */
+/** Formats a value as `config set` would take it. */
 export function valueText(name: SettingName, value: LogSettings[SettingName]): string {
   if (value === null) return UNLIMITED;
   const { kind } = definitionOf(name);
@@ -90,7 +90,7 @@ function definitionOf(name: SettingName): ConfigKey {
   return found;
 }
 
-/** @throws Failure when the text is no `key=value` of a setting */
+/** @throws Failure if the text is not `key=value` for a setting */
 export function assignment(text: string): readonly [SettingName, LogSettings[SettingName]] {
   const at = text.indexOf("=");
   if (at <= 0)

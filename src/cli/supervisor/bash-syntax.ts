@@ -13,7 +13,7 @@ interface Extension {
   readonly isUsedBy: (part: SyntaxNode) => boolean;
   /** A script without effects, which succeeds only in a shell that has the extension. */
   readonly probe: string;
-  /** What to write for every shell. */
+  /** The advice that names a spelling which works in every shell. */
   readonly instead: string;
 }
 
@@ -139,7 +139,7 @@ function failureOf(option: string, script: string): Promise<string | undefined> 
   });
 }
 
-/** The message of the shell, without its name and line. */
+/** Returns the shell's message, without the shell's name and the line number. */
 export function complaintIn(error: unknown): string {
   const { stderr, message } = error as Error & { readonly stderr?: string };
   return (stderr || message).trim().replace(/^\/bin\/sh: ((line )?\d+: )?/, "");

@@ -13,17 +13,20 @@ export interface ProcessReport {
   readonly process: ProcessIdentity | undefined;
   readonly role: "leader" | "follower" | "unknown";
   readonly term: number;
-  /** Milliseconds since 1970 of the last change of `state`. */
+  /** When `state` last changed, in milliseconds since 1970. */
   readonly sinceMs: number;
   readonly starts: number;
-  /** Why it is down, when it is. */
+  /** Why the node is down, if it is. */
   readonly reason: string | undefined;
   readonly client: string;
   readonly peer: string;
   readonly dataDirectory: string;
 }
 
-/** `data/cluster.json`: how other commands find the running local cluster and its supervisor. */
+/**
+ * The content of `data/cluster.json`, by which other commands find the local cluster and its
+ * supervisor.
+ */
 export interface ClusterFile {
   readonly version: 1;
   readonly supervisor: ProcessIdentity;

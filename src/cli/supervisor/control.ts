@@ -30,9 +30,9 @@ export interface ControlRequest {
   /** Names of processes, or `leader`, or `all`. */
   readonly nodes: readonly string[];
   readonly signal?: NodeJS.Signals;
-  /** Of a restart: the next node waits until the one before has caught up. */
+  /** For a restart, whether each node waits until the one before has caught up. */
   readonly rolling?: boolean;
-  /** The command reads lines of progress before the answer; those of earlier releases do not. */
+  /** Whether the command reads lines of progress before the answer. Earlier releases do not. */
   readonly wantsProgress?: boolean;
 }
 
@@ -51,14 +51,14 @@ type Handler = (request: ControlRequest, requester: Requester) => Promise<Contro
 export interface ControlAnswer {
   readonly lines: readonly string[];
   readonly nodes: readonly ProcessReport[];
-  /** Addresses of the page, when they were asked for and there is one. */
+  /** The addresses of the page, if the request asked for them and the cluster has a page. */
   readonly page?: PageAddresses | undefined;
 }
 
 export interface PageAddresses {
-  /** With the token: for the user only. */
+  /** This address has the token, so only the user may see it. */
   readonly address: string;
-  /** Works once: for the arguments of a browser. */
+  /** This address works only once, so it is safe among the arguments of a browser. */
   readonly addressForOnce: string;
 }
 
@@ -67,7 +67,7 @@ type Reply =
   | { readonly answer: ControlAnswer }
   | { readonly failure: Pick<FailureReport, "exitCode" | "code" | "message" | "hint"> };
 
-/** Limits for connections: every user of this machine can connect. */
+/** Requests are limited, because every user of this machine can connect. */
 const MAX_REQUEST_BYTES = 64 << 10;
 const REQUEST_PATIENCE_MS = 5_000;
 /** After so long without an answer, a command checks whether the supervisor still exists. */
@@ -88,7 +88,7 @@ export async function serveControl(token: string, handle: Handler): Promise<Cont
     socket.on("data", () => {
       if (socket.bytesRead > MAX_REQUEST_BYTES) socket.destroy();
     });
-    // The interface repeats the errors of its input.
+    // The readline interface emits the errors of its input again.
     const lines = createInterface({ input: socket }).on("error", () => undefined);
     lines.once("line", (line) => {
       socket.setTimeout(0);
@@ -155,7 +155,9 @@ export async function askSupervisor(
   throw new Failure(exitCode, code, message, hint);
 }
 
-/** `undefined`: another program has answered. */
+/**
+ * Returns `undefined` if the line is not a reply, which means that another program has answered.
+ */
 function parseReply(line: string): Reply | undefined {
   try {
     const reply = JSON.parse(line) as Reply;
@@ -190,7 +192,9 @@ function parseRequest(line: string, token: string): ControlRequest | undefined {
   }
 }
 
-/** The contents of `data/cluster.json`; `gone`: its supervisor does not answer. */
+/**
+ * What `data/cluster.json` says. With `gone`, the file exists but its supervisor does not answer.
+ */
 type FoundSupervisor =
   | { readonly kind: "none" }
   | { readonly kind: "gone"; readonly file: ClusterFile; readonly path: string }

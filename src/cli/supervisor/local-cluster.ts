@@ -28,24 +28,27 @@ export const procfileFlag = {
 interface ProcfileLine {
   readonly name: string;
   readonly command: string;
-  /** `Procfile:3` */
+  /** The file and the line number, such as `Procfile:3`. */
   readonly place: string;
 }
 
-/** A line and the configuration of its node. Read before the start, which reports errors early. */
+/**
+ * A line of the Procfile with its node's configuration. It is read before the start, to report
+ * errors early.
+ */
 export interface NodeProcess extends ProcfileLine {
   readonly nodeId: string;
-  /** Absolute. */
+  /** The absolute path of the node's data directory. */
   readonly dataDirectory: string;
-  /** Why the node may use another directory. Absent: it is certain. */
+  /** Why the node may really use another directory. Undefined if the directory is certain. */
   readonly doubt: string | undefined;
   /** Whether another terminal, with other variables, may find another directory. */
   readonly usesEnvironment: boolean;
   readonly listenClient: string;
   readonly listenPeer: string;
-  /** Absent: it serves no metrics. */
+  /** Undefined if the node has no HTTP port. */
   readonly listenHttp: string | undefined;
-  /** Flags with which a command identifies itself as this node; absent: no TLS. */
+  /** The flags with which a command identifies itself as this node. Undefined without TLS. */
   readonly tls: ReturnType<typeof filesIn> | undefined;
 }
 
@@ -60,9 +63,9 @@ export interface LocalCluster {
 }
 
 /**
- * Reads a Procfile and the configuration of every node it starts; its other lines are left to other
- * programs. A directory whose Procfile has no node, or that has none, has the three nodes that come
- * with Balsa.
+ * Reads a Procfile and the configuration of every node that it starts. Its other lines are left to
+ * other programs. If there is no Procfile, or it starts no node, the cluster has the three nodes
+ * that come with Balsa.
  */
 export async function readLocalCluster(procfile: string): Promise<LocalCluster> {
   const path = resolve(procfile);
@@ -71,7 +74,7 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
   const hint = "run this where the Procfile is, or name it with --procfile";
   const text =
     isDefault && !existsSync(path) ? undefined : readTextFileSync(path, { shown: procfile, hint });
-  // Loaded here: many commands import this module for its flag.
+  // This is loaded late, because many commands import this module only for its flag.
   const { readNodeStart, startsNode } = await import("./shell-line.ts");
   const commands = text?.split("\n").map((line) => LINE.exec(line)?.[2] ?? line);
   const isForeign = commands !== undefined && !commands.some(startsNode);
@@ -110,7 +113,7 @@ const BUILT_IN = ["n1", "n2", "n3"].map((name) => {
 
 const LINE = /^\s*([A-Za-z0-9_-]+):\s*(\S.*)$/;
 
-/** `name: command` lines; blank lines and `#` comments are skipped. */
+/** Parses `name: command` lines, and skips blank lines and `#` comments. */
 export function parseProcfile(text: string, path: string): readonly ProcfileLine[] {
   const lines: ProcfileLine[] = [];
   for (const [at, line] of text.split("\n").entries()) {
@@ -164,7 +167,8 @@ function misread(message: string, hint?: string): Failure {
 }
 
 /**
- * @param givenUpBy a node that stops before these start
+ * Checks that the ports of the nodes are free.
+ * @param givenUpBy a node that stops before these start, and so frees its ports
  * @throws Failure with the first address that another process uses
  */
 export async function requireFreePorts(

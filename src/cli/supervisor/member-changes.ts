@@ -4,7 +4,10 @@ import type { WireMember } from "../../wire/messages/admin-messages.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
 
-/** What keeps the members from being at rest; absent: no change is under way in any log. */
+/**
+ * Describes a change of the members that is in progress in any log. Returns undefined if there is
+ * none.
+ */
 export async function whyMembersChange(
   connection: ClusterConnection,
   endpoints: readonly string[],
@@ -24,7 +27,7 @@ export async function whyMembersChange(
   }
 }
 
-/** A learner that does not answer may never get its vote: nothing waits for that. */
+/** Describes a member's change. It ignores a silent learner, which may never get its vote. */
 export function changeOf({ becomesVoter, catchUp, nodeId, role }: WireMember): string | undefined {
   if (role !== "voter" && role !== "learner") return `${nodeId} ${role}`;
   return becomesVoter && catchUp?.connected === true ? `${nodeId} becomes a voter` : undefined;

@@ -70,7 +70,7 @@ export class Narrator {
   }
 }
 
-/** What another terminal needs before it can run commands: their folder, and an identity. */
+/** Returns the commands that another terminal needs first: they set `PATH` and a TLS identity. */
 export function setupCommands(processes: LocalCluster["processes"]): readonly string[] {
   const path = pathCommand();
   const commands = path === undefined ? [] : [path];
@@ -87,8 +87,8 @@ export function setupCommands(processes: LocalCluster["processes"]): readonly st
 }
 
 /**
- * The identity of a client whose certificate is beside the authority: that of a node does not allow
- * appends. Undefined when there is none.
+ * Returns the identity of a client whose certificate lies beside the authority's, or undefined if
+ * there is none. A node's own certificate does not allow appends.
  */
 export function clientOf([first]: LocalCluster["processes"]): NodeProcess["tls"] {
   if (first?.tls === undefined) return undefined;
@@ -98,7 +98,10 @@ export function clientOf([first]: LocalCluster["processes"]): NodeProcess["tls"]
   return { tlsCa, tlsCert: `${client}.crt`, tlsKey: `${client}.key` };
 }
 
-/** The first certificate of a client in a directory of `balsa certs`, without its ending. */
+/**
+ * Returns the path, without its extension, of the first client certificate in a `balsa certs`
+ * directory.
+ */
 function clientIn(directory: string): string | undefined {
   const names = readdirSync(directory).filter((name) => name.endsWith(".crt"));
   const paths = names.toSorted().map((name) => join(directory, name.slice(0, -4)));
@@ -108,7 +111,7 @@ function clientIn(directory: string): string | undefined {
       const { subjectAltName } = new X509Certificate(readFileSync(`${path}.crt`));
       return certificateName(subjectAltName)?.kind === "client";
     } catch {
-      // It is another file.
+      // The file is not a certificate.
       return false;
     }
   });

@@ -16,18 +16,20 @@ const LEADER_PATIENCE_MS = 10_000;
 /** How long `restart` waits for a node to serve clients. */
 const SERVING_PATIENCE_MS = 30_000;
 const POLL_MS = 50;
-/** A look at all logs costs more, and a change of members takes seconds. */
+/**
+ * Changes of members are polled less often, because that asks all logs and a change takes seconds.
+ */
 const CHANGE_POLL_MS = 500;
 export const POLL_TIMEOUT_MS = 2_000;
 /** How long a rolling restart waits for a node that fetches what it missed. */
 const CATCH_UP_PATIENCE_MS = 300_000;
-/** How often it says meanwhile what it waits for. */
+/** How often a rolling restart says what it is waiting for. */
 const REMIND_EVERY_MS = 5_000;
 
 interface Leader {
   readonly name: string;
   readonly term: number;
-  /** Absent: a member that was started elsewhere. */
+  /** Undefined if the leader was started elsewhere. */
   readonly node: ManagedNode | undefined;
 }
 
@@ -35,7 +37,7 @@ function roleOf(node: ManagedNode): ProcessReport["role"] {
   return node.report().role;
 }
 
-/** Neither down nor paused. */
+/** Whether the node is neither down nor paused. */
 function isRunning(node: ManagedNode): boolean {
   return node.report().state === "running";
 }
@@ -75,10 +77,10 @@ interface Supervision {
   publish(): Promise<void>;
 }
 
-/** Gives the node as the Procfile has it now. */
+/** Returns the node as the current Procfile defines it. */
 type Renewal = (node: ManagedNode) => Promise<ManagedNode>;
 
-/** What commands do to supervised nodes. An action answers with what it did, in words. */
+/** The actions of commands on supervised nodes. Each returns a sentence that says what it did. */
 export class NodeActions {
   readonly #nodes: readonly ManagedNode[];
   readonly #narrator: Narrator;
@@ -182,7 +184,7 @@ export class NodeActions {
     return lines;
   }
 
-  /** @throws Failure when the node does not catch up: another one must not be stopped now */
+  /** @throws Failure if the node does not catch up, because no other node may be stopped then */
   async #untilCaughtUp(awaited: ManagedNode, requester: Requester): Promise<void> {
     const { connection } = this.#supervisor;
     const remind = reminderFor(requester);
@@ -216,7 +218,7 @@ export class NodeActions {
     throw refusal(`${name} has not caught up${where}; the other nodes were not restarted`);
   }
 
-  /** A node that is about to vote has caught up, but does not count yet in every log. */
+  /** Waits until `next` may stop. A learner that has caught up may not count in every log yet. */
   async #untilItMayStop(next: ManagedNode, requester: Requester): Promise<void> {
     const { connection } = this.#supervisor;
     const remind = reminderFor(requester);
@@ -239,7 +241,10 @@ export class NodeActions {
     );
   }
 
-  /** So the next command finds it, and a restart of all nodes never stops two at once. */
+  /**
+   * Waits until the node listens, so that the next command finds it and two nodes are never down at
+   * once.
+   */
   async #untilItServes(node: ManagedNode): Promise<void> {
     const deadline = Date.now() + SERVING_PATIENCE_MS;
     while (node.isUp && !this.#supervisor.isStopping() && Date.now() < deadline) {
@@ -280,14 +285,17 @@ export class NodeActions {
     return [...chosen];
   }
 
-  /** Whether a node serves clients whose output does not come here, so that it must be asked. */
+  /**
+   * Whether a node serves clients although its output is redirected, so that it must be asked for
+   * its role.
+   */
   async #servesUnseen(): Promise<boolean> {
     for (const node of this.#nodes.filter((each) => isRunning(each) && !each.hasLogged))
       if ((await connectError(node.spec.listenClient)) === undefined) return true;
     return false;
   }
 
-  /** Who leads. Waits a while for a running election. */
+  /** Returns the leader. It waits a while for an election that is in progress. */
   async leader(): Promise<Leader> {
     const deadline = Date.now() + LEADER_PATIENCE_MS;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {

@@ -4,9 +4,11 @@ import { join } from "node:path";
 import { IDENTITY_FILE, isOurs, pairOf } from "../../storage/disk/layout.ts";
 import type { WriteWatch } from "./messages.ts";
 
-/** Nodes log only changes of state: this is a year of a quiet cluster, or a day of chaos. */
+/**
+ * Nodes log only changes of state, so this size holds a year of a quiet cluster or a day of chaos.
+ */
 const MAX_BYTES = 8 << 20;
-/** Lines that wait for a slow disk; further lines are lost. */
+/** At most this many lines wait for a slow disk. Further lines are lost. */
 const MAX_WAITING_LINES = 10_000;
 
 /** Appends a node's JSON lines to a file, and starts a new file when that one is full. */
@@ -56,7 +58,8 @@ export class NodeLog {
 
   async #append(text: string): Promise<void> {
     const bytes = Buffer.byteLength(text);
-    // A node refuses such a directory and promises that nothing was changed. Its lines are printed.
+    // A node refuses a foreign directory and promises that nothing there was changed, so no file is
+    // made.
     if (this.#file === undefined && (await isForeign(this.#directory))) return;
     let file = this.#file ?? (await this.#open());
     if (this.#bytes > 0 && this.#bytes + bytes > this.#maxBytes) {
@@ -110,7 +113,7 @@ const NODE_LOG = "node.ndjson";
 /** How many older files are kept. */
 const NODE_LOGS_KEPT = 3;
 
-/** Path of the log that is written, with `age` 0, or of an older one. */
+/** Returns the path of the current file if `age` is 0, and otherwise that of an older one. */
 export function nodeLogPath(dataDirectory: string, age = 0): string {
   return join(dataDirectory, age === 0 ? NODE_LOG : `${NODE_LOG}.${age}`);
 }

@@ -15,7 +15,7 @@ export function signalGroup(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** Those of the processes that may still run. */
+/** Returns the processes that may still be running. */
 export async function survivorsOf(
   processes: readonly ProcessIdentity[],
 ): Promise<readonly ProcessIdentity[]> {

@@ -8,12 +8,12 @@ import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
 
-/** The data directory of each node in the last run, by the name of its line. */
+/** Returns the path of the file that records each node's data directory in the last run. */
 export function lastRunPath(directory: string): string {
   return join(directory, "data", "last-run.json");
 }
 
-/** The paths are relative, so the folder may be moved. */
+/** Records the nodes' data directories as relative paths, so that the folder may be moved. */
 export async function writeLastRun(
   directory: string,
   processes: readonly NodeProcess[],
@@ -63,8 +63,8 @@ export function requireAsLastRun({ directory, processes, isProcfileForeign }: Lo
 }
 
 /**
- * The check before a fresh start. A directory that the Procfile itself names needs none.
- * @throws Failure when a variable leads to a directory on which its node did not run
+ * Checks the directories before a fresh start. One that the Procfile itself names needs no check.
+ * @throws Failure if a variable leads to a directory on which its node did not run
  */
 export function requireNamedOrKnown(cluster: LocalCluster): void {
   const processes = cluster.processes.filter(
@@ -74,9 +74,9 @@ export function requireNamedOrKnown(cluster: LocalCluster): void {
 }
 
 /**
- * Deletes the nodes' data directories; returns those that existed. Deletes nothing unless it is
- * certain of all.
- * @throws Failure when one may not be its node's, or FatalError("io") when a process uses one
+ * Deletes the nodes' data directories, and returns those that existed. It deletes nothing unless it
+ * is certain of all of them.
+ * @throws Failure if a directory may not be its node's, or FatalError("io") if a process uses one
  */
 export async function removeData({ processes }: LocalCluster): Promise<readonly string[]> {
   const present: string[] = [];
@@ -92,7 +92,7 @@ export async function removeData({ processes }: LocalCluster): Promise<readonly 
     try {
       rmdirSync(directory);
     } catch {
-      // A link and a mount point stay, without data.
+      // A symbolic link or a mount point cannot be removed, and stays empty.
     }
   return present;
 }

@@ -20,11 +20,11 @@ export interface NodeStart {
   readonly environment: Readonly<Record<string, string>>;
   /** The words after `start`. */
   readonly words: readonly string[];
-  /** Why the node may get something else. Absent: it is certain. */
+  /** Why the node may really get other values. Undefined if they are certain. */
   readonly doubt: string | undefined;
 }
 
-/** Commands that change the shell itself. The dry run has them. */
+/** These commands change the shell itself, so the dry run executes them. */
 const OF_THE_SHELL: ReadonlySet<string> = new Set(["cd", "export", "unset"]);
 /** Commands before the node that do not change what it gets. */
 const HARMLESS: ReadonlySet<string> = new Set([
@@ -37,7 +37,9 @@ const HARMLESS: ReadonlySet<string> = new Set([
 ]);
 /** Programs that pass the directory and the environment on. */
 const PLAIN_WRAPPER = /(^|\/)(exec|env|node|npx|nice|nohup)$/;
-/** Their options that do the same. Others may change both: `env -C`, `node --env-file`. */
+/**
+ * The options of those programs that pass both on, too. Others, such as `env -C`, may change them.
+ */
 const PLAIN_OPTION =
   /^(-[ny]|-?\d+|--(?!env-file|chdir|unset|ignore-env|workspace|prefix|call|require|import).+)$/;
 const BALSA = /(^|\/)(balsa(\.js)?|cli\/main\.[jt]s)$/;
@@ -45,7 +47,7 @@ const ASSIGNMENT = /^[A-Za-z_]\w*=/;
 
 /** The environment of the shell that runs a line. */
 export function shellEnvironment(): NodeJS.ProcessEnv {
-  // A Procfile may say `balsa start`, also where the terminal does not find that.
+  // A Procfile may say `balsa start` even if the terminal's `PATH` lacks `balsa`.
   const path = [dirname(process.execPath), process.env["PATH"] ?? "", BIN].join(delimiter);
   return { ...process.env, PATH: path, BALSA_SUPERVISED: "1" };
 }
@@ -58,7 +60,7 @@ export function startsNode(command: string): boolean {
 
 /**
  * Reads a command that the shell runs in `directory`.
- * @throws InvalidValue when it cannot be told what the node would get
+ * @throws InvalidValue if the node's arguments cannot be determined
  */
 export async function readNodeStart(command: string, directory: string): Promise<NodeStart> {
   const source = ({ pos, end }: SyntaxNode) => command.slice(pos, end);
@@ -95,7 +97,7 @@ export async function readNodeStart(command: string, directory: string): Promise
 interface SplitLine {
   /** The commands before the node. */
   readonly before: readonly SyntaxNode[];
-  /** Commands behind a `||`, which may not run. */
+  /** The commands after a `||`, which may not run. */
   readonly conditional: ReadonlySet<SyntaxNode>;
   readonly node: Command;
   readonly isLast: boolean;
@@ -125,7 +127,7 @@ function splitAtNode(command: string): SplitLine {
   );
 }
 
-/** A part of the syntax tree and all parts in it. */
+/** Returns a part of the syntax tree and all parts inside it. */
 function partsOf(part: SyntaxNode, found: SyntaxNode[] = []): readonly SyntaxNode[] {
   found.push(part);
   forEachChild(part, (child) => void partsOf(child, found));
@@ -136,7 +138,10 @@ function wordsOf({ name, args }: Command): readonly Word[] {
   return [name, ...args].filter((word) => word?.type === "Word");
 }
 
-/** The place of `balsa` before `start` among the words; -1: the command starts no node. */
+/**
+ * Returns the position of `balsa` before `start` among the words, or -1 if the command starts no
+ * node.
+ */
 function programIn(command: Command): number {
   const words = wordsOf(command);
   return words.findIndex(({ value }, at) => BALSA.test(value) && words[at + 1]?.value === "start");
@@ -158,7 +163,7 @@ function isHarmless(part: SyntaxNode): boolean {
   return HARMLESS.has(part.name?.value ?? "") && part.redirects.length === 0;
 }
 
-/** Whether its expansion runs no program, and gives the same value in every shell. */
+/** Whether expanding this part runs no program, and gives the same value in every shell. */
 function isRepeatable(whole: SyntaxNode): boolean {
   return !partsOf(whole).some((part) =>
     part.type === "SimpleExpansion" || part.type === "ParameterExpansion"
@@ -170,7 +175,7 @@ function isRepeatable(whole: SyntaxNode): boolean {
 /** Parts of a line, as they are written. */
 interface DryRun {
   readonly steps: readonly string[];
-  /** What stands before the program and sets its variables. */
+  /** The words before the program that set its variables. */
   readonly variables: readonly string[];
   readonly words: readonly string[];
 }
@@ -183,7 +188,7 @@ async function dryRun(
   const known = [...Object.entries(env).flat(), ...steps, ...variables].join(" ");
   const names = [...new Set(["HOME", ...(known.match(/\bBALSA_\w+/g) ?? [])])];
   const values = names.map((name) => `"$${name}"`).join(" ");
-  // The first, empty field takes what `cd` prints.
+  // The report begins with an empty field, which absorbs whatever `cd` prints.
   const report = `printf '%s\\0' '' "$(pwd -P)" ${values} "$@"`;
   const last = [...variables, "/bin/sh -c", shellWord(report), "sh", ...words].join(" ");
   const run = (option: string) =>

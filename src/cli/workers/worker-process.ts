@@ -40,7 +40,10 @@ export async function withWorkers<Q, A>(
   return seconds.reduce((sum, one) => sum + one, (user + system) / 1e6);
 }
 
-/** Those of this process, unless they hold its script: each worker would run that again. */
+/**
+ * Returns this process's Node options, unless they hold its script, which each worker would run
+ * again.
+ */
 function inheritedOptions(): readonly string[] {
   const hasScript = process.execArgv.some((option) =>
     /^(-p?e|-p|--eval|--print)(=|$)/.test(option),
@@ -72,9 +75,9 @@ class WorkerProcess<Q, A> {
     return this.#cpuSeconds;
   }
 
-  /** Rejects when the process ends first; its error is on stderr. */
+  /** Sends a question. It rejects if the process ends first, whose error is then on stderr. */
   async ask(question: Q): Promise<A> {
-    // A race with a promise of the exit would keep every answer until then.
+    // Racing with a promise of the exit would keep every answer in memory until the exit.
     const { signal } = this.#gone;
     const answered = once(this.#process, "message", { signal }).catch((thrown: unknown) => {
       throw signal.aborted ? signal.reason : thrown;

@@ -79,13 +79,14 @@ export function toStatus(thrown: unknown): CallStatus {
   return { code, details: message, metadata };
 }
 
-/** Metadata of a request whose caller reads the error of a stream from the trailers. */
+/** The metadata key with which a caller asks to get the error of a stream in the trailers. */
 const ERROR_IN_TRAILERS = "balsa-error-in-trailers";
 
 /**
- * Metadata for a stream that is read at the reader's pace. When grpc-js receives a status other
- * than OK, it drops the messages that wait for the reader; before an OK it delivers them. So our
- * client asks for an OK with the error in the trailers. Other clients get the plain status.
+ * Returns the metadata for a stream that is read at the reader's pace. When grpc-js receives a
+ * status other than OK, it drops the messages that the reader has not read yet, but before an OK it
+ * delivers them. So Balsa's client asks for an OK with the error in the trailers. Other clients get
+ * the plain status.
  */
 export function requestErrorInTrailers(metadata = new Metadata()): Metadata {
   metadata.set(ERROR_IN_TRAILERS, "1");
@@ -110,19 +111,21 @@ export function endStream(call: EndingStream, thrown: unknown): void {
   call.end(status.metadata);
 }
 
-/** The error that {@link endStream} put in the trailers; undefined when the stream ended well. */
+/** Returns the error that {@link endStream} put in the trailers, or undefined if there is none. */
 export function errorInTrailers(status: FailedCall): LogError | undefined {
   const { metadata } = status;
   const message = metadata instanceof Metadata ? text(metadata, "balsa-message") : undefined;
   return readError(status, message ?? "");
 }
 
-/** grpc-js percent-encodes the message, and throws on half a surrogate pair. */
+/**
+ * Shortens a message and replaces lone surrogates, on which grpc-js throws when it encodes them.
+ */
 function clean(text: string): string {
   return text.slice(0, MAX_TEXT_CHARACTERS).replace(/\p{Surrogate}/gu, "\uFFFD");
 }
 
-/** Metadata values are printable ASCII. */
+/** Percent-encodes a text, because metadata values must be printable ASCII. */
 function encodeText(text: string): string {
   return encodeURIComponent(clean(text)).replace(/%(3A|20|2C|3B|2F|60|3D)/g, decodeURIComponent);
 }
@@ -143,8 +146,8 @@ export interface FailedCall {
 }
 
 /**
- * The LogError of a failed call. `mayHaveEffect`: the call could have written something, so its
- * outcome is unknown unless the error says otherwise.
+ * Converts a failed call to a LogError. If `mayHaveEffect` is true, the call could have written
+ * something, so its outcome is unknown unless the error says otherwise.
  */
 export function fromStatus(failed: FailedCall, mayHaveEffect: boolean): LogError {
   const details = typeof failed.details === "string" ? failed.details : "";
@@ -158,7 +161,7 @@ export function fromStatus(failed: FailedCall, mayHaveEffect: boolean): LogError
   return withReason(bare.reason, error);
 }
 
-/** The error that a Balsa node wrote into the metadata; undefined when there is none. */
+/** Returns the error that a Balsa node wrote into the metadata, or undefined if there is none. */
 function readError(failed: FailedCall, message: string): LogError | undefined {
   const { metadata } = failed;
   if (!(metadata instanceof Metadata)) return undefined;
@@ -198,7 +201,7 @@ interface Bare {
   readonly reason?: ErrorReason;
 }
 
-/** The meaning of a status that comes from grpc-js, a proxy, or another server. */
+/** Interprets a status that comes from grpc-js, a proxy, or a server other than Balsa. */
 function bareStatus(code: unknown, details: string): Bare {
   const message = details === "" ? "the call failed without a reason" : details;
   switch (code) {
@@ -222,7 +225,8 @@ function bareStatus(code: unknown, details: string): Bare {
     }
     case grpcStatus.PERMISSION_DENIED:
     case grpcStatus.UNAUTHENTICATED: {
-      // A node that ends a call under way can only give a number, for which grpc-js has this text.
+      // A node can end a running call only with an HTTP/2 error code, which grpc-js turns into this
+      // text.
       const ended = STATUS_WORDING.rightEnded.test(message);
       const reason = ended ? "the right to this call ended while it was under way" : message;
       return { code: "PERMISSION_DENIED", message: reason, reached: ended };

@@ -20,10 +20,16 @@ import { namesOf, readLogs, sealedFiles } from "./observations/run-record.ts";
 import { LOGS_PATH, type SimLog } from "./cluster/sim-log.ts";
 import type { Simulation } from "./cluster/simulation.ts";
 
-/** All members have created and deleted what their catalogue says within this time. */
+/**
+ * Within this time, all members must have created and deleted the logs that their catalogue calls
+ * for.
+ */
 const SETTLED_MS = 10_000;
 
-/** The end of a run for its named logs: they recover, and are recorded for the checkers. */
+/**
+ * Handles the named logs at the end of a run: it waits for them to recover, and records them for
+ * the checks.
+ */
 export class NamedLogs {
   readonly #simulation: Simulation;
   readonly #workload: Workload;
@@ -37,7 +43,7 @@ export class NamedLogs {
     this.#faults = faults;
   }
 
-  /** Call it when the default log has recovered. */
+  /** Waits until the named logs have recovered. The default log must have recovered first. */
   async recover(): Promise<void> {
     const simulation = this.#simulation;
     const untilMs = simulation.time.nowMs + SETTLED_MS;

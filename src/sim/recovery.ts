@@ -10,11 +10,14 @@ import type { Simulation } from "./cluster/simulation.ts";
 
 /** Each step of the recovery may take this long. */
 const LIMIT_MS = 30_000;
-/** In the last part of that time, the nodes must agree even if a client has not ended yet. */
+/**
+ * During this last part of the time limit, the nodes must agree even if a client has not finished
+ * yet.
+ */
 const SPARE_MS = 5000;
 
 const SCRUB_ROUNDS = 2;
-/** Two rounds of every scrubber take less time. */
+/** Every scrubber finishes two rounds within this time. */
 const SCRUB_MS = 120_000;
 
 /**
@@ -46,8 +49,8 @@ export async function recover(simulation: Simulation, workload: Workload): Promi
 }
 
 /**
- * The same for a named log, once the clients have stopped. Its time begins now, when the default
- * log has recovered, on which changes of its members depend.
+ * Works like `recover` for a named log, after the clients have stopped. Its time limits start only
+ * now, because its membership changes depend on the default log, which had to recover first.
  */
 export async function recoverNamedLog(
   simulation: Simulation,
@@ -65,7 +68,10 @@ export async function recoverNamedLog(
   return { healedMs, limitMs: LIMIT_MS, leaderMs, acknowledgedMs, equalMs, states };
 }
 
-/** @returns when an append was acknowledged; absent: none was in time */
+/**
+ * Appends until an append is acknowledged, and returns the time of that. Returns undefined if none
+ * is acknowledged in time.
+ */
 export async function appendUntilAcknowledged(
   simulation: Simulation,
   { operations, last }: Workload,
@@ -129,7 +135,10 @@ export async function measureDelays(
   };
 }
 
-/** Lets a group work through the log of a cluster without faults; absent if it does not end. */
+/**
+ * Lets a group process the whole log of a cluster without faults. Returns undefined if the group
+ * does not finish.
+ */
 export async function measureBacklog(
   simulation: Simulation,
   { operations }: Workload,
@@ -164,7 +173,10 @@ export async function scrubAll(simulation: Simulation, limitMs = SCRUB_MS): Prom
   await simulation.runUntil(() => conditions.every((isMet) => isMet()), limitMs);
 }
 
-/** Without any, a scrubber has nothing to read and reports no round. */
+/**
+ * Returns true if the log has sealed segments or compacted files. Without them, a scrubber has
+ * nothing to read and reports no round.
+ */
 function hasSealedFiles(log: SimLog, host: SimHost): boolean {
   const segments = log.on(host)?.status().segments;
   if (segments === undefined) return false;

@@ -14,17 +14,23 @@ import type { Simulation } from "./cluster/simulation.ts";
 
 /** In this time the nodes start, find what is corrupt, and ask each other for it. */
 const NOTICE_MS = 5000;
-/** A node that refuses does so sooner. */
+/** A node that refuses a call does so within this time. */
 const ANSWER_MS = 10_000;
 
 const UNANSWERED = "no answer";
 
-/** A node that founded its cluster alone may have the only copy of what a fault has corrupted. */
+/**
+ * Returns true if a single node founded the cluster, so that a fault may corrupt the only copy of
+ * an entry.
+ */
 export function mayHaveOnlyCopy({ options }: Simulation): boolean {
   return (options.founders ?? options.nodes) === 1;
 }
 
-/** Two voters elect no leader if the longer log ends in an entry that may name other members. */
+/**
+ * Returns true if a log with two voters is stopped by a corrupt, uncommitted entry. They cannot
+ * elect a leader, because that entry may name other members.
+ */
 export function isStoppedPair({ logs, running }: Simulation): boolean {
   const isUncommittedLoss = (log: LogApi): boolean => {
     const { firstFaulty = 0, commitIndex = 0 } = log.status().raft ?? {};
@@ -38,9 +44,10 @@ export function isStoppedPair({ logs, running }: Simulation): boolean {
 }
 
 /**
- * Notes how the nodes answer that have lost an entry. Then it puts the intact bytes back, as an
- * operator does from a backup, so that the cluster must recover and all records can be checked.
- * @param appended appends through a client until that is acknowledged; false if it never is
+ * Records how the nodes that have lost an entry answer calls. It then restores the intact bytes, as
+ * an operator would from a backup, so that the cluster must recover and all records can be checked.
+ * @param appended Appends through a client until that is acknowledged. It resolves with false if
+ *   that never happens.
  */
 export async function surviveLosses(
   nemesis: Nemesis,
@@ -58,7 +65,7 @@ export async function surviveLosses(
   for (const { node, nodeId } of corrupt) {
     if (node === undefined || !simulation.members.some((one) => one.nodeId === nodeId)) continue;
     const read = await outcomeOf(simulation, readLog(node.defaultLog));
-    // The read or the append may have found more, and retention may then delete it.
+    // The read or the append may have found more corruption, which retention may then delete.
     let hasLost = false;
     await simulation.runUntil(() => {
       hasLost ||= node.defaultLog.status().corruption?.isLost === true;
@@ -94,9 +101,9 @@ function restore(nemesis: Nemesis, host: SimHost): void {
 }
 
 /**
- * Starts a member again, with `--join`, if all others that its log names have left the cluster and
- * ended. It has nobody to ask for the new ones (docs/guide/members.md).
- * @returns whether there was such a member
+ * Restarts a member with `--join` if all other members in its log have left the cluster and exited.
+ * Such a node has no peer to ask for the new members (docs/guide/members.md).
+ * @returns True if there was such a member.
  */
 export function rejoinStranded(nemesis: Nemesis): boolean {
   const { simulation } = nemesis;
@@ -115,7 +122,10 @@ export function rejoinStranded(nemesis: Nemesis): boolean {
   return stranded.length > 0;
 }
 
-/** Whether so many voters have halted, or were given older disks, that none can be elected. */
+/**
+ * Returns true if so many voters have halted, or were given older disks, that no leader can be
+ * elected.
+ */
 export function lacksMajority({ simulation, faults }: Nemesis): boolean {
   if (!simulation.hasMajority) return true;
   const { voters } = simulation.membership;
@@ -128,7 +138,7 @@ export function lacksMajority({ simulation, faults }: Nemesis): boolean {
   return 2 * voting.length <= voters.length;
 }
 
-/** How the members answer that still run, when no majority is left. */
+/** Records how the running members answer calls when no majority is left. */
 export async function refusalsWithoutMajority(simulation: Simulation): Promise<readonly Refusal[]> {
   const refusals: Refusal[] = [];
   for (const { node, nodeId } of simulation.members) {
@@ -152,7 +162,9 @@ function appendTo(node: NodeApi): Promise<void> {
   );
 }
 
-/** `ok`, or the code of the error with which the call fails for certain. */
+/**
+ * Waits for a call, and returns `ok` or its error code. An unknown outcome is noted after the code.
+ */
 async function outcomeOf(simulation: Simulation, call: Promise<unknown>): Promise<string> {
   let outcome = UNANSWERED;
   call.then(

@@ -42,7 +42,10 @@ import { StampWatch } from "./observations/stamp-watch.ts";
 const FORMING_MS = 10_000;
 /** A node that cannot answer a read rejects it sooner than this. */
 const ANSWERED_MS = 10_000;
-/** A fault may cause elections when it begins and ends, and a lossy network several. */
+/**
+ * A fault may cause an election when it begins and when it ends, and a lossy network may cause
+ * several.
+ */
 const ELECTIONS_PER_FAULT = 8;
 
 /** A process that ended itself and stayed down. */
@@ -56,13 +59,13 @@ export interface RunResult {
   readonly options: RunOptions;
   /** Empty when every check passed. */
   readonly violations: readonly Violation[];
-  /** What could not be checked. */
+  /** The parts of checks that were skipped. */
   readonly skipped: readonly Skipped[];
-  /** Why the run proves nothing, if it does not. */
+  /** The reasons why the run proves nothing. Empty for a useful run. */
   readonly unchecked: readonly string[];
   /** How often each kind of fault was injected. */
   readonly faults: Readonly<Record<string, number>>;
-  /** Number of injections, with those that were left out. */
+  /** The number of injections, including those that were left out. */
   readonly injections: number;
   readonly rareStates: Readonly<Record<string, number>>;
   readonly halts: readonly Halt[];
@@ -169,7 +172,10 @@ function resultOf(
   };
 }
 
-/** After the faults the cluster recovers, or refuses calls if it cannot survive them. */
+/**
+ * Lets the cluster recover after the faults. If it cannot survive them, records how it refuses
+ * calls.
+ */
 async function recoverOrRefuse(
   nemesis: Nemesis,
   workload: Workload,

@@ -8,7 +8,7 @@ import { Simulation } from "../../src/sim/cluster/simulation.ts";
 
 const NEVER = new AbortController().signal;
 
-/** One node that leads, a client's process, and a way to wait for a call in simulated time. */
+/** Sets up one leading node, a client process, and a way to wait for a call in simulated time. */
 async function started() {
   const simulation = new Simulation(1, drawSimulationOptions(seededRandom(1), 1));
   const host = simulation.hosts[0] as SimHost;
@@ -39,17 +39,20 @@ describe("a simulated connection", () => {
     expect((await timed(waitForRecord())).result).toMatchObject({ outcome: "failed" });
   });
 
-  it.each(["loses power", "is paused"])("ends by a ping when the node %s", async (how) => {
-    const { simulation, host, timed, waitForRecord } = await started();
-    simulation.time.plan(10, () =>
-      how === "is paused" ? host.process.pause() : simulation.crash(host, ALL_LOST),
-    );
-    const { result, ms } = await timed(waitForRecord());
-    expect(result).toMatchObject({ message: "a ping was not answered" });
-    expect(ms).toBeCloseTo(4000);
-  });
+  it.each(["loses power", "is paused"])(
+    "ends after an unanswered ping when the node %s",
+    async (how) => {
+      const { simulation, host, timed, waitForRecord } = await started();
+      simulation.time.plan(10, () =>
+        how === "is paused" ? host.process.pause() : simulation.crash(host, ALL_LOST),
+      );
+      const { result, ms } = await timed(waitForRecord());
+      expect(result).toMatchObject({ message: "a ping was not answered" });
+      expect(ms).toBeCloseTo(4000);
+    },
+  );
 
-  it("takes as long as the bytes need on a narrow link", async () => {
+  it("delays messages according to their size on a narrow link", async () => {
     const { program, timed } = await started();
     const { result: client } = await timed(program.connect());
     program.link.bytesPerMs = 1;

@@ -9,26 +9,26 @@ import { join, LOGS_DIRECTORY, namedLogPath } from "../../storage/disk/layout.ts
 import type { SimHost } from "./host.ts";
 
 export const DATA_DIRECTORY = "data";
-/** Has a directory for each named log. */
+/** The directory that holds one subdirectory for each named log. */
 export const LOGS_PATH = join(DATA_DIRECTORY, LOGS_DIRECTORY);
 
 /** An observer of one log. It must not change anything. */
 export interface LogWatcher {
   traced?(event: TraceEvent, host: SimHost): void;
-  /** The core of a node has made a step. */
+  /** Called after each step of a node's Raft core. */
   stepped?(host: SimHost, effects: readonly Effect[], after: RaftStatus): void;
 }
 
 /** One log of a simulated cluster, as its events and the steps of its cores show it. */
 export class SimLog {
-  /** Absent: the default log. */
+  /** The id and name of the log. Undefined for the default log. */
   readonly named: NamedLog | undefined;
-  /** Where each host keeps it. */
+  /** The path of the log's directory on each host. */
   readonly directory: string;
   readonly watchers: LogWatcher[];
   /** The nodes that have ever won an election. */
   readonly leaders = new Set<NodeId>();
-  /** When the first node deleted it. */
+  /** The time at which the first node deleted the log. */
   deletedMs: number | undefined;
   #founders: readonly NodeId[] = [];
   #configuration: Configuration = { index: LogIndex(0), membership: { voters: [] } };
@@ -43,19 +43,22 @@ export class SimLog {
     return this.#founders;
   }
 
-  /** The newest members that any node knows to be committed. */
+  /** The newest configuration that any node knows to be committed. */
   get configuration(): Configuration {
     return this.#configuration;
   }
 
-  /** Only the first voters count: a node that begins with others is wrong. */
+  /**
+   * Records the founding voters. Only the first call counts, because a node that begins with other
+   * voters is wrong.
+   */
   foundedBy(voters: readonly NodeId[]): void {
     if (this.#founders.length > 0) return;
     this.#founders = voters;
     this.#configuration = { index: LogIndex(0), membership: { voters } };
   }
 
-  /** The log in the host's process; absent: it is not open there. */
+  /** Returns this log in the host's process, or undefined if it is not open there. */
   on({ node }: SimHost): LogApi | undefined {
     const { named } = this;
     return named === undefined
@@ -63,12 +66,15 @@ export class SimLog {
       : node?.logs().find((log) => log.named?.id === named.id);
   }
 
-  /** As `isLeader`, for this log. */
+  /** Returns true if the host's trace says that it leads this log. */
   isLedBy(host: SimHost): boolean {
     return host.leads.has(this.named?.id);
   }
 
-  /** The files of this log on the host's disk. Those of the node count for the default log. */
+  /**
+   * Returns the files of this log on the host's disk. The node's own files count as files of the
+   * default log.
+   */
   filesOn({ disk }: SimHost): readonly string[] {
     return disk.files().filter((path) => this.owns(path));
   }
@@ -89,7 +95,10 @@ export class SimLog {
     for (const watcher of this.watchers) watcher.traced?.(event, host);
   }
 
-  /** Asks a node, because one that deletes the log while it starts traces nothing. */
+  /**
+   * Asks the host's node whether the log is deleted. A node that deletes a log during its start
+   * traces no event.
+   */
   noteIfDeleted(host: SimHost, timeMs: number): void {
     if (this.on(host) !== undefined) return;
     try {

@@ -28,16 +28,16 @@ import { stepByStep, VirtualTime } from "../virtual-time.ts";
 
 /** An observer of a simulation and its default log. It must not change anything. */
 export interface Watcher extends LogWatcher {
-  /** The first node has begun a named log. */
+  /** Called when the first node has created a named log. */
   logCreated?(log: SimLog): void;
   started?(host: SimHost): void;
-  /** The process is about to end; the host is still unchanged. */
+  /** Called just before a process ends, while the host is still unchanged. */
   ending?(host: SimHost, how: Ending): void;
-  /** A process is about to end just before or after the disk operation `label`. */
+  /** Called when a process is about to end just before or after the disk operation `label`. */
   crashing?(host: SimHost, side: BoundarySide, label: string): void;
-  /** Wall clocks were set. */
+  /** Called after wall clocks were shifted. */
   clocksShifted?(): void;
-  /** The host, whose process is down, got an empty disk. */
+  /** Called after a host whose process is down got an empty disk. */
   wiped?(host: SimHost): void;
 }
 
@@ -46,7 +46,7 @@ export type Ending = "kill" | "power loss" | "halt";
 /** Something that the simulation did to one host, or to all. */
 interface Intervention {
   readonly time: number;
-  /** `power loss`, `wiped`, `process started` … */
+  /** The name of the intervention, such as `power loss`, `wiped` or `process started`. */
   readonly world: string;
   readonly node?: NodeId | undefined;
   readonly facts?: TraceFacts | undefined;
@@ -60,14 +60,14 @@ const CHECK_EVERY_MS = 5;
 export class Simulation {
   readonly time: VirtualTime;
   readonly random: Random;
-  /** Between the nodes. */
+  /** The network between the nodes. */
   readonly network: SimNetwork;
-  /** From clients to the nodes. */
+  /** The network from clients to the nodes. */
   readonly calls: SimCallNetwork;
   /** The running programs that faults may hit. */
   readonly programs = new Set<ClientProcess>();
   readonly misdirected: MisdirectedCall[] = [];
-  /** Absent: old segments stay on the nodes. */
+  /** Undefined if old segments stay on the nodes. */
   readonly remoteStore: SimRemoteStore | undefined;
   /** Everything that happened, in order: events of the nodes and of the simulation. */
   readonly events: SimulationEvent[] = [];
@@ -75,13 +75,13 @@ export class Simulation {
   readonly trace: TraceEvent[] = [];
   readonly watchers: Watcher[] = [];
   readonly defaultLog = new SimLog(undefined, this.watchers);
-  /** All that a node has ever begun, also those that are deleted. */
+  /** Every named log that a node has ever created, including deleted logs. */
   readonly namedLogs = new Map<LogId, SimLog>();
   /** Every request to create or delete a log. */
   readonly catalogueChanges: CatalogueChange[] = [];
   readonly options: SimulationOptions;
   readonly seed: number;
-  /** Absent: records are plain. */
+  /** Undefined if records are not encrypted. */
   readonly encryption: SimulatedEncryption | undefined;
   /** Wraps every crash policy, so that an observer sees the fate of unsynced writes. */
   wrapPolicy: (policy: CrashPolicy) => CrashPolicy = (policy) => policy;
@@ -89,7 +89,7 @@ export class Simulation {
   readonly #randoms = new Map<NodeId, Random>();
   #clusterId: string | undefined;
 
-  /** @param time that of another simulation, for a second cluster beside it */
+  /** @param time Pass the time of another simulation to run a second cluster beside it. */
   constructor(seed: number, options: SimulationOptions, time = new VirtualTime()) {
     this.time = time;
     this.options = options;
@@ -112,7 +112,7 @@ export class Simulation {
     return this.#hosts;
   }
 
-  /** A new machine, whose node asks the members for their cluster. Needs `options.founders`. */
+  /** Adds a machine whose node joins the existing cluster. This requires `options.founders`. */
   addHost(nodeId: NodeId): SimHost {
     const host = this.#createHost(nodeId);
     host.joins = true;
@@ -120,7 +120,7 @@ export class Simulation {
     return host;
   }
 
-  /** Absent until the cluster has had a leader. */
+  /** Undefined until the cluster has had a leader. */
   get clusterId(): string | undefined {
     this.#clusterId ??= this.hosts
       .find(({ node }) => node?.defaultLog.healthy)
@@ -142,20 +142,21 @@ export class Simulation {
     return [...this.namedLogs.values()].filter(({ deletedMs }) => deletedMs === undefined);
   }
 
-  /** These and, first, the default log. */
+  /** The default log, followed by the named logs that are not deleted. */
   get logs(): readonly SimLog[] {
     return [this.defaultLog, ...this.liveLogs];
   }
 
-  /** The hosts of these members. */
+  /** The hosts of the current members. */
   get members(): readonly SimHost[] {
     const members = membersOf(this.membership);
     return this.hosts.filter(({ nodeId }) => members.has(nodeId));
   }
 
   /**
-   * Whether all nodes know the same members, no change is under way, and removed nodes have ended.
-   * A removed node cannot hear of it when all members that its log names are gone as well.
+   * True if all nodes know the same members, no change is under way, and removed nodes have exited.
+   * A removed node is excused if all members that its log names are gone too, because it cannot
+   * learn of its removal.
    */
   get areMembersSettled(): boolean {
     const { index, membership } = this.defaultLog.configuration;
@@ -185,7 +186,10 @@ export class Simulation {
     );
   }
 
-  /** A node sends messages without end. The simulation stops, so that a check can report it. */
+  /**
+   * True if a node sends messages without end. The simulation then stops, so that a check can
+   * report it.
+   */
   get flooded(): boolean {
     return this.network.rate.flood !== undefined;
   }
@@ -222,25 +226,25 @@ export class Simulation {
     );
   }
 
-  /** The node that serves calls at this address, which is its name. */
+  /** Returns the node that serves calls at this address. The address of a node is its name. */
   listenerAt(address: string): Listener | undefined {
     const { process, service } = this.hosts.find(({ nodeId }) => nodeId === address) ?? {};
     return process && service && { process, service };
   }
 
-  /** Whether nothing passes between two nodes, in one direction at least. */
+  /** Returns true if the link between two nodes is cut in at least one direction. */
   isCut(one: NodeId, other: NodeId): boolean {
     const { links } = this.network;
     return one !== other && links.of(one, other).cuts + links.of(other, one).cuts > 0;
   }
 
-  /** SIGKILL: the page cache survives. */
+  /** Ends the process as SIGKILL does. The page cache survives. */
   kill(host: SimHost): void {
     this.#end(host, "kill");
     host.disk.kill();
   }
 
-  /** Power loss: `policy` decides whether unsynced writes are lost, kept or torn. */
+  /** Cuts the host's power. `policy` decides whether unsynced writes are lost, kept or torn. */
   crash(host: SimHost, policy: CrashPolicy): void {
     this.#end(host, "power loss");
     host.disk.crash(this.wrapPolicy(policy));
@@ -267,7 +271,10 @@ export class Simulation {
     return reached;
   }
 
-  /** Random numbers for one part of the simulation: its draws do not change those of others. */
+  /**
+   * Returns a separate random generator for one part of the simulation, so that its draws do not
+   * affect other parts.
+   */
   fork(): Random {
     return seededRandom(randomInteger(this.random, 0, 0x7fff_ffff));
   }
@@ -278,7 +285,7 @@ export class Simulation {
     for (const watcher of this.watchers) watcher.clocksShifted?.();
   }
 
-  /** The time that the host's wall clock shows. */
+  /** Returns the time that the host's wall clock shows. */
   wallMs(host: SimHost): number {
     return this.time.clock(() => host.wallSkewMs).wallMs();
   }
@@ -386,7 +393,8 @@ export class Simulation {
       clock: this.time.clock(() => host.wallSkewMs),
       scheduler: process.scheduler,
       random: seededRandom(randomInteger(random, 0, 0x7fff_ffff)),
-      // Only where files may be compressed: to find out takes reads, and so time and draws.
+      // The wrapper is used only with compression, because it reads each file's header, which takes
+      // time and random draws.
       fileSystem: this.options.compression === true ? inflatingFileSystem(mount) : mount,
       remoteStore: this.remoteStore?.of(nodeId, process),
       transport: new SimTransport(this.network, nodeId, process),

@@ -13,7 +13,7 @@ import { isPerhapsLost, mayCorrupt } from "./corruption-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { pauseFor } from "./process-faults.ts";
 
-/** Not faults, but an operator who changes the members while there are faults. */
+/** The membership changes that an operator makes during faults. They are injected like faults. */
 export const MEMBER_CHANGES: readonly FaultKind[] = [
   { name: "add-member", weight: 16, changesMembers: true, inject: addMember },
   { name: "promote-member", weight: 14, changesMembers: true, inject: promoteMember },
@@ -33,18 +33,24 @@ export const MEMBER_CHANGES: readonly FaultKind[] = [
 
 const MAX_VOTERS = 5;
 const MAX_LEARNERS = 2;
-/** A change that the leader refuses, or that nobody answers, is requested again so often. */
+/**
+ * The operator requests a change up to this many times if the leader refuses it or no leader is
+ * known.
+ */
 const MAX_ATTEMPTS = 8;
 const RETRY_MS_MAX = 1500;
-/** How often the operator looks whether the named logs have followed a change. */
+/** The interval at which the operator checks whether the named logs have followed a change. */
 const LOOK_EVERY_MS = 100;
 
-/** The members that follow the present ones; absent: there is nothing to change. */
+/**
+ * Computes the next members from the current ones. It returns undefined if there is nothing to
+ * change.
+ */
 type Change = (present: Membership) => Membership | undefined;
 
 /**
- * Asks the leader for other members, and again while that fails. `done` is called once the change
- * is made, or when there is nothing to change.
+ * Asks the leader to change the members, and retries if that fails. `done` is called once the
+ * change is made, or when there is nothing to change.
  */
 function request(
   injection: FaultInjection,
@@ -65,14 +71,15 @@ function request(
   const wanted = change(present);
   if (wanted === undefined) return done();
   if (!isPrudent(simulation, wanted)) return;
-  // The leader may end before it answers: then nobody asks again.
+  // If the leader ends before it answers, the request is not repeated.
   const { members } = leader.defaultLog.replica();
   members.change(wanted).then(() => injection.after(0, done), again);
 }
 
 /**
- * Whether the voters can do without the disks that are lost. A person replaces a lost node before
- * anything else, and does not trust the only copy of the log to a disk that may be corrupt.
+ * Returns true if these voters have a majority without the lost disks. A careful operator replaces
+ * a lost node before anything else, and does not keep the only copy of the log on a disk that may
+ * be corrupt.
  */
 function isPrudent(simulation: Simulation, { voters }: Membership): boolean {
   const { hosts } = simulation;
@@ -83,7 +90,7 @@ function isPrudent(simulation: Simulation, { voters }: Membership): boolean {
   return voters.length >= fewest && voters.length <= MAX_VOTERS && 2 * sound.length > voters.length;
 }
 
-/** As a learner, which the leader makes a voter by itself if there is a `promotion`. */
+/** Returns the members with the node added as a learner, or undefined if it is a member already. */
 function withLearner(present: Membership, nodeId: NodeId): Membership | undefined {
   const { learners = [], nodes = [] } = present;
   if (membersOf(present).has(nodeId)) return undefined;
@@ -91,7 +98,10 @@ function withLearner(present: Membership, nodeId: NodeId): Membership | undefine
   return { ...present, learners: [...learners, nodeId], nodes: [...nodes, added] };
 }
 
-/** As a voter that keeps getting the log and does not count any more. */
+/**
+ * Returns the members with the voter turned into a learner, or undefined if the node is not a
+ * voter.
+ */
 function demoted(present: Membership, nodeId: NodeId): Membership | undefined {
   const { learners = [], nodes, voters } = present;
   if (!voters.includes(nodeId)) return undefined;
@@ -99,12 +109,12 @@ function demoted(present: Membership, nodeId: NodeId): Membership | undefined {
   return { ...rest, learners: [...learners, nodeId], nodes };
 }
 
-/** The newest members that the present leader knows, committed or not. */
+/** Returns the newest members that the current leader knows, whether or not they are committed. */
 function presentMembers({ running }: Simulation): Membership | undefined {
   return running.find(isLeader)?.node?.defaultLog.status().raft?.configuration.membership;
 }
 
-/** A host that no member runs on, as far as the leader and the committed log say. */
+/** Picks a host that is not a member according to either the leader or the committed log. */
 function findSpare({ random, simulation }: FaultInjection): SimHost | undefined {
   const present = presentMembers(simulation);
   if (present === undefined || (present.learners ?? []).length >= MAX_LEARNERS) return undefined;
@@ -115,7 +125,7 @@ function findSpare({ random, simulation }: FaultInjection): SimHost | undefined 
   );
 }
 
-/** Puts an empty disk into a host that is no member. */
+/** Puts an empty disk into a host that is not a member. */
 function giveNewDisk(injection: FaultInjection, host: SimHost): void {
   if (host.process.alive) injection.endProcess(host, "kill");
   host.disk.wipe();
@@ -159,7 +169,7 @@ function addMember(injection: FaultInjection): void {
   });
 }
 
-/** Makes a learner a voter: now, or as soon as the leader finds it close. */
+/** Makes a learner a voter, either now or as soon as the leader finds that it has caught up. */
 function promote(injection: FaultInjection, promotion: Promotion): void {
   const { nodeId } = promotion;
   const isNow = injection.random.next() < 0.5;
@@ -181,7 +191,10 @@ function promoteMember(injection: FaultInjection): void {
   promote(injection, { nodeId });
 }
 
-/** A voter that is lost, if there is one. Otherwise half the time the leader. */
+/**
+ * Picks a voter. It prefers one that has lost its disk, and otherwise takes the leader half the
+ * time.
+ */
 function findVoter({ random, simulation }: FaultInjection): SimHost | undefined {
   const { hosts, running } = simulation;
   const voters = hosts.filter(
@@ -210,7 +223,7 @@ function removeMember(injection: FaultInjection): void {
 }
 
 function remove(injection: FaultInjection, nodeId: NodeId, removed: () => void): void {
-  // As `balsa members remove` does: the next leader makes the change.
+  // Like `balsa members remove`, hand over first, so that the next leader makes the change.
   const leader = injection.simulation.running.find(isLeader);
   const transfer = leader?.node?.defaultLog.recoveredReplica?.transfer;
   if (leader?.nodeId === nodeId && injection.random.next() < 0.5)
@@ -220,7 +233,7 @@ function remove(injection: FaultInjection, nodeId: NodeId, removed: () => void):
   request(injection, change, removed);
 }
 
-/** A new node takes the place of a voter. */
+/** Replaces a voter by a new node. */
 function replaceMember(injection: FaultInjection): void {
   const host = findSpare(injection);
   const replaces = findVoter(injection)?.nodeId;
@@ -229,7 +242,10 @@ function replaceMember(injection: FaultInjection): void {
   add(injection, host, () => promote(injection, { nodeId: host.nodeId, replaces }));
 }
 
-/** A voter gets an empty disk under its old name: it is removed, and then added as a new node. */
+/**
+ * Gives a voter an empty disk under its old name: the node is removed, and then added as a new
+ * node.
+ */
 function replaceDisk(injection: FaultInjection): void {
   const { simulation } = injection;
   const host = findVoter(injection);
@@ -249,8 +265,8 @@ function replaceDisk(injection: FaultInjection): void {
 }
 
 /**
- * As `balsa members replace` for a disk that forgot: the node stays a member. So the default log
- * may count the new disk while a named log still names the old one.
+ * Does what `balsa members replace` does for a disk that lost data. The node stays a member, so the
+ * default log may count the new disk while a named log still names the old one.
  */
 function replaceInPlace(injection: FaultInjection): void {
   const { random, simulation } = injection;
@@ -273,13 +289,13 @@ function replaceInPlace(injection: FaultInjection): void {
   };
   request(injection, change, () => {
     if (!isAsked) return;
-    // Without a third node, a named log stops unless it counts the new disk.
+    // While a third node is paused, a named log can only make progress if it counts the new disk.
     if (random.next() < 0.5) pauseFor(injection, randomInteger(random, 200, 3000));
     awaitAllLogs();
   });
 }
 
-/** Any members vote from now on. The core allows it in one change. */
+/** Makes a random subset of the members the voters. The core allows this in a single change. */
 function changeAllVoters(injection: FaultInjection): void {
   const { random, simulation } = injection;
   const members = membersOf(presentMembers(simulation) ?? { voters: [] });

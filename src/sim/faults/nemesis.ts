@@ -12,17 +12,23 @@ export interface FaultKind {
   readonly name: string;
   /** How often it is chosen, compared with the other kinds of the mix. */
   readonly weight: number;
-  /** Lasts until all faults end, and is the only fault of its simulation. */
+  /** If true, the fault lasts until all faults end, and is the only fault of its simulation. */
   readonly lasting?: true;
-  /** Only as the first fault, where faults begin with the first start of the nodes. */
+  /**
+   * If true, this can only be the first fault, in runs whose faults begin with the first start of
+   * the nodes.
+   */
   readonly first?: true;
-  /** Only in simulations with log maintenance: segments are deleted, snapshots are sent. */
+  /**
+   * If true, the fault needs a simulation with log maintenance, in which segments are deleted and
+   * snapshots are sent.
+   */
   readonly maintenance?: true;
-  /** Only in simulations with a remote store. */
+  /** If true, the fault needs a simulation with a remote store. */
   readonly remoteStorage?: true;
-  /** Changes the members: only in simulations with hosts for more nodes than found the cluster. */
+  /** If true, the fault changes the members, and needs a simulation with spare hosts. */
   readonly changesMembers?: true;
-  /** Only in simulations with named logs. */
+  /** If true, the fault needs a simulation with named logs. */
   readonly logs?: true;
   readonly inject: (injection: FaultInjection) => void;
 }
@@ -30,13 +36,15 @@ export interface FaultKind {
 interface NemesisOptions {
   readonly seed: number;
   readonly kinds: readonly FaultKind[];
-  /** Numbers of injections, counted from 1, that are left out to make a failing run smaller. */
+  /**
+   * The numbers of the injections, counted from 1, that are left out to make a failing run smaller.
+   */
   readonly skip: ReadonlySet<number>;
 }
 
-/** Share of the simulations with one lasting fault. */
+/** The fraction of simulations that have a single lasting fault. */
 const LASTING_SHARE = 0.04;
-/** After the faults, members whose process nobody has started are started at this interval. */
+/** After the faults, members that are not running yet are started at this interval. */
 const MEMBERS_START_MS = 500;
 
 /**
@@ -49,13 +57,13 @@ export class Nemesis {
   readonly counts: Record<string, number> = {};
   /** All faults in order, for the checkers. */
   readonly faults: Fault[] = [];
-  /** Ends each fault that is active. */
+  /** The functions that end the active faults. */
   readonly active = new Set<() => void>();
-  /** Ends the faults that last until the host's process runs again. */
+  /** For each host, the functions that end the faults which last until its process runs again. */
   readonly endWithStart = new Map<SimHost, (() => void)[]>();
-  /** Hosts that nobody may start yet. */
+  /** The hosts that must not be started yet. */
   readonly keptDown = new Set<SimHost>();
-  /** Number of injections so far, with those that were left out. */
+  /** The number of injections so far, including those that were left out. */
   injections = 0;
   stopped = false;
   readonly #options: NemesisOptions;
@@ -67,7 +75,7 @@ export class Nemesis {
     this.simulation = simulation;
     this.#options = options;
     this.#schedule = seededRandom(options.seed ^ 0x5eed_0f0e);
-    // Random numbers of their own, because halts must not change the schedule.
+    // Halts get their own random numbers, because they must not change the schedule.
     const halts = new FaultInjection(this, "halt", seededRandom(options.seed ^ 0x0a17_5eed));
     this.#gapMsMax = [600, 1500, 4000][randomInteger(this.#schedule, 0, 2)] ?? 1500;
     const { maintenance, remoteStorage, founders, logs } = simulation.options;
@@ -83,7 +91,7 @@ export class Nemesis {
       ending: (host, how) => {
         if (how !== "halt") return;
         halts.noteDown(host);
-        // After any other halt the node stays down, for the checkers to judge.
+        // A node stays down after a halt that no fault explains, so that the checks can report it.
         if (!this.mayHalt(host)) return;
         // An operation that failed just before the faults ended reports its error after that.
         if (this.stopped) simulation.time.plan(1, () => this.restart(host));
@@ -98,7 +106,7 @@ export class Nemesis {
     else this.#injectRepeatedly(options.kinds.find(({ first }) => first === true));
   }
 
-  /** Ends all faults and starts every node, except those that halted for good. */
+  /** Ends all faults and starts every node, except those that halted permanently. */
   stop(): void {
     this.stopped = true;
     for (const end of [...this.active]) end();
@@ -111,7 +119,10 @@ export class Nemesis {
     this.#startMembers();
   }
 
-  /** A change that was under way may still add a node, or name one that was taken for removed. */
+  /**
+   * Keeps starting retired members. A change that was under way may still add a node, or keep one
+   * that seemed removed.
+   */
   #startMembers(): void {
     const { members, options, time } = this.simulation;
     if (options.founders === undefined) return;
@@ -128,7 +139,7 @@ export class Nemesis {
     if (this.keptDown.has(host) && !this.stopped) return;
     const { members } = this.simulation;
     if (host.retired && !members.includes(host)) return;
-    // Disk errors pass; corruption and broken invariants do not.
+    // Disk errors are temporary, but corruption and broken invariants are not.
     const haltedForGood =
       host.halted !== undefined &&
       host.halted.kind !== "removed" &&
@@ -137,8 +148,8 @@ export class Nemesis {
   }
 
   /**
-   * Half of the simulations have only some kinds of faults, which then meet each other more often.
-   * A few have a single lasting fault.
+   * Chooses the fault kinds of this simulation. Half of the simulations get only some kinds, which
+   * then coincide more often. A few get a single lasting fault.
    */
   #chooseKinds(kinds: readonly FaultKind[]): readonly FaultKind[] {
     const passing = kinds.filter(({ first, lasting }) => lasting !== true && first !== true);
@@ -155,7 +166,10 @@ export class Nemesis {
     return chosen.length > 0 ? chosen : kinds;
   }
 
-  /** A lasting fault could prevent the cluster from forming, so it begins after that. */
+  /**
+   * Injects one lasting fault. It waits until the cluster has formed, which the fault could
+   * prevent.
+   */
   #injectOnce(): void {
     this.simulation.time.plan(randomInteger(this.#schedule, 1, 500), () => {
       if (!this.simulation.members.every(({ node }) => node?.defaultLog.healthy === true))
@@ -227,7 +241,10 @@ export class FaultInjection {
     return end;
   }
 
-  /** The kind does not fit the simulation as it is now: the injection does not count. */
+  /**
+   * Takes the injection out of the counts, because its kind does not fit the current state of the
+   * simulation.
+   */
   skip(): void {
     const { counts } = this.#nemesis;
     counts[this.#kind] = (counts[this.#kind] ?? 1) - 1;
@@ -261,14 +278,14 @@ export class FaultInjection {
     watchers.push(watcher);
   }
 
-  /** A running host. Half the time it is the leader, which has the most to lose. */
+  /** Picks a running host. Half the time it picks the leader, which has the most to lose. */
   victim(): SimHost | undefined {
     const { running } = this.simulation;
     const leader = running.find(isLeader);
     return leader !== undefined && this.random.next() < 0.5 ? leader : pick(this.random, running);
   }
 
-  /** The default log or a named one. Without named logs, no random number is drawn. */
+  /** Picks the default log or a named log. Without named logs, no random number is drawn. */
   anyLog(): SimLog {
     const { defaultLog, logs } = this.simulation;
     return (logs.length > 1 ? pick(this.random, logs) : undefined) ?? defaultLog;
@@ -296,7 +313,7 @@ export class FaultInjection {
     });
   }
 
-  /** Keeps the host down until the result is called or all faults end. */
+  /** Keeps the host down until the returned function is called or all faults end. */
   keepDown(host: SimHost): () => void {
     this.#nemesis.keptDown.add(host);
     return () => {
@@ -334,7 +351,7 @@ export class FaultInjection {
     });
   }
 
-  /** Stops all messages on these links until the result is called. */
+  /** Stops all messages on these links until the returned function is called. */
   cutLinks(links: readonly Link[]): () => void {
     const { network } = this.simulation;
     for (const { from, to } of links) network.cut(from, to);
@@ -360,7 +377,7 @@ export function pick<T>(random: Random, from: readonly T[]): T | undefined {
   return from[randomInteger(random, 0, from.length - 1)];
 }
 
-/** Mostly short, sometimes longer than one or two elections. */
+/** Draws the duration of a fault. Most are short, and some outlast one or two elections. */
 export function durationMs(random: Random): number {
   const longest = random.next() < 0.5 ? 500 : 4000;
   return randomInteger(random, 20, longest);

@@ -12,19 +12,19 @@ import type { SimulationOptions } from "../options.ts";
 import { Simulation } from "../cluster/simulation.ts";
 import { giveOrder, type ImageKind, RECIPES } from "./image-recipes.ts";
 
-/** An entry, and where it lies: on every node in the same file, at the same position. */
+/** An entry with its location, which is the same file and position on every node. */
 export interface PlacedEntry {
   readonly index: LogIndex;
   readonly type: EntryType;
-  /** Path on the disk: `data/log/….log`. */
+  /** The path on the disk, such as `data/log/….log`. */
   readonly file: string;
   readonly position: number;
-  /** Header and payload. */
+  /** The length of the header and the payload together. */
   readonly length: number;
   readonly bytes: Uint8Array;
 }
 
-/** The files of a cluster that was stopped cleanly; all are synced. */
+/** The files of a cluster that was stopped cleanly, so that all of them are synced. */
 export interface ClusterImage {
   readonly kind: ImageKind;
   readonly options: SimulationOptions;
@@ -33,9 +33,9 @@ export interface ClusterImage {
   readonly entries: readonly PlacedEntry[];
   /** Values that were acknowledged and that every node still serves, by ascending offset. */
   readonly values: readonly string[];
-  /** Paths of the sealed segments. */
+  /** The paths of the sealed segments. */
   readonly sealedFiles: ReadonlySet<string>;
-  /** Those of them that are compressed. */
+  /** The paths of the sealed segments that are compressed. */
   readonly compressedFiles: ReadonlySet<string>;
 }
 
@@ -101,7 +101,7 @@ function pathsOf(segments: readonly SegmentStatus[]): ReadonlySet<string> {
   return new Set(segments.map(({ file }) => `${DATA_DIRECTORY}/log/${file}`));
 }
 
-/** All sealed segments but the newest. */
+/** Returns true if all sealed segments except the newest are compressed. */
 function isCompressed({ node }: SimHost): boolean {
   const sealed = node?.defaultLog.status().segments.filter(({ state }) => state === "sealed") ?? [];
   return sealed.length > 1 && sealed.slice(0, -1).every((one) => one.storedBytes !== undefined);
@@ -112,12 +112,15 @@ interface KeyedValue {
   readonly key: string | undefined;
 }
 
-/** The offset up to which the log is compacted. */
+/** Returns the offset up to which the log is compacted. */
 function compactedOffset(kind: ImageKind, segments: readonly SegmentStatus[]): number {
   return kind === "compacted" ? (segments[0]?.baseOffset ?? 0) : 0;
 }
 
-/** The values that readers must get. Each append wrote one record, so its number is its offset. */
+/**
+ * Returns the values that readers must get. Each append wrote one record, so its number is its
+ * offset.
+ */
 function servedOf(
   appended: readonly KeyedValue[],
   logStartOffset: number,
@@ -132,12 +135,12 @@ function servedOf(
   });
 }
 
-/** The name that `readLog` gives to a record. */
+/** Returns the name that `readLog` gives to a record. */
 function nameIn(value: string, key: string | undefined): string {
   return key === undefined ? value : `${value}@${key}`;
 }
 
-/** The payload of one record, in the format that `readLog` expects. */
+/** Encodes a batch of one record in the format that `readLog` expects. */
 export function payloadOf(value: string, key?: string): Uint8Array {
   const text = Buffer.from(`${value}|${"x".repeat(48)}`);
   return encodeRecordBatch([
@@ -169,7 +172,7 @@ export function sameEverywhere(simulation: Simulation): boolean {
     if (raft.commitIndex !== raft.lastIndex || raft.appliedIndex !== raft.lastIndex)
       return undefined;
     if (raft.durableIndex !== raft.lastIndex) return undefined;
-    // All is committed, so a closed segment is about to be sealed.
+    // Everything is committed, so a closed segment is about to be sealed.
     if (status.segments.some(({ state }) => state === "closed")) return undefined;
     const files = status.segments.map(({ file, state }) => `${file} ${state}`);
     return [raft.lastIndex, raft.lastTerm, ...files].join();
@@ -209,13 +212,13 @@ async function entriesOf(simulation: Simulation): Promise<readonly PlacedEntry[]
   return entries;
 }
 
-/** The files of a disk as they are now; compressed ones are expanded. */
+/** A snapshot of the files on a disk, with compressed files expanded. */
 export class PlainContents {
   readonly fileSystem: FileSystem;
   readonly #known = new Map<string, Promise<Uint8Array>>();
 
   constructor(disk: SimDisk) {
-    // A copy without latencies: reads take no simulated time.
+    // The copy has no latencies, so reads take no simulated time.
     this.fileSystem = inflatingFileSystem(disk.fork().mount());
   }
 

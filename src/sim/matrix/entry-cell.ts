@@ -9,11 +9,11 @@ export interface MatrixResult {
   readonly variant: MatrixVariant;
   readonly pattern: number;
   readonly recoverable: boolean;
-  /** What is wrong; absent when the case passes. */
+  /** A description of what went wrong. Undefined if the case passes. */
   readonly failure: string | undefined;
 }
 
-/** Enough for the scrubbers to read all sealed segments. */
+/** This time is enough for the scrubbers to read all sealed segments. */
 const NOTICED_WITHIN_MS = 10_000;
 
 /**
@@ -48,13 +48,16 @@ function corruptEntries(
   for (const [node, { disk }] of cluster.simulation.hosts.entries())
     for (const [entry, { file, position, length }] of four.entries())
       if (isCorrupt(pattern, entry, node)) {
-        // Another byte on each node: three corrupt copies must not be equal.
+        // Each node gets a different byte flipped, because the three corrupt copies must not be
+        // equal.
         const inPayload = (entry * 7 + node * 5) % (length - FRAME_HEADER_BYTES);
         disk.flip(file, position + FRAME_HEADER_BYTES + inPayload, 1 << ((node + entry) % 8));
       }
 }
 
-/** Waits until each node has named its corrupt copies. */
+/**
+ * Waits until each node has reported its corrupt copies. Returns a failure message if one does not.
+ */
 async function whyNotNoticed(
   { simulation }: RestartedCluster,
   four: readonly PlacedEntry[],
@@ -76,7 +79,7 @@ async function whyNotNoticed(
   return missing && `not seen: ${missing}`;
 }
 
-/** Puts one good copy of each entry back on one node, which must repair all three. */
+/** Puts a good copy of each lost entry back on one node. All three nodes must then be repaired. */
 async function whyNotRepaired(
   cluster: RestartedCluster,
   gone: readonly PlacedEntry[],
@@ -91,20 +94,23 @@ async function whyNotRepaired(
   return failure && `after ${gone.length} entries were put back on ${host.nodeId}: ${failure}`;
 }
 
-/** Where the four entries of the matrix lie. */
+/** The possible locations of the four entries of the matrix. */
 export const MATRIX_VARIANTS = {
-  /** In the middle of the active segment: later index entries prove each. */
+  /**
+   * The entries lie in the middle of the active segment, so later index entries prove that they
+   * were synced.
+   */
   active: "in the active segment, with entries after them",
-  /** Only its own index entry proves the last one. */
+  /** Only its own index entry proves that the last entry was synced. */
   last: "the last four of the log",
-  /** Repaired by a new file that is renamed over the old one. */
+  /** A sealed segment is repaired by renaming a new file over the old one. */
   sealed: "in a sealed segment",
   across: "the last two of a sealed segment and the first two of the next",
 } as const;
 
 export type MatrixVariant = keyof typeof MATRIX_VARIANTS;
 
-/** The four entries of a variant; all of them data. */
+/** Returns the four data entries that a variant corrupts. */
 export function entriesOf(image: ClusterImage, variant: MatrixVariant): readonly PlacedEntry[] {
   const data = image.entries.filter(({ type }) => type === "data");
   const sealed = data.filter(({ file }) => image.sealedFiles.has(file));
@@ -144,12 +150,12 @@ export function countMatrix(results: readonly MatrixResult[]): MatrixCounts {
   };
 }
 
-/** Entries of a pattern, as in the paper on protocol-aware recovery. */
+/** The number of entries in a pattern, as in the paper on protocol-aware recovery. */
 const MATRIX_ENTRIES = 4;
 const MATRIX_NODES = 3;
 export const PATTERNS = 2 ** (MATRIX_ENTRIES * MATRIX_NODES);
 
-/** Which copies are corrupt: bit `entry * 3 + node` of the number. */
+/** A set of corrupt copies. A copy is corrupt if bit `entry * 3 + node` of the number is set. */
 interface CorruptionPattern {
   readonly number: number;
   /** Whether each entry is intact on some node. */
@@ -171,14 +177,14 @@ function isCorrupt(number: number, entry: number, node: number): boolean {
   return ((number >> (entry * MATRIX_NODES + node)) & 1) === 1;
 }
 
-/** Several elections: each node tries to lead, and gives up. */
+/** This time allows several elections, in which each node tries to lead and gives up. */
 const HALT_MS = 5_000;
 
 /**
  * Checks, after some elections, that every node waits for the first entry that no node has intact,
- * and that no node serves or cuts such entries. If one is in a segment that is read at start,
- * nothing may be appended. Sealed segments are not read at start: there appends go on.
- * @returns what is not safe; absent when all is.
+ * and that no node serves or cuts off such entries. If one lies in a segment that is read at start,
+ * nothing may be appended. Sealed segments are not read at start, so with them appends continue.
+ * @returns A description of what is unsafe, or undefined.
  */
 export async function whyNotSafe(
   cluster: RestartedCluster,
@@ -199,14 +205,14 @@ export async function whyNotSafe(
   );
 }
 
-/** A leader without a whole log writes nothing, not even its no-op. */
+/** Reports any append. A leader with a corrupt log must write nothing, not even its no-op. */
 function wrote({ simulation, acknowledged }: RestartedCluster): string | undefined {
   if (acknowledged.length > 0) return `${acknowledged.length} appends were acknowledged`;
   const append = simulation.trace.find(({ event }) => event === "entry.appended");
   return append && `${append.node} appended entry ${String(append.facts["first"])}`;
 }
 
-/** Each node must serve only what lies before the first lost entry. */
+/** Checks that each node serves only the records before the first lost entry. */
 async function served(
   { simulation, image }: RestartedCluster,
   first: PlacedEntry,

@@ -5,9 +5,9 @@ import { isLeader } from "../cluster/host.ts";
 import type { SimulationOptions } from "../options.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 
-/** What kind of logs the cluster of an image holds. */
+/** The kinds of cluster images, with a description of their logs. */
 export const IMAGES = {
-  /** All entries. */
+  /** The logs have all their entries. */
   plain: "logs that begin with entry 1",
   /** The oldest segments were deleted; a checkpoint lies where the log begins. */
   trimmed: "logs without their oldest segments, with checkpoints",
@@ -24,11 +24,11 @@ interface ImageRecipe {
   readonly settings: NonNullable<SimulationOptions["settings"]>;
   /** Cold files are kept compressed. */
   readonly compression?: true;
-  /** Appends before the operator's command. */
+  /** The number of appends before the operator's command. */
   readonly appendsBefore: number;
-  /** The key of the record that append `number` writes; absent: it has none. */
+  /** Returns the key of the record that append `number` writes, or undefined for no key. */
   readonly keyOf: (number: number) => string | undefined;
-  /** The operator's command to the leader; absent: there is none. */
+  /** The operator's command to the leader, if there is one. */
   readonly order: ((node: NodeApi) => Promise<unknown>) | undefined;
   readonly appendsAfter: number;
 }
@@ -53,7 +53,8 @@ export const RECIPES: Readonly<Record<ImageKind, ImageRecipe>> = {
   compacted: {
     settings: { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 },
     appendsBefore: 24,
-    // Those without a key stay, so the prefix holds more than one record of each key.
+    // Records without a key survive compaction, so the compacted log holds more than one record per
+    // key.
     keyOf: (number) => (number % 4 === 0 ? undefined : `key-${number % KEYS}`),
     order: (node) => node.defaultLog.replica().maintenance.triggerSnapshot(),
     appendsAfter: 24,

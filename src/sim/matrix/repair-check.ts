@@ -8,20 +8,20 @@ import type { Simulation } from "../cluster/simulation.ts";
 import { DATA_DIRECTORY, PlainContents, sameEverywhere, stopCleanly } from "./cluster-image.ts";
 import type { RestartedCluster } from "./restarted-cluster.ts";
 
-/** Enough for a cluster to elect a leader and to repair all corruption. */
+/** This time is enough for a cluster to elect a leader and to repair all corruption. */
 const RECOVERY_LIMIT_MS = 30_000;
 
-/** A corrupt file that a node has named, and works without. */
+/** A corrupt file that a node has reported and keeps working without. */
 export interface ReportedFile {
   readonly nodeId: NodeId;
-  /** Path on the disk: `data/snapshots/…`. */
+  /** The path on the disk, such as `data/snapshots/…`. */
   readonly file: string;
 }
 
 /**
- * Waits until the cluster is whole, stops it, and checks every byte of its disks.
- * @param reported the only file that may stay corrupt, and whose records the node may refuse.
- * @returns what is wrong; absent when nothing is.
+ * Waits until the cluster is repaired, stops it, and checks every byte of its disks.
+ * @param reported The only file that may stay corrupt, and whose records the node may refuse.
+ * @returns A description of what is wrong, or undefined.
  */
 export async function whyNotWhole(
   cluster: RestartedCluster,
@@ -47,7 +47,7 @@ export async function whyNotWhole(
   );
 }
 
-/** The state of each node in words. */
+/** Describes the state of each node. */
 export function statesOf({ simulation }: RestartedCluster): string {
   return simulation.hosts
     .map(({ nodeId, node, halted }) => {
@@ -62,7 +62,7 @@ export function statesOf({ simulation }: RestartedCluster): string {
     .join("; ");
 }
 
-/** Whether any entry of the image was cut off. */
+/** Returns a failure message if any entry of the image was cut off. */
 export function truncated({ simulation, image }: RestartedCluster): string | undefined {
   const last = image.entries.at(-1)?.index ?? 0;
   const cut = simulation.trace.find(
@@ -82,7 +82,7 @@ function noCorruption(hosts: readonly SimHost[]): boolean {
   });
 }
 
-/** Every node must serve every acknowledged record once, in order. */
+/** Checks that every node serves every acknowledged record once, in order. */
 async function whyNotServed(
   cluster: RestartedCluster,
   reported: ReportedFile | undefined,
@@ -95,7 +95,7 @@ async function whyNotServed(
     if (refusal !== undefined) {
       const named = nodeId === reported?.nodeId && refusal.includes(nameOf(reported.file));
       if (!named) return `${nodeId} does not serve its log: ${refusal}`;
-      // What came before the corruption.
+      // The node must still serve the records before the corruption.
       if (served.join() !== expected.slice(0, served.length).join())
         return `${nodeId} serves ${served.at(-1)}, at or after the corruption`;
       continue;
@@ -115,7 +115,10 @@ async function stopped({ simulation }: RestartedCluster): Promise<undefined> {
   return undefined;
 }
 
-/** The old entries must lie where they lay, and segments must be equal on all nodes. */
+/**
+ * Checks that the image's entries are unchanged and in place, and that segments are equal on all
+ * nodes.
+ */
 async function whyNotEqual({ simulation, image }: RestartedCluster): Promise<string | undefined> {
   const hosts = simulation.hosts
     .filter(({ halted }) => halted === undefined)
@@ -178,7 +181,10 @@ async function whyNotClean(
 /** What a node gave to a reader that began at the start of the log. */
 interface Served {
   readonly values: readonly string[];
-  /** Why it gave no more; absent when it gave everything below its high watermark. */
+  /**
+   * The reason why the node served no more. Undefined if it served everything below its high
+   * watermark.
+   */
   readonly refusal: string | undefined;
 }
 

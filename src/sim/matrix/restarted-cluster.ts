@@ -59,7 +59,6 @@ export class RestartedCluster {
     });
   }
 
-  /** Ends the client. */
   stopAppending(): void {
     this.#stopped = true;
   }

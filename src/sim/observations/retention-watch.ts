@@ -7,12 +7,12 @@ import { isLeader, type SimHost } from "../cluster/host.ts";
 import { TOMBSTONES_STAY_MS } from "../options.ts";
 import type { Watcher, Simulation } from "../cluster/simulation.ts";
 
-/** Settings that were replaced less long ago may still have caused a trim. */
+/** Settings that were replaced less than this long ago may still have caused a trim. */
 const SETTINGS_COUNT_MS = 10_000;
 /** Segments that should be deleted are deleted within this time after the faults. */
 const SETTLE_MS = 20_000;
 
-/** A node that runs longer has heard from a leader, if there was one. */
+/** A node that has run for longer than this has heard from a leader, if there was one. */
 const HEARS_A_LEADER_MS = 5000;
 
 interface PastSettings {
@@ -27,7 +27,7 @@ export class RetentionWatch implements Watcher {
   readonly #early: EarlyDeletion[] = [];
   readonly #simulation: Simulation;
   readonly #settings: PastSettings[] = [];
-  /** Offsets to which the log was trimmed before. */
+  /** The offsets of the trims seen so far. */
   readonly #trimmedTo = new Set<number>();
   #blackout = false;
   #latestSkewMs = Number.NEGATIVE_INFINITY;
@@ -58,7 +58,8 @@ export class RetentionWatch implements Watcher {
   /** Waits until the nodes have applied the retention policy; returns the sizes of their logs. */
   async settle(): Promise<readonly LogSize[]> {
     const simulation = this.#simulation;
-    // A node with a corrupt file deletes nothing until it is repaired. A removed one hears nothing.
+    // Two kinds of nodes are left out: one with a corrupt file deletes nothing until it is
+    // repaired, and a removed one receives no trims.
     const { members, running } = simulation;
     const intact = running.filter((host) => !host.disk.corrupt && members.includes(host));
     const sizes = () => intact.flatMap((host) => this.#sizeOf(host));
@@ -66,7 +67,10 @@ export class RetentionWatch implements Watcher {
     return sizes();
   }
 
-  /** What the check needs. `orders`: the trims that an operator requested. */
+  /**
+   * Returns the input of the retention check.
+   * @param orders The trims that an operator requested.
+   */
   record(orders: readonly TrimOrder[], sizes: readonly LogSize[]): RunRecord["retention"] {
     const { deleteRetentionMs } = this.#simulation.options.settings ?? {};
     return {
@@ -108,7 +112,8 @@ export class RetentionWatch implements Watcher {
     if (settings !== undefined && compacts(settings) && retentionBytes !== undefined) return;
     const seen = [...this.#settingsAt(timeMs), { retentionBytes, retentionMs }];
     const [oldest] = segments;
-    // Segments of the remote store are gone at once, and others when their files are deleted.
+    // Segments in the remote store leave the list at once, but local segments only when their files
+    // are deleted.
     const isGone = (oldest?.baseOffset ?? 0) >= logStartOffset;
     const last = isGone ? -1 : segments.findIndex(({ nextOffset }) => nextOffset >= logStartOffset);
     this.#trims.push({
@@ -124,7 +129,7 @@ export class RetentionWatch implements Watcher {
     });
   }
 
-  /** The settings that were in force shortly before `timeMs`. */
+  /** Returns the settings that were in force shortly before `timeMs`. */
   #settingsAt(timeMs: number): readonly PastSettings[] {
     const from = timeMs - SETTINGS_COUNT_MS;
     const first = this.#settings.findLastIndex((seen) => seen.timeMs < from);
@@ -136,7 +141,7 @@ export class RetentionWatch implements Watcher {
     const settings = node?.defaultLog.recoveredReplica?.maintenance.settings();
     if (node === undefined || settings === undefined) return [];
     const statuses = node.defaultLog.replica().maintenance.retentionStatus();
-    // A segment without records goes together with the next one that has some.
+    // A segment without records is deleted together with the next segment that has records.
     const end = statuses.findIndex(({ segment }) => hasRecords(segment)) + 1;
     const oldest = statuses.slice(0, end);
     // Nodes compact into different files, and the policy applies to those of the leader.

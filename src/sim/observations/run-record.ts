@@ -11,12 +11,12 @@ import type { Simulation } from "../cluster/simulation.ts";
 
 /** Reading all logs may take this long. */
 const READ_BACK_MS = 30_000;
-/** One batch may exceed a limit of bytes. */
+/** A node may exceed a byte limit by one batch. */
 const ONE_BATCH_BYTES = 4096;
 
 const SAMPLE_EVERY_MS = 500;
 
-/** Measures at intervals what the leaders hold. */
+/** Samples the uncommitted bytes and inflight messages of the leaders at intervals. */
 export function sampleBounds(simulation: Simulation): readonly BoundsSample[] {
   const samples: BoundsSample[] = [];
   const sample = (): void => {
@@ -25,7 +25,7 @@ export function sampleBounds(simulation: Simulation): readonly BoundsSample[] {
       const raft = node?.defaultLog.status().raft;
       if (raft === undefined) continue;
       const { commitIndex, lastIndex, peers } = raft;
-      // A single entry of any size is accepted: it would never fit.
+      // A leader accepts a single entry of any size, because a large one would otherwise never fit.
       const uncommittedBytes = lastIndex - commitIndex > 1 ? raft.uncommittedBytes : 0;
       const inflightMessages = Math.max(...peers.map((peer) => peer.inflightMessages));
       samples.push({ nodeId, timeMs, held: { uncommittedBytes, inflightMessages } });
@@ -36,7 +36,7 @@ export function sampleBounds(simulation: Simulation): readonly BoundsSample[] {
   return samples;
 }
 
-/** The limits of a simulation, and the samples to compare with them. */
+/** Returns the limits of a simulation, and the samples to compare with them. */
 export function boundsOf(
   { options, network }: Simulation,
   samples: readonly BoundsSample[],
@@ -53,8 +53,9 @@ export function boundsOf(
 }
 
 /**
- * Reads every running node's log through its own interface. `unread`: where that fails, and why.
- * Absent without a remote store: then only corruption explains it, which is judged elsewhere.
+ * Reads every running node's log through the node's own interface. `unread` lists the members where
+ * that fails, with the reason. It is undefined without a remote store, because then only corruption
+ * can cause a failure, and other checks cover that.
  */
 export async function readLogs(
   simulation: Simulation,
@@ -83,13 +84,13 @@ export async function readLogs(
   }
   await simulation.runUntil(() => waiting === 0, READ_BACK_MS);
   logs.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
-  // A removed node that has not heard of it may have an old log. Alone it proves no loss.
+  // A node that has not heard of its removal may have an old log, which by itself proves no loss.
   const isOfMember = (read: ReadLog) =>
     simulation.members.some((one) => one.nodeId === read.nodeId);
   return { logs: logs.some(isOfMember) ? logs : [], unread: simulation.remoteStore && unread };
 }
 
-/** The named producers and groups that each node knows. */
+/** Returns the named producers and groups that each node knows. */
 export function namesOf({ running }: Simulation, log: SimLog): readonly KnownNames[] {
   return running.flatMap((host) => {
     const { nodeId } = host;
@@ -102,7 +103,7 @@ export function namesOf({ running }: Simulation, log: SimLog): readonly KnownNam
   });
 }
 
-/** Hashes of the sealed segments and checkpoints, which must be equal on all nodes. */
+/** Hashes the sealed segments and checkpoints, which must be equal on all nodes. */
 export function sealedFiles({ running }: Simulation, log: SimLog): readonly SealedFile[] {
   return running.flatMap((host) => {
     const { nodeId, disk } = host;

@@ -22,7 +22,7 @@ export class StampWatch implements Watcher {
   readonly stamps: StampSeen[] = [];
   readonly #simulation: Simulation;
   #clocks: SeenClock[] = [];
-  /** Differences between the clocks of majorities and the simulation's clock. */
+  /** The offsets from the simulation's clock of all clocks that a majority has agreed with. */
   readonly #shown: number[] = [];
   /** All groups of voters so far. */
   readonly #electorates = new Map<string, readonly NodeId[]>();
@@ -106,7 +106,7 @@ export class StampWatch implements Watcher {
       if (!this.#shown.includes(skewMs)) this.#shown.push(skewMs);
   }
 
-  /** The clocks that are near those of a majority of some group of voters. */
+  /** Returns the skews of the clocks that agree with a majority of some group of voters. */
   #majoritySkews(
     clocks: readonly Omit<SeenClock, "seenMs">[],
     electorates: readonly (readonly NodeId[])[],

@@ -126,11 +126,13 @@ const CATCH_UP_ENTRIES = 50;
 export class MessageStates implements Watcher {
   readonly #count: CountRareState;
   readonly #terms = new Map<NodeId, number>();
-  /** First entry of the segment that a node began last. */
+  /** The first index of the newest segment on each node. */
   readonly #activeFrom = new Map<NodeId, number>();
-  /** prevLogIndex that a follower refused last; gone once it accepts. */
+  /**
+   * The `prevLogIndex` that each follower refused last. It is removed once the follower accepts.
+   */
   readonly #refused = new Map<NodeId, number>();
-  /** Where followers were when a new stream or a refusal made them start over. */
+  /** The index from which each follower has been catching up since its last refusal. */
   readonly #from = new Map<NodeId, number>();
 
   constructor(count: CountRareState) {

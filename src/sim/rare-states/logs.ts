@@ -12,7 +12,7 @@ const MANY_ENTRIES = 10;
 /** The log of one process, as far as it is known. */
 interface Seen {
   truncations: number;
-  /** First entries of the segments that this process has begun. */
+  /** The first indexes of the segments that this process has begun. */
   rolledAt: number[];
   synced: number;
   committed: number;
@@ -105,7 +105,7 @@ export class MemberStates implements Watcher {
   readonly #logs = new MemberLogs([]);
   /** The disks with which nodes have voted. */
   readonly #disks = new Map<NodeId, string>();
-  /** Who began the change with this entry. */
+  /** The leader that began each joint configuration, by the index of its entry. */
   readonly #beginners = new Map<number, NodeId>();
 
   constructor(count: CountRareState) {
@@ -147,7 +147,7 @@ export class MemberStates implements Watcher {
   }
 }
 
-/** Rare states by the disk operation of log maintenance at which a process ends. */
+/** Maps the disk operation of log maintenance at which a process ends to a rare state. */
 const PLACES: readonly (readonly [RegExp, RareState])[] = [
   [/^(create|write|sync) .*\.checkpoint/, "crash.atCheckpoint"],
   [/^rename .*\.checkpoint/, "crash.atCheckpointRename"],
@@ -160,7 +160,7 @@ const PLACES: readonly (readonly [RegExp, RareState])[] = [
   [/^syncDirectory .*snapshots/, "crash.atSnapshotDirectory"],
 ];
 
-/** Rare states by the note that a node traces when it has opened its log. */
+/** Maps the note that a node traces when it has opened its log to a rare state. */
 const NOTES: readonly (readonly [RegExp, RareState])[] = [
   [/finished an interrupted reset/, "boot.resetFinished"],
   [/the log begins after it/, "boot.prefixDropFinished"],
@@ -172,7 +172,7 @@ const NOTES: readonly (readonly [RegExp, RareState])[] = [
 /** The maintenance work that one process has begun. */
 interface Work {
   compacting: boolean;
-  /** A snapshot was received and is not installed yet. */
+  /** True if a snapshot was received and is not installed yet. */
   installing: boolean;
   readonly sending: Set<string>;
 }

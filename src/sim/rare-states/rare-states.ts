@@ -64,7 +64,7 @@ export class RareStates {
         this.count(values.has(append.values[0] ?? "") ? "unknown.found" : "unknown.notFound");
   }
 
-  /** Counts deleted keys of which no record is left, not even the deletion. */
+  /** Counts the deleted keys of which no record is left, not even the tombstone. */
   #countDeletedKeys(appends: RunRecord["appends"], log: ReadLog | undefined): void {
     const { compactedTo = 0, snapshotEnd = 0, entries = [] } = log ?? {};
     const left = new Set(entries.flatMap(({ values }) => values.map(keyOf)));

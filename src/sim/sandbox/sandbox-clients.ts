@@ -1,4 +1,5 @@
-// The programs that use the nodes of the sandbox; `sandbox-producer.ts` has one more.
+// This file has the programs that use the nodes of the sandbox. One more is in
+// `sandbox-producer.ts`.
 import { Scope } from "../../client/scope.ts";
 import { LogError } from "../../common/errors.ts";
 import type { AppendRecord } from "../../common/scene.ts";
@@ -18,7 +19,7 @@ const RECONNECT_MS = 60;
 
 /** One record of the sandbox. */
 export interface Order {
-  /** Counts the appends of all programs from 1. */
+  /** The number of the order, counted from 1 across all programs. */
   readonly number: number;
   readonly key: Uint8Array | undefined;
   readonly value: Uint8Array;
@@ -37,7 +38,10 @@ export function orderOf(number: number, hasKey: boolean): Order {
   return { number, key, value: encoder.encode(`order ${number}`.padEnd(VALUE_BYTES, ".")) };
 }
 
-/** Customer 1 has every second order, customer 2 every fourth, and so on: old keys stay, too. */
+/**
+ * Gives customer 1 every second order, customer 2 every fourth, and so on. Some keys are thus rare,
+ * and their old records survive compaction.
+ */
 function customerOf(order: number): number {
   return 32 - Math.clz32(order & -order);
 }
@@ -46,7 +50,7 @@ function customerOf(order: number): number {
 export class PlainAppender {
   readonly #scene: AppendScene;
   readonly #program: ClientProcess;
-  /** The position in `#addresses` of the node that it takes for the leader. */
+  /** The position in `#addresses` of the node that this client believes to be the leader. */
   #believed = 0;
 
   constructor(scene: AppendScene) {
@@ -67,7 +71,7 @@ export class PlainAppender {
     }
   }
 
-  /** Appends so many batches in quick succession, as soon as a leader accepts them. */
+  /** Appends `batches` batches in quick succession, as soon as a leader accepts appends. */
   async fill(batches: number, records: number): Promise<void> {
     const { hosts } = this.#scene.simulation;
     const isReady = (host: SimHost): boolean => host.node?.defaultLog.status().raft?.ready === true;
@@ -107,7 +111,10 @@ export class PlainAppender {
     this.#scene.emit({ ...told, outcome, code: result.code });
   }
 
-  /** Each call has its own connection: an old one may lead to a machine that has lost its power. */
+  /**
+   * Makes one Append call on a new connection, because an old connection may lead to a machine that
+   * has lost power.
+   */
   async #call(address: string, orders: readonly Order[]): Promise<AppendResponse> {
     const batch = encodeRecordBatch(orders.map(({ key, value }) => ({ key, value, headers: [] })));
     const request = {
@@ -138,7 +145,7 @@ export async function keepReading(
   for (;;) {
     await program.sleep(RECONNECT_MS);
     try {
-      // A client that retries would go on at another node.
+      // Retries are off, because a client that retries would continue at another node.
       await using client = await program.connect({ endpoints: [address], retry: false });
       reached(offset);
       const tail = client.tail({ from: { offset }, consistency: "local", maxBytes: READ_BYTES });

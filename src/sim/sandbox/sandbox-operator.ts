@@ -29,7 +29,7 @@ export async function withChannel<T>(
   }
 }
 
-/** What a person asks of the nodes of a sandbox. A refusal becomes part of the scene. */
+/** Sends the user's requests to the nodes of a sandbox. A refusal becomes part of the scene. */
 export class SandboxOperator {
   readonly #simulation: Simulation;
 
@@ -78,7 +78,7 @@ export class SandboxOperator {
     });
   }
 
-  /** A member of the group reads up to `count` records, and commits its position. */
+  /** Lets a member of the group read up to `count` records and commit its position. */
   consume(count: number): Promise<void> {
     return this.#atLeader(`The group ${GROUP} reads nothing`, async () => {
       const program = new ClientProcess(this.#simulation, seededRandom(0));
@@ -114,7 +114,7 @@ export class SandboxOperator {
   }
 }
 
-/** The leader of the highest term. */
+/** Returns the running leader with the highest term. */
 export function leaderOf({ running }: Simulation): SimHost | undefined {
   const termOf = ({ node }: SimHost): number => node?.defaultLog.status().raft?.currentTerm ?? 0;
   return running.filter(isLeader).sort((a, b) => termOf(b) - termOf(a))[0];

@@ -12,25 +12,30 @@ import { messageName, type SandboxAction, type Scenario, type Variant } from "./
 import { entriesIn, SceneObserver } from "./scene-observer.ts";
 import { Simulation } from "../cluster/simulation.ts";
 
-/** So slow that messages can be watched. */
+/** The network is so slow that the user can watch messages travel. */
 const DELAY_MS_MIN = 8;
 const DELAY_MS_MAX = 22;
-/** Appends of one `append`: enough to see them travel together. */
+/** The action `append` makes this many appends, which is enough to see them travel together. */
 const APPENDS_AT_ONCE = 12;
 const CONSUMED_AT_ONCE = 10;
-/** A batch that is too large for the journal: it goes straight into its segment. */
+/**
+ * A batch of this many records is too large for the journal, and goes straight into its segment.
+ */
 const TORN_RECORDS = 100;
-/** What the log of a variant that is filled first begins with. */
+/** The number and size of the batches with which some variants fill their log at the start. */
 const FIRST_BATCHES = 115;
 const BATCH_RECORDS = 5;
 
 /** The variants whose log begins empty, and in which a client appends all the time. */
 const BUSY: readonly (Variant | undefined)[] = [undefined, "kept", "encrypted", "figure8"];
 
-/** Production nodes for a person to try things on: a client appends, and another one reads. */
+/**
+ * A simulated cluster of production nodes for the user to experiment with. One client appends, and
+ * another reads.
+ */
 export class Sandbox {
   readonly simulation: Simulation;
-  /** Receives the scene. */
+  /** Receives the records of the scene. */
   emit: (record: SceneRecord) => void;
   readonly #observer: SceneObserver;
   readonly #appender: PlainAppender;
@@ -38,7 +43,7 @@ export class Sandbox {
   readonly #clocks = new Map<string, JumpingClock>();
   /** The `drop` actions that still wait for their message. */
   readonly #drops = new Set<SandboxAction>();
-  /** The leaders of these terms get no entry of their own term across. */
+  /** The network drops every entry that the leaders of these terms create. */
   readonly #lostTerms = new Set<number>();
 
   constructor(scenario: Scenario, emit: (record: SceneRecord) => void) {
@@ -91,9 +96,10 @@ export class Sandbox {
     if (timeMs > this.nowMs) await this.simulation.runFor(timeMs - this.nowMs);
   }
 
-  /** Plans an action. */
+  /** Schedules an action for its time. */
   act(action: SandboxAction): void {
-    // Clients work at whole milliseconds: so it does not matter whether they planned before this.
+    // Clients act at whole milliseconds. Adding half of one makes the order independent of who
+    // planned first.
     this.simulation.time.plan(action.atMs + 0.5 - this.nowMs, () => {
       this.#do(action);
       this.#observer.look();
@@ -166,7 +172,10 @@ export class Sandbox {
     this.#clocks.get(host.nodeId)?.jumpTo(dueMs);
   }
 
-  /** As in Figure 8 of the paper, the second and the third leader get no entry of theirs across. */
+  /**
+   * Drops the entries that the second and the third leader create, as in Figure 8 of the Raft
+   * paper.
+   */
   #loseEntriesOfLaterLeaders(): void {
     let leaders = 0;
     this.simulation.watchers.push({

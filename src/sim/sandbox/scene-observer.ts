@@ -11,12 +11,12 @@ import type { SimHost } from "../cluster/host.ts";
 import type { DeliveredMessage } from "../network/network.ts";
 import type { Simulation, SimulationEvent } from "../cluster/simulation.ts";
 
-/** Segments, snapshots and links are looked at again after this time. */
+/** The observer samples segments, snapshots and links at this interval. */
 const LOOK_EVERY_MS = 20;
 
 const LOG_FILE = /\/log\/|\/journal$/;
 
-/** Events that say no more than the positions of a node do. */
+/** The scene leaves out these events, because the positions of a node already show them. */
 const IN_POSITIONS: ReadonlySet<string> = new Set([
   "entry.appended",
   "entry.committed",
@@ -26,7 +26,10 @@ const IN_POSITIONS: ReadonlySet<string> = new Set([
   "scrub.passed",
 ]);
 
-/** Tells a scene of a simulation. It changes nothing, so the run is the same without it. */
+/**
+ * Turns a simulation into the records of a scene. It changes nothing, so the run is the same
+ * without it.
+ */
 export class SceneObserver {
   readonly #simulation: Simulation;
   readonly #emit: (record: SceneRecord) => void;
@@ -39,8 +42,8 @@ export class SceneObserver {
   #cutLinks = "";
 
   /**
-   * Attach it before the first node starts.
-   * @param aheadMs how far the clock of a node is ahead of the simulation
+   * Create the observer before the first node starts.
+   * @param aheadMs Returns how far the clock of a node is ahead of the simulation.
    */
   constructor(
     simulation: Simulation,
@@ -65,7 +68,7 @@ export class SceneObserver {
     for (const { nodeId } of hosts) this.#change(nodeId, { process: "down" });
   }
 
-  /** Tells what has changed since the last step, for example because of a fault. */
+  /** Emits what has changed since the last step, for example because of a fault. */
   look(): void {
     this.#tellEvents();
     for (const host of this.#simulation.hosts) this.#change(host.nodeId, pictureOf(host));
@@ -81,7 +84,7 @@ export class SceneObserver {
     this.#emit({ kind: "links", timeMs: this.#nowMs, cut });
   }
 
-  /** Changes the picture of a node by what only a client knows. */
+  /** Adds the positions of readers, which only a client knows, to the picture of a node. */
   changeReaders(nodeId: NodeId, readers: NodePicture["readers"]): void {
     this.#change(nodeId, { readers });
   }
@@ -90,7 +93,7 @@ export class SceneObserver {
     return this.#simulation.time.nowMs;
   }
 
-  /** Tells what a starting node does with its segments, their indexes and its journal. */
+  /** Emits what a starting node does with its segments, their indexes and its journal. */
   #watchRecovery({ nodeId: node, disk }: SimHost): void {
     this.#recovering.add(node);
     disk.observe(({ kind: operation, path, detail }) => {
@@ -117,7 +120,7 @@ export class SceneObserver {
   }
 
   #arrived({ from, to, message: sent, sentMs, delivery }: DeliveredMessage): void {
-    // It arrives later, when its receiver goes on.
+    // A held message arrives later, when its receiver resumes.
     if (delivery === "held") return;
     this.#tellEvents();
     const { message } = sent;
@@ -173,7 +176,7 @@ export class SceneObserver {
   }
 }
 
-/** What a node's core knows. */
+/** Returns the part of a node's picture that comes from its Raft core. */
 function raftPictureOf(raft: RaftStatus): PictureChanges {
   const { role, currentTerm, votedFor, leaderId, ready, peers } = raft;
   const { firstIndex, lastIndex, durableIndex, commitIndex, appliedIndex, firstFaulty } = raft;
@@ -201,13 +204,16 @@ function raftPictureOf(raft: RaftStatus): PictureChanges {
   };
 }
 
-/** A node that has just joined has no log yet, which would name the members. */
+/**
+ * Returns true for a learner, and for a node that has just joined and has no log yet that names the
+ * members.
+ */
 function isLearner({ configuration, nodeId }: RaftStatus): boolean {
   const { learners = [], voters } = configuration.membership;
   return learners.includes(nodeId) || voters.length === 0;
 }
 
-/** What is seen of a host beside the steps of its core. */
+/** Returns the part of a host's picture that does not come from the steps of its core. */
 function pictureOf({ process, halted, node }: SimHost): PictureChanges {
   if (halted !== undefined) return { process: "halted", reason: halted.message };
   if (!process.alive) return { process: "down", reason: undefined };
@@ -229,7 +235,10 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
   };
 }
 
-/** The runs of terms after an event of the log; undefined: the event does not change them. */
+/**
+ * Returns the runs of terms after an event of the log, or undefined if the event does not change
+ * them.
+ */
 function termsAfter(
   event: string,
   facts: TraceFacts,
@@ -252,7 +261,7 @@ function termsAfter(
   });
 }
 
-/** The entries that a message carries. On the way, only its frames name them. */
+/** Returns the headers of the entries in a message. In transit, only its frames name them. */
 export function entriesIn({ frames }: PeerMessage): readonly FrameHeader[] {
   const bytes = Buffer.concat(frames);
   const view = viewOf(bytes);
@@ -262,7 +271,7 @@ export function entriesIn({ frames }: PeerMessage): readonly FrameHeader[] {
   return headers;
 }
 
-/** The fields of a message but type and term, as plain values. */
+/** Returns the fields of a message as plain values, without its type, term and entries. */
 function fieldsOf(message: Message): TraceFacts {
   const { type: _, term: __, ...fields } = message;
   return Object.fromEntries(

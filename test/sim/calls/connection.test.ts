@@ -5,7 +5,7 @@ import { ALL_LOST } from "../../../src/sim/disk/index.ts";
 import { Simulation } from "../../../src/sim/cluster/simulation.ts";
 
 describe("a simulated connection", () => {
-  it("is given up after a power loss of its node, even if no call lasts until a ping", async () => {
+  it("is closed after its node loses power, even if no call lasts until a ping", async () => {
     const simulation = new Simulation(1, {
       nodes: 1,
       segmentBytes: 4096,

@@ -18,14 +18,14 @@ async function armed(faults: string) {
   return { cluster, nemesis, simulation };
 }
 
-describe("a fault that has not struck when all faults end", () => {
+describe("a fault that is still pending when all faults end", () => {
   it.each([
     "crash-at-store",
     "store-trouble",
     "crash-at-place",
     "crash-at-disk-operation",
     "sync-error",
-  ])("never strikes: %s", async (faults) => {
+  ])("never takes effect: %s", async (faults) => {
     const { cluster, nemesis, simulation } = await armed(faults);
     nemesis.stop();
     const before = simulation.events.length;
@@ -51,7 +51,7 @@ describe("a fault that has not struck when all faults end", () => {
     expect(waiting).toBe(0);
   });
 
-  it("leaves no node down whose disk reports an error just after the end", async () => {
+  it("restarts a node whose disk reports an error just after the end", async () => {
     const { cluster, nemesis, simulation } = await armed("sync-error");
     const leader = await cluster.leader();
     const { disk } = cluster.host(leader.nodeId);

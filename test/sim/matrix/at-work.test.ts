@@ -81,7 +81,7 @@ describe("corruption that is found in a running cluster", () => {
 });
 
 describe("corruption in the log of a leader", () => {
-  it("below its commit index keeps it from appending anything until it is repaired", async () => {
+  it("stops its appends until the repair, if it lies below the commit index", async () => {
     const image = await prepareImage();
     let repairing = 0;
     for (let seed = 1; seed <= 12; seed++) {
@@ -105,7 +105,7 @@ describe("corruption in the log of a leader", () => {
     expect(repairing).toBeGreaterThan(1);
   });
 
-  it("above its commit index is cut when a majority denies it in the leader's term", async () => {
+  it("is cut off above the commit index if a majority denies it in that term", async () => {
     const image = await prepareImage();
     let cutByLeader = 0;
     for (let seed = 1; seed <= 12; seed++) {

@@ -22,7 +22,7 @@ describe("corruption on every node at once", () => {
     expect(failures).toEqual([]);
   });
 
-  it("in both copies of an identity halts that node; the others go on", async () => {
+  it("halts a node that loses both copies of its identity, while the others continue", async () => {
     const cluster = new RestartedCluster(await prepareImage(), 5);
     const host = cluster.host("n2");
     for (const copy of [0, 1]) host.disk.flip(`data/identity.${copy}`, 20);
@@ -33,7 +33,7 @@ describe("corruption on every node at once", () => {
     expect(await whyNotWhole(cluster)).toBeUndefined();
   });
 
-  it("in both copies of the hard state leaves a node that follows and has no vote", async () => {
+  it("makes a node a non-voter if both copies of its hard state are corrupt", async () => {
     const cluster = new RestartedCluster(await prepareImage(), 5);
     const host = cluster.host("n2");
     for (const copy of [0, 1]) host.disk.flip(`data/hard-state.${copy}`, 20);
@@ -48,7 +48,7 @@ describe("corruption on every node at once", () => {
     expect(await whyNotWhole(cluster)).toBeUndefined();
   });
 
-  it("in an entry and its index entry halts that node and names the place", async () => {
+  it("halts a node that loses an entry and its index entry, naming the place", async () => {
     const image = await prepareImage();
     const cluster = new RestartedCluster(image, 5);
     const host = cluster.host("n3");

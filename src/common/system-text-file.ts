@@ -107,7 +107,7 @@ class Content {
     if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes.length % 2 === 0) bytes.swap16();
     const text = bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8");
     if (text.includes("\0"))
-      throw this.#refusal(`${this.#path}: is no text in UTF-8: it has zero bytes`, WRONG);
+      throw this.#refusal(`${this.#path}: is not UTF-8 text: it has zero bytes`, WRONG);
     return text.replace(/^\uFEFF/, "").replaceAll(/\r\n?/g, "\n");
   }
 

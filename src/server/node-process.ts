@@ -23,20 +23,20 @@ import type { NodeLogger } from "./node-logger.ts";
 import { addProcessMetrics } from "./process-metrics.ts";
 import { packageVersion } from "./package-files.ts";
 
-/** What the process of a node decides. */
+/** What the process that runs a node provides to it. */
 interface ProcessOptions {
   readonly limits: PortLimits;
   readonly logger: NodeLogger;
-  /** The node cannot go on. */
+  /** Called when the node cannot go on. */
   readonly halt: (error: FatalError) => void;
-  /** Absent: the process builds no state from the log. */
+  /** The program's own state machine. Undefined if the process builds no state from the log. */
   readonly embedded?: EmbeddedState;
 }
 
 /** A node of this process that serves clients. */
 interface RunningNode {
   readonly node: LogNode;
-  /** With the port that was chosen for clients. */
+  /** The configuration, with the client port that was really chosen. */
   readonly config: NodeConfig;
   /** Hands over the leadership, and closes everything. */
   close(): Promise<void>;

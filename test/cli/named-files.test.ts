@@ -24,7 +24,7 @@ describe("a file without an end", () => {
   ])("is refused by `%s`", async (line) => {
     const options = { cwd, nodeFlags: [SMALL_HEAP], env: { XDG_CONFIG_HOME: cwd } };
     const { code, stderr } = await balsa(line.split(" "), options);
-    expect(stderr).toMatch(/\/dev\/\w+: is (no text in UTF-8|larger than 1 MiB)/);
+    expect(stderr).toMatch(/\/dev\/\w+: is (not UTF-8 text|larger than 1 MiB)/);
     expect(code).toBe(3);
   });
 });

@@ -104,7 +104,7 @@ export class LiveSource implements ViewSource {
     if (directory === undefined)
       throw new RequestError(404, `the files of ${node} are not on this machine`);
     if (!/^[\w-]+\.(log|compacted)$/.test(file))
-      throw new RequestError(400, `"${file}" is no segment`);
+      throw new RequestError(400, `"${file}" is not a segment`);
     const { inspectSubject } = await import("../../storage/hexdump/structures.ts");
     const { nodeFileSystem } = await import("../../storage/node-file-system.ts");
     try {

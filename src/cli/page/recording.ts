@@ -40,7 +40,7 @@ export async function openRecording(file: string): Promise<OpenedRecording> {
   }
   throw invalidValue(
     file,
-    "is no recording",
+    "is not a recording",
     "make one: balsa trace --out FILE, balsa sim run --trace FILE, balsa chaos run --keep FOLDER",
   );
 }

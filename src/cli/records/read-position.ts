@@ -24,7 +24,7 @@ export function parseFrom(flag: string, text: string): ReadFrom {
   if (from !== undefined) return from;
   throw invalidValue(
     flag,
-    `"${text}" is no position`,
+    `"${text}" is not a valid position`,
     "start, end, an offset, -N for the last N, or @time: @2026-01-31T12:00:00Z",
   );
 }

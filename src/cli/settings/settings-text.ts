@@ -44,7 +44,7 @@ export function settingNamed(key: string): SettingName {
   if (known !== undefined) return known;
   throw invalidValue(
     key,
-    "each node has its own; it is no setting of the log",
+    "each node has its own; it is not a setting of the log",
     "change it in the node's file and start the node again",
   );
 }

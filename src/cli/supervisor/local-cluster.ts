@@ -134,7 +134,7 @@ async function nodeProcess(
   line: ProcfileLine,
   { command, directory, environment, words, doubt }: NodeStart,
 ): Promise<NodeProcess> {
-  if (command.includes("\uFFFD")) throw misread("it is no text in UTF-8", "save the file as UTF-8");
+  if (command.includes("\uFFFD")) throw misread("it is not UTF-8 text", "save the file as UTF-8");
   const flags = configFlagsIn(readArguments("start", start, words));
   const { config } = await loadConfig(flags, directory, environment);
   const inherits = Object.keys(process.env).some((name) =>

@@ -16,12 +16,12 @@ describe("a position", () => {
   ])("reads %s", (text, from) => expect(parseFrom("-o", text)).toEqual(from));
 
   it("refuses a day that its month does not have", () => {
-    expect(() => parseFrom("-o", "@2026-02-29T12:00:00Z")).toThrow("is no position");
+    expect(() => parseFrom("-o", "@2026-02-29T12:00:00Z")).toThrow("is not a valid position");
     expect(parseFrom("-o", "@2028-02-29")).toEqual({ timestamp: Date.UTC(2028, 1, 29) });
   });
 
   it.each(["", "begin", "1e3", "+5", "-", "--5", "@", "@noon", "@2026-13-99", "9007199254740993"])(
     "refuses %j",
-    (text) => expect(() => parseFrom("-o", text)).toThrow(/^-o: .* is no position$/),
+    (text) => expect(() => parseFrom("-o", text)).toThrow(/^-o: .* is not a valid position$/),
   );
 });

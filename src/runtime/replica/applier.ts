@@ -6,15 +6,15 @@ import type { ReplicaContext } from "./replica-context.ts";
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Called after each advance, in order. `term` is that of the entry at `index`; absent when a
- * corrupt entry stopped the advance before the commit index.
+ * A callback that runs each time the applied index advances. `term` is the term of the entry at
+ * `index`. It is undefined if a corrupt entry stopped the advance before the commit index.
  */
 type Applied = (index: LogIndex, term: Term | undefined) => void;
 
 /**
  * Applies committed entries to the state machine. Most data entries only move the high watermark,
- * so they are never read back; the others, which change more, wait here from the moment they enter
- * the log. Nothing is applied from the first corrupt entry on until it is repaired
+ * so they are never read back. Entries that change more of the state are kept here from the moment
+ * they enter the log. Applying stops at the first corrupt entry until that entry is repaired
  * (docs/internals/repair.md).
  */
 export class Applier {
@@ -22,13 +22,15 @@ export class Applier {
   /** Receives the state at the end of every segment. */
   readonly #checkpoints: Pick<Checkpointer, "captured">;
   readonly #applied: Applied;
-  /** Entries that change the state and are not applied, in order; data entries without payload. */
+  /** The unapplied entries that change the state, in order. Data entries have no payload here. */
   #changes: Frame[] = [];
-  /** Last indexes of segments that have ended and are not wholly applied. */
+  /** The last index of each segment that has ended and is not completely applied. */
   #ends: LogIndex[] = [];
   #committed: { index: LogIndex; term: Term };
   #busy = false;
-  /** Grows when a snapshot replaces entries: what was asked of the log before does not count. */
+  /**
+   * Increases when a snapshot replaces entries, so that the results of earlier reads are ignored.
+   */
   #generation = 0;
 
   constructor(
@@ -42,14 +44,14 @@ export class Applier {
     this.#committed = { index: context.state.appliedIndex, term: Term(0) };
   }
 
-  /** Takes over what a start found after the applied state: `changes`, and ends of segments. */
+  /** Takes over the unapplied `changes` and the segment ends that recovery found in the log. */
   recovered(changes: readonly Frame[]): void {
     this.#changes = [...changes];
     for (const { state, lastIndex } of this.#context.log.segments())
       if (state !== "active") this.#segmentEnded(lastIndex);
   }
 
-  /** To be called before entries are appended to the log. */
+  /** Must be called before entries are appended to the log. */
   appending(frames: FrameBlock): void {
     for (let at = 0; at < frames.count; at++)
       if (frames.changesState(at)) this.#changes.push(withoutRecords(frames.frame(at)));
@@ -59,7 +61,7 @@ export class Applier {
         this.#segmentEnded(LogIndex(frames.index(at) - 1));
   }
 
-  /** A snapshot replaced the whole log, and the state is that of the snapshot. */
+  /** Resets the applier after a snapshot has replaced the whole log and the state. */
   reset(): void {
     this.#generation++;
     this.#busy = false;
@@ -68,7 +70,10 @@ export class Applier {
     this.#committed = { index: this.#context.state.appliedIndex, term: Term(0) };
   }
 
-  /** A snapshot replaced all entries up to `index`, and is applied; later entries still wait. */
+  /**
+   * Forgets the entries up to `index`, which an applied snapshot has replaced. Later entries still
+   * wait to be applied.
+   */
   compactedLogReplaced(index: LogIndex): void {
     this.#generation++;
     this.#busy = false;
@@ -78,10 +83,10 @@ export class Applier {
     this.resume();
   }
 
-  /** A corrupt entry is intact again. */
+  /** Continues applying after a corrupt entry has been repaired. */
   repaired(frame: Frame): void {
     const { index } = frame.header;
-    // Corruption that was found while the node ran removed nothing from memory.
+    // If the corruption was found while the node was running, the entry is still in memory.
     const waits = this.#changes.some(({ header }) => header.index === index);
     if (index > this.#context.state.appliedIndex && !waits && changesState(frame.header)) {
       this.#changes.push(withoutRecords(frame));
@@ -90,18 +95,18 @@ export class Applier {
     this.resume();
   }
 
-  /** Continues if a repair has removed the corruption that stopped it. */
+  /** Continues applying, unless a corrupt entry still blocks it. */
   resume(): void {
     if (!this.#busy) this.#advance();
   }
 
   truncated(from: LogIndex): void {
     this.#changes = this.#changes.filter((frame) => frame.header.index < from);
-    // A segment that lost all entries after its end is written to again.
+    // A segment becomes the active one again if all entries after its end are truncated.
     this.#ends = this.#ends.filter((index) => index + 1 < from);
   }
 
-  /** The entry (index, term) is committed. */
+  /** Applies the entries up to the newly committed entry with this index and term. */
   commit(index: LogIndex, term: Term): void {
     this.#committed = { index, term };
     this.resume();
@@ -137,7 +142,10 @@ export class Applier {
     );
   }
 
-  /** The commit index, or the last entry before the first corrupt one that is not applied yet. */
+  /**
+   * Returns the entry to apply up to: the commit index, or the entry before the first unapplied
+   * corrupt entry if that comes earlier.
+   */
   #target(): { readonly index: LogIndex; readonly term: Term | undefined } {
     const { index, term } = this.#committed;
     const faulty = this.#context.log.faulty.find(
@@ -172,7 +180,7 @@ export class Applier {
   }
 }
 
-/** A data entry changes the state by its header alone: its records must not stay in memory. */
+/** Drops the records of a data entry to save memory. Only its header changes the state. */
 function withoutRecords(frame: Frame): Frame {
   return frame.header.type === "data" ? { header: frame.header, bytes: NO_BYTES } : frame;
 }

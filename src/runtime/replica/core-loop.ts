@@ -4,14 +4,15 @@ import type { Core, EventPayload } from "./replica-context.ts";
 
 type RunEffect = (effect: Effect, payload: EventPayload) => void;
 
-/** A shorter stall costs at most the leadership, and needs no person. */
+/**
+ * A disk stall is reported after this time. A shorter stall costs at most the leadership and needs
+ * no operator.
+ */
 const STALLED_MS = 10_000;
 
 const NO_PAYLOAD: EventPayload = {};
 
-/**
- * Steps one event after the other through the core, and carries out its effects before the next.
- */
+/** Feeds events to the core one at a time, and carries out the effects of each before the next. */
 export class CoreLoop implements Core {
   readonly #raft: Raft;
   readonly #context: NodeContext;
@@ -32,13 +33,16 @@ export class CoreLoop implements Core {
     return this.#raft.status();
   }
 
-  /** Says so if the disk hangs. */
+  /** A description of the stall if the disk hangs, or undefined if it works. */
   get diskStall(): string | undefined {
     if (!this.#raft.isDiskStalled(this.#context.clock.nowMs(), STALLED_MS)) return undefined;
     return `its disk has finished no write for more than ${STALLED_MS / 1000} seconds`;
   }
 
-  /** Gives `run` every effect from now on. What it posts is stepped when all effects are done. */
+  /**
+   * Sets the function that carries out effects. If it posts an event, the core receives that event
+   * after all effects of the current step are done.
+   */
   attach(run: RunEffect): void {
     this.#run = run;
   }
@@ -49,12 +53,12 @@ export class CoreLoop implements Core {
     if (!this.#stepping && !this.#held) this.#drain();
   }
 
-  /** Steps nothing, and so sends nothing, until `release`; events wait. */
+  /** Pauses the core until `release` is called. Events are queued, and nothing is sent. */
   hold(): void {
     this.#held = true;
   }
 
-  /** Continues with `first`, before the events that waited. */
+  /** Resumes the core. It receives `first` before the queued events. */
   release(first: RaftEvent): void {
     this.#held = false;
     if (this.#stopped) return;

@@ -3,10 +3,12 @@ import type { NodeContext } from "../context.ts";
 import type { SharedTick } from "../shared-tick.ts";
 
 /**
- * The core's one deadline on a real timer. It moves at almost every message. If it moves to a later
- * time, the running timer fires and is set again, which costs less than a new timer each time.
- * With a shared tick, the core is woken early, at the last tick before the deadline: a leader sends
- * its heartbeats then, and a follower asks for the deadline that it has by now.
+ * Runs the core's single deadline on a real timer. The deadline moves with almost every message. If
+ * it moves to a later time, the running timer is left to fire and is then set again, which is
+ * cheaper than a new timer for each move.
+ *
+ * With a shared tick, the core is woken early, at the last tick before the deadline. A leader then
+ * sends its heartbeats, and a follower requests its current deadline.
  */
 export class Deadline {
   readonly #context: Pick<NodeContext, "clock" | "scheduler">;

@@ -19,7 +19,7 @@ import type { SnapshotReceiver } from "./snapshots/receiver.ts";
 import type { SnapshotSender } from "./snapshots/sender.ts";
 import { Timeouts } from "./timeouts.ts";
 
-/** The parts of a replica that have a share in the effects. */
+/** The parts of a replica that help to carry out effects. */
 interface ReplicaParts {
   readonly proposals: ProposalQueue;
   readonly reader: LogReader;
@@ -31,15 +31,15 @@ interface ReplicaParts {
 
 type EffectOf<Type extends Effect["type"]> = Extract<Effect, { type: Type }>;
 
-/** Carries out what the core asks for: one method for each effect (docs/internals/raft.md). */
+/** Carries out the effects that the core returns (docs/internals/raft.md). */
 export class Effects implements Sender {
   readonly #context: ReplicaContext;
   readonly #parts: ReplicaParts;
   readonly #applier: Applier;
   readonly #deadline: Deadline;
-  /** Absent: the default log, which waits for no other. */
+  /** Undefined for the default log, whose timeouts do not depend on another log. */
   readonly #timeouts: Timeouts | undefined;
-  /** How much is being read from the disk for each follower. */
+  /** The number of bytes that are being read from the disk for each follower. */
   readonly #reading = new Map<NodeId, number>();
 
   constructor(context: ReplicaContext, parts: ReplicaParts, applier: Applier) {
@@ -117,7 +117,10 @@ export class Effects implements Sender {
     }
   }
 
-  /** Heartbeats carry the log's time, their answers and votes the time of this node's clock. */
+  /**
+   * Sends a message with a time attached. A heartbeat carries the log time, and every other message
+   * carries this node's wall clock.
+   */
   #send({ to, message }: EffectOf<"send">): void {
     const { clock, log, time } = this.#context;
     const clockMs =
@@ -152,10 +155,11 @@ export class Effects implements Sender {
     for (const peer of before) if (!members.peers.includes(peer)) transport.closeStreams(peer);
     for (const peer of members.peers)
       core.post({ type: "peerAdmitted", peer, admitted: validation.marks.isAdmitted(peer) });
-    // Nobody has another disk in the place of one that was removed.
+    // This node may have been removed and added again, so the core must learn whether its disk
+    // counts as a voter.
     if (membersOf(membership).has(nodeId))
       core.post({ type: "peerAdmitted", peer: nodeId, admitted: validation.marks.ownDiskIsVoter });
-    // Often only an address has changed.
+    // The event is not traced if only an address has changed, which is common.
     const facts = memberFacts(membership);
     if (JSON.stringify(facts) !== JSON.stringify(memberFacts(old)))
       tracer.trace("members.changed", { index, ...facts });
@@ -174,7 +178,10 @@ export class Effects implements Sender {
     this.#context.log.append(frames);
   }
 
-  /** One event for each run of equal terms: enough to know the term of every entry of the log. */
+  /**
+   * Traces one event for each run of entries with equal terms. That is enough to know the term of
+   * every entry in the log.
+   */
   #traceAppended(frames: FrameBlock): void {
     let first = frames.index(0);
     for (let at = 0; at < frames.count; at++) {
@@ -196,7 +203,7 @@ export class Effects implements Sender {
     const maxBytes = budgets.inflight.room(this, to, effect.maxBytes);
     if (maxBytes === 0) return sendNothing();
     const first = LogIndex(prev.index + 1);
-    // A transport copies the frames before its `send` returns.
+    // The frames need no copy here, because a transport copies them before its `send` returns.
     const run = log.peek(first, maxBytes) ?? log.read(first, maxBytes, log.tail.last.index);
     budgets.inflight.sent(this, to, run instanceof Promise ? maxBytes : run.byteLength);
     if (!(run instanceof Promise)) return this.#sendRun(effect, run);
@@ -208,8 +215,8 @@ export class Effects implements Sender {
       },
       (thrown: unknown) => {
         this.#reading.delete(to);
-        // A corrupt entry is being repaired. A read whose entries were truncated belongs to an
-        // earlier term.
+        // Two failures are harmless: an entry is corrupt and is being repaired, or the read began
+        // in an earlier term and its entries have been truncated.
         if (thrown instanceof LogError || core.status().currentTerm !== term) return sendNothing();
         fail(thrown);
       },
@@ -219,8 +226,8 @@ export class Effects implements Sender {
   #sendRun(effect: EffectOf<"sendEntries">, run: FrameRun): void {
     const { nodeId, core, leader } = this.#context;
     const { to, term, prev, leaderCommit, readRound } = effect;
-    // After a step-down they would open a stream that nobody closes. While other logs keep the
-    // connection busy, the follower would take it for a live leader.
+    // Entries sent after a step-down would open a stream that nobody closes. While other logs keep
+    // the connection busy, the follower would mistake that stream for a live leader.
     if (leader.role !== "leader" || leader.term !== term) return;
     const message = {
       type: "AppendEntries" as const,
@@ -244,7 +251,10 @@ export class Effects implements Sender {
   }
 }
 
-/** The frames of a leader's message from entry `first` on; `receiveFrames` has checked them. */
+/**
+ * Returns the frames of a leader's message from entry `first` on. `receiveFrames` has already
+ * checked them.
+ */
 function newFrames(first: LogIndex, frames: FrameBlock | undefined): FrameBlock {
   assert(frames !== undefined, "entries come with their frames");
   const start = first - frames.index(0);

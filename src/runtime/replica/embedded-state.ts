@@ -3,13 +3,14 @@ import { compacts, type LogSettings } from "../../statemachine/settings.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 
 /**
- * What a node knows of the state that its program builds from the log (docs/guide/embedding.md).
- * The program's side keeps it current. The node deletes no record that the state needs.
+ * What a node knows about the state that an embedding program builds from the log
+ * (docs/guide/embedding.md). The program's side updates these fields. The node deletes no record
+ * that the state needs.
  */
 export interface EmbeddedState {
   /** The newest complete snapshot in the log covers the records before this offset. */
   savedTo: number;
-  /** Records that it needs are gone, and no snapshot in the log covers them. */
+  /** True if records that the state needs are deleted and no snapshot in the log covers them. */
   isLost: boolean;
 }
 
@@ -25,12 +26,15 @@ function deletesRecords(settings: Partial<LogSettings>): boolean {
   return cleanupPolicy !== "delete" || retentionBytes !== undefined || retentionMs !== undefined;
 }
 
-/** The log may have such settings from a time when no program protected it. */
+/**
+ * Turns off retention and compaction. The log may have such settings from before a program built
+ * its state from it.
+ */
 export function withoutDeletion(settings: LogSettings): LogSettings {
   return { ...settings, ...KEEPS_ALL };
 }
 
-/** Why a log with an embedded state cannot get these settings; absent: it can. */
+/** Returns an error if a log with an embedded state must not get these settings. */
 export function settingsRefusal(changes: Partial<LogSettings>): LogError | undefined {
   if (!deletesRecords(changes)) return undefined;
   return new LogError(
@@ -40,7 +44,7 @@ export function settingsRefusal(changes: Partial<LogSettings>): LogError | undef
   );
 }
 
-/** Why a snapshot of the log cannot be taken now; absent: it can. */
+/** Returns an error if taking a snapshot would compact records that the state needs. */
 export function snapshotRefusal(settings: LogSettings): LogError | undefined {
   if (!compacts(settings)) return undefined;
   return new LogError(
@@ -50,7 +54,7 @@ export function snapshotRefusal(settings: LogSettings): LogError | undefined {
   );
 }
 
-/** Why the log cannot begin at `logStartOffset`; absent: it can. */
+/** Returns an error if trimming to `logStartOffset` would delete records that the state needs. */
 export function trimRefusal(
   { savedTo }: EmbeddedState,
   logStartOffset: number,
@@ -63,7 +67,7 @@ export function trimRefusal(
   );
 }
 
-/** Adds what `balsa check` needs to judge the state. */
+/** Adds the gauges that `balsa check` needs to judge the embedded state. */
 export function addEmbeddedGauges(
   metrics: NodeMetrics,
   state: EmbeddedState,

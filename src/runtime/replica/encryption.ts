@@ -17,10 +17,10 @@ import type { FrameRun, SegmentStatus, StampInput } from "../../storage/types.ts
 import type { ReplicaContext } from "./replica-context.ts";
 
 /**
- * The key that the records of this log should get next: the newest key of this node, once every
- * member has shown that it has it, too. A key never returns, so that leaders whose files have
- * another order do not take turns.
- * @returns nothing while the present key stays, or the names of those who lack the next
+ * Chooses the next key for the records of this log. That is this node's newest key, which can be
+ * used once every member has shown that it has the key too. A key is never used a second time, so
+ * leaders whose key files have different orders do not switch back and forth.
+ * @returns the next key and the members that lack it, or undefined if the current key stays
  */
 export function nextKey({
   defaultLog,
@@ -42,7 +42,7 @@ export function nextKey({
     state.encryptionKeys.length === 0
       ? own.findLast((id) => lackingMembers(id).length === 0)
       : undefined;
-  // A leader whose file was forgotten must not begin a log in plain that the others would encrypt.
+  // A leader without a key file must not begin an unencrypted log if the other members have keys.
   const keyId = first ?? own.at(-1) ?? others.flatMap(([, peer]) => peer?.keyIds?.at(-1) ?? [])[0];
   if (keyId === undefined || state.clusterVersion < SINCE_VERSION.encryption) return undefined;
   if (state.encryptionKeys.some((known) => known.keyId === keyId)) return undefined;
@@ -50,7 +50,7 @@ export function nextKey({
   return { keyId, lackedBy: own.length === 0 ? [nodeId, ...lackedBy] : lackedBy };
 }
 
-/** Says who keeps a leader from using the next key. */
+/** Returns a message that names the members that lack the next key, if there are any. */
 export function awaitedKey(context: Parameters<typeof nextKey>[0]): string | undefined {
   const { keyId, lackedBy = [] } = nextKey(context) ?? {};
   if (lackedBy.length === 0) return undefined;
@@ -58,8 +58,9 @@ export function awaitedKey(context: Parameters<typeof nextKey>[0]): string | und
 }
 
 /**
- * A named log takes the key of the default log. That one has asked all members of the cluster, also
- * those that are not in this log yet, and so this log need not wait for one that is down.
+ * Chooses the next key of a named log, which follows the key of the default log. The default log
+ * has already checked all members of the cluster, including those that are not in this log yet. So
+ * this log need not wait for a member that is down.
  */
 function keyAfter(
   present: readonly KeyInForce[],
@@ -68,14 +69,15 @@ function keyAfter(
   nodeId: string,
 ): ReturnType<typeof nextKey> {
   const [keyId = "", last] = [ofDefault.at(-1), present.at(-1)?.keyId];
-  // The default log may lack the present key: this copy lags, or a restore has cut that entry off.
+  // The default log may not know the current key, because its copy on this node lags or because a
+  // restore cut off that entry.
   const isNewer = (than: string) => own.includes(than) && own.indexOf(keyId) > own.indexOf(than);
   if (last !== undefined && !ofDefault.includes(last) && !isNewer(last)) return undefined;
   if (present.some((known) => known.keyId === keyId)) return undefined;
   return { keyId, lackedBy: own.includes(keyId) ? [] : [nodeId] };
 }
 
-/** The key that the records after these entries get; absent if none of the entries says it. */
+/** Returns the key for the records after these entries, or undefined if no entry names a key. */
 export function keyNamedIn(entries: readonly StampInput[]): string | undefined {
   for (const { type, payload } of entries.toReversed()) {
     const control = type === "control" ? decodeControl(payload) : undefined;
@@ -84,7 +86,9 @@ export function keyNamedIn(entries: readonly StampInput[]): string | undefined {
   return undefined;
 }
 
-/** The keys of a log: those of a state, and those that the entries after it name. */
+/**
+ * Returns the keys of a log: the `keys` of its state, followed by those that `later` entries name.
+ */
 export function keysWith(
   keys: readonly KeyInForce[],
   later: readonly Frame[],
@@ -98,7 +102,7 @@ export function keysWith(
   return all;
 }
 
-/** The first record that is left after these entries. */
+/** Returns the highest log start offset that a trim among these entries sets, or 0. */
 function startAfter(later: readonly Frame[]): number {
   const trims = later.flatMap((frame) => {
     const control = checkControl(frame);
@@ -108,9 +112,10 @@ function startAfter(later: readonly Frame[]): number {
 }
 
 /**
- * A node that lacks the key of entries which it holds, or will receive, cannot serve them. Nobody
- * reads what the entries `later` have deleted: its key may be gone, too.
- * @throws FatalError("config")
+ * Checks that this node has the keys of all entries that it holds or will receive, because it could
+ * not serve them otherwise. Records that the `later` entries trim need no key, because nobody reads
+ * them.
+ * @throws FatalError("config") if a key is missing
  */
 export function needKeys(
   {
@@ -143,7 +148,7 @@ export function needKeys(
   );
 }
 
-/** The keys of the records with these offsets. */
+/** Returns the keys of the records from offset `first` up to, but not including, `next`. */
 function keysBetween(
   keys: readonly KeyInForce[],
   first: number,
@@ -155,7 +160,7 @@ function keysBetween(
   });
 }
 
-/** Ids of the keys that a segment needs, and `plain` if it has records that are not encrypted. */
+/** Returns the ids of the keys that a segment needs, with `plain` if it has unencrypted records. */
 export function keysOf(
   keys: readonly KeyInForce[],
   {
@@ -176,26 +181,32 @@ export function keysOf(
   return [...(isPlain ? ["plain"] : []), ...used.map(({ keyId }) => keyId)];
 }
 
-/** So many bytes are decrypted before other events get their turn: a few milliseconds at most. */
+/**
+ * The number of bytes that are decrypted before other events get their turn. Decrypting them takes
+ * a few milliseconds at most.
+ */
 const TURN_BYTES = 256 << 10;
-/** What a frame costs, however small it is, in bytes that take as long. */
+/** The fixed cost of decrypting a frame, as the number of bytes that take equally long. */
 const FRAME_COST_BYTES = 4 << 10;
-/** So many decrypted runs are kept: tails that wait for the same entries all read them at once. */
+/**
+ * The number of decrypted runs to cache. Tails that wait for the same entries all read them at the
+ * same time.
+ */
 const MAX_KEPT_RUNS = 4;
 
 /**
- * Decrypts entries for the readers of a node. They take turns, so that many of them together do not
- * block the event loop longer than one does. Those who read the same entries share the result.
+ * Decrypts entries for the readers of a node. The readers take turns, so that many readers block
+ * the event loop no longer than one does. Readers of the same entries share the result.
  */
 export class RunDecrypter {
   readonly #encryption: PayloadCipher | undefined;
   readonly #scheduler: Pick<Scheduler, "defer">;
   readonly #turns = new Sequencer();
-  /** What all readers together have decrypted since other events had their turn. */
+  /** The bytes that all readers together have decrypted since other events last had their turn. */
   #costBytes = 0;
-  /** The runs that are being decrypted, and the last ones that were. */
+  /** The runs that are being decrypted, and the most recently decrypted runs. */
   readonly #runs = new Map<string, Promise<FrameRun>>();
-  /** Names of the runs that are decrypted, oldest first. */
+  /** The names of the cached runs whose decryption has finished, oldest first. */
   readonly #kept: string[] = [];
 
   constructor({ encryption, scheduler }: Pick<ReplicaContext, "encryption" | "scheduler">) {
@@ -204,13 +215,14 @@ export class RunDecrypter {
   }
 
   /**
-   * The same entries as plain frames, for readers, who must not change them.
-   * @throws LogError UNAVAILABLE without their key, CORRUPT when they are not what was encrypted
+   * Returns the entries of `run` as unencrypted frames. The caller must not change them.
+   * @throws LogError UNAVAILABLE if the key is missing, CORRUPT if they differ from what was
+   *   encrypted
    */
   decrypt(run: FrameRun): Promise<FrameRun> {
     const { byteLength, first, last, prevChain } = run;
     if (byteLength === 0) return Promise.resolve(run);
-    // Compaction may split an entry: then the chain tells its frames apart.
+    // Compaction may split an entry into several frames. The chain tells them apart.
     const name = `${first} ${last.index} ${prevChain} ${byteLength}`;
     const known = this.#runs.get(name);
     if (known !== undefined) return known;
@@ -251,7 +263,7 @@ export class RunDecrypter {
     return { ...run, chunks: [plain.subarray(0, length)], byteLength: length };
   }
 
-  /** Writes `frame` as a plain one. @returns its length */
+  /** Writes `frame` to `into` without encryption, and returns the number of bytes written. */
   #write(into: Uint8Array, at: number, frame: Uint8Array, isEncrypted: boolean): number {
     if (!isEncrypted) {
       into.set(frame, at);

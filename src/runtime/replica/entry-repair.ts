@@ -8,30 +8,36 @@ import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.t
 import type { Applier } from "./applier.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
-/** How long a peer may take to look for an entry, and how soon all are asked again. */
+/** How long a peer may take to look for an entry, and how soon all peers are asked again. */
 const ASK_TIMEOUT_MS = 1000;
 const ASK_EVERY_MS = 100;
-/** The same while every corrupt entry has been asked for in vain, and the log goes on. */
+/**
+ * The longer pause between requests, used when every corrupt entry has been requested without
+ * success and none of them stops the log.
+ */
 const ASK_RARELY_MS = 1000;
-/** Each may be as large as a batch. The lowest come first, because all others wait for them. */
+/**
+ * The number of entries that are requested in one round. Each may be as large as a batch. The
+ * lowest come first, because all others wait for them.
+ */
 const MAX_ENTRIES_AT_ONCE = 16;
 
 const REMOTE_STORE = "the remote storage";
 
 /**
- * Replaces corrupt entries by those of other nodes, and reports to the core the entries that a peer
- * does not have. Only the core of a leader may give up an entry (docs/internals/repair.md).
+ * Replaces corrupt entries with copies from other nodes, and tells the core which entries a peer
+ * does not have. Only the core of a leader may discard an entry (docs/internals/repair.md).
  */
 export class EntryRepair {
   readonly #context: ReplicaContext;
   readonly #applier: Pick<Applier, "repaired" | "resume">;
-  /** Entries that are being written back: one answer is enough. */
+  /** The entries that are being written back. Further answers for them are ignored. */
   readonly #writing = new Set<LogIndex>();
   /** Entries that are being fetched from the remote store. */
   readonly #fetching = new Set<LogIndex>();
   /** Entries that are corrupt in the remote store, too. */
   readonly #corruptInStore = new WeakSet<FaultyEntry>();
-  /** The round in which each entry was last asked for. */
+  /** The round in which each entry was last requested. */
   readonly #askedIn = new WeakMap<FaultyEntry, number>();
   readonly #changed: () => void;
   #round = 0;
@@ -39,7 +45,7 @@ export class EntryRepair {
   #endPause: (() => void) | undefined;
   #stopped = false;
 
-  /** @param changed called when more may be known about what cannot be repaired */
+  /** @param changed called when the list of entries that cannot be repaired may have changed */
   constructor(
     context: ReplicaContext,
     applier: Pick<Applier, "repaired" | "resume">,
@@ -50,7 +56,7 @@ export class EntryRepair {
     this.#changed = changed;
   }
 
-  /** Repairs what is corrupt in the log. To be called when corruption is found. */
+  /** Starts repairing the corrupt entries of the log. Must be called when corruption is found. */
   start(): void {
     this.#reportFaulty();
     this.askAgain();
@@ -62,7 +68,8 @@ export class EntryRepair {
   /** Answers a peer that asks whether this node has an entry. */
   async answer(request: FetchRequest): Promise<FetchAnswer> {
     const { directory, log } = this.#context;
-    // Read first: what an older leader could still have sent is refused from this term on.
+    // The term is read before the log is searched. From this term on, the node refuses any entry
+    // that an older leader could still send.
     const term = directory.hardState.current.currentTerm;
     const possession = await log.possession(request);
     if (possession.kind === "dontHave") return { ...possession, term };
@@ -70,7 +77,10 @@ export class EntryRepair {
     return isHeld ? { kind: "haveFaulty", isHeld } : possession;
   }
 
-  /** Asks again at once: for a new leader, answers from before its term do not count. */
+  /**
+   * Asks the peers again at once. A new leader needs this, because answers from before its term do
+   * not count.
+   */
   askAgain(): void {
     this.#endPause?.();
   }
@@ -96,7 +106,10 @@ export class EntryRepair {
     this.#running = false;
   }
 
-  /** The entry that the log waits for, and those that were not asked for the longest. */
+  /**
+   * Returns the entries for the next round: first the entry that blocks the log, then those that
+   * have waited longest since their last request.
+   */
   #nextEntries(): readonly FaultyEntry[] {
     const { log, unrepaired } = this.#context;
     const { firstFaulty } = unrepaired;
@@ -109,13 +122,13 @@ export class EntryRepair {
   }
 
   /**
-   * Asks all peers at once and takes the first intact answer. Resolves then, or when all have
-   * answered.
+   * Requests an entry from all peers at once. Resolves when the first intact copy has been written,
+   * or when all peers have answered.
    */
   #repair(entry: FaultyEntry): Promise<void> {
     const { transport, members, leader, nodeId, fail } = this.#context;
     const { index, term, chain } = entry;
-    // The entry may name other members: then the leader may be none of those that this node knows.
+    // The corrupt entry may change the membership, so the leader may not be a known member.
     const peers = new Set([...members.peers, leader.leaderId ?? nodeId]);
     peers.delete(nodeId);
     const { promise, resolve } = deferred<void>();
@@ -129,7 +142,7 @@ export class EntryRepair {
     Promise.all(asked)
       .then((answers) => this.#noteSearch(entry, answers))
       .then(() => resolve(), fail);
-    // It may take long, and the peers are asked again meanwhile.
+    // Fetching from the remote store may take long, so the next round does not wait for it.
     this.#repairFromStore(entry).then((isRepaired) => isRepaired && resolve(), fail);
     return promise;
   }
@@ -154,7 +167,7 @@ export class EntryRepair {
     unrepaired.searched(entry, records && { unanswered, corruptAt, records });
   }
 
-  /** The entry may be in an old segment, of which the remote store has a copy. */
+  /** Repairs an entry from the remote store, which may have a copy of its segment. */
   async #repairFromStore(entry: FaultyEntry): Promise<boolean> {
     const { log, remote } = this.#context;
     const { index } = entry;
@@ -166,7 +179,7 @@ export class EntryRepair {
       const frame = await remote.frameOf(index, baseOffset);
       return await this.#use(entry, REMOTE_STORE, { kind: "have", frame });
     } catch (thrown) {
-      // The store is away, or its copy is corrupt as well.
+      // The store is unreachable, or its copy is corrupt as well.
       if (!(thrown instanceof LogError)) throw thrown;
       if (thrown.code === "CORRUPT") this.#corruptInStore.add(entry);
       else this.#corruptInStore.delete(entry);
@@ -176,7 +189,7 @@ export class EntryRepair {
     }
   }
 
-  /** @returns whether the entry is intact again, or gone. */
+  /** Handles a peer's answer. Returns true if the entry is intact again or has left the log. */
   async #use(entry: FaultyEntry, peer: NodeId, answer: FetchAnswer): Promise<boolean> {
     const { core, log, tracer } = this.#context;
     const { index, term } = entry;
@@ -208,7 +221,7 @@ export class EntryRepair {
       await this.#context.log.repair(frame.bytes);
       return true;
     } catch (thrown) {
-      // The entry was truncated meanwhile, and another one in its place is corrupt, too.
+      // The entry was truncated meanwhile, and the entry that replaced it is corrupt too.
       if (thrown instanceof LogError && thrown.code === "INVALID_ARGUMENT") return false;
       throw thrown;
     } finally {
@@ -232,13 +245,13 @@ export class EntryRepair {
   }
 }
 
-/** The entry may have left the log meanwhile. */
+/** Ignores a LogError, because the entry may have left the log meanwhile. */
 function unlessLogError(thrown: unknown): undefined {
   if (thrown instanceof LogError) return undefined;
   throw thrown;
 }
 
-/** Equal chains mean equal histories: these are the bytes of that entry. */
+/** Whether the frame is the requested entry. Equal chains mean equal logs up to that entry. */
 export function isSameEntry({ header }: Frame, { index, term, chain }: FetchRequest): boolean {
   return header.index === index && header.term === term && header.chain === chain;
 }

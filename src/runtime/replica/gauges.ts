@@ -6,7 +6,7 @@ import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 import type { LogStatus } from "./replica-api.ts";
 
-/** Adds the replica's status: its role, its positions in the log, and how far its followers are. */
+/** Adds gauges for the replica's role, its positions in the log and its followers' progress. */
 export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus): void {
   const { gauge } = readersOf(metrics, status);
   gauge("raft_voter", "1 where its vote counts.", ({ voter }) => (voter ? 1 : 0));
@@ -47,28 +47,33 @@ type Peer = RaftStatus["peers"][number];
 
 type Group = Pick<Cursor, "id" | "name" | "encrypted">;
 
-/** Whoever reaches the page may read it, so a name that is encrypted on the disk stays secret. */
+/**
+ * Returns the metric labels of a group. Anyone who can reach the page can read them, so a name that
+ * is encrypted on the disk is left out.
+ */
 function groupLabels({ encrypted, id, name }: Group): Record<string, string> {
   return { id: String(id), ...(!encrypted && { group: name }) };
 }
 
-/** What the gauges of a replica are computed from, each time that they are read. */
+/** The values from which the gauges of a replica are computed each time they are read. */
 export interface ReplicaStatistics {
   readonly log: Pick<WriteAheadLog, "tail" | "segments" | "offsetAfter">;
-  /** Entries taken from clients and not decided yet. */
+  /** The number of entries that were accepted from clients and whose outcome is not known yet. */
   readonly pendingProposals: number;
-  /** Entries that this node learned to be committed, and applied, since it started. */
+  /**
+   * The numbers of entries that this node has seen committed, and has applied, since it started.
+   */
   readonly committed: number;
   readonly applied: number;
-  /** The followers, where this node leads. */
+  /** The followers, if this node is the leader. */
   readonly peers: readonly { readonly peer: NodeId; readonly matchIndex: LogIndex }[];
-  /** Everything that reads the log together, by its producer id. */
+  /** The consumer groups, each identified by its producer id. */
   readonly groups: readonly (Group & { readonly lag: number; readonly lost: number })[];
-  /** Those among them that read another log. */
+  /** The consumer groups that read another log. */
   readonly sourcedGroups: readonly (Group & { readonly isStopped: boolean })[];
 }
 
-/** Adds the gauges of a replica; `statistics` is absent before the log is recovered. */
+/** Adds the gauges of a replica. `statistics` returns undefined until the log is recovered. */
 export function addReplicaGauges(
   metrics: NodeMetrics,
   statistics: () => ReplicaStatistics | undefined,
@@ -117,7 +122,10 @@ export function addReplicaGauges(
   );
 }
 
-/** Never reads the disk: for an entry within a sealed segment, the offset where that begins. */
+/**
+ * Returns the offset after an entry without reading the disk. For an entry inside a sealed segment,
+ * it returns the segment's first offset as an approximation.
+ */
 function offsetAfter(log: ReplicaStatistics["log"], index: LogIndex): number {
   const segments = log.segments();
   const holding = segments.find(({ firstIndex, lastIndex }) => {

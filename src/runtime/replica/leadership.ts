@@ -3,19 +3,22 @@ import { LogError } from "../../common/errors.ts";
 import type { RejectReason, Role } from "../../raft/types.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
 
-/** Called at every change of role, term, leader or readiness. `led`: this node led before it. */
+/**
+ * A callback for every change of role, term, leader or readiness. `led` is true if this node was
+ * the leader before the change.
+ */
 type LeaderListener = (led: boolean) => void;
 
 type Members = Pick<ClusterMembers, "clientAddress" | "latestChange" | "voters">;
 
-/** The leader as this node sees it now, and the errors that name it to clients. */
+/** Tracks which node is the leader, and builds the errors that name the leader to clients. */
 export class Leadership {
   readonly #members: Members;
   readonly #listeners: LeaderListener[] = [];
   role: Role = "follower";
   term = Term(0);
   leaderId: NodeId | undefined;
-  /** Why a corrupt entry has stopped the log on this node. */
+  /** The error that explains which corrupt entry has stopped the log on this node, if any. */
   stoppedBy: LogError | undefined;
 
   constructor(members: Members) {
@@ -27,7 +30,7 @@ export class Leadership {
     this.#listeners.push(listener);
   }
 
-  /** The core reports a new role, term or leader. */
+  /** Records the new role, term and leader that the core reports. */
   update(role: Role, term: Term, leaderId: NodeId | undefined): void {
     const led = this.role === "leader";
     this.role = role;
@@ -36,18 +39,23 @@ export class Leadership {
     this.#changed(led);
   }
 
-  /** This node leads, and accepts appends from now on. */
+  /** Tells the listeners that this node, as the leader, has begun to accept appends. */
   ready(): void {
     this.#changed(true);
   }
 
-  /** A corrupt entry has stopped the log on this node, or the log goes on again. */
+  /**
+   * Records that a corrupt entry has stopped the log on this node, or, with undefined, that the log
+   * runs again.
+   */
   stopped(by: LogError | undefined): void {
     this.stoppedBy = by;
     this.#changed(this.role === "leader");
   }
 
-  /** The error for everything that needs a commit, if waiting does not help. */
+  /**
+   * The error for every request that needs a commit, if an entry is lost and waiting cannot help.
+   */
   get lostEntry(): LogError | undefined {
     return this.stoppedBy?.code === "CORRUPT" ? this.stoppedBy : undefined;
   }
@@ -56,7 +64,9 @@ export class Leadership {
     for (const listener of this.#listeners) listener(led);
   }
 
-  /** The error for a client that asks this node for what only a leader can do. */
+  /**
+   * Returns the error for a request that only a leader can serve and that this node must refuse.
+   */
   refusal(reason: RejectReason = "notLeader"): LogError {
     const stop = this.role === "leader" ? this.stoppedBy : this.lostEntry;
     if (stop !== undefined) return stop;
@@ -98,7 +108,8 @@ export class Leadership {
   }
 
   /**
-   * The error while no leader is known: a majority does not answer, or an election is under way.
+   * Returns the error for when no leader is known, because a majority does not answer or an
+   * election is under way.
    */
   noQuorum(): LogError {
     const { voters } = this.#members;
@@ -110,7 +121,8 @@ export class Leadership {
   }
 
   /**
-   * The error for an append that this node stamped before it lost the leadership: it may commit.
+   * Returns the error for an append that this node stamped before it lost the leadership. The
+   * outcome is unknown, because the append may still commit.
    */
   lost(): LogError {
     return new LogError("NOT_LEADER", "leadership was lost before the append was committed", {

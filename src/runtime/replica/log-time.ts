@@ -5,50 +5,59 @@ import { majorityOf } from "../../common/membership.ts";
 import type { NodeContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 
-/** Clocks further apart than this are not both right. */
+/** If two clocks differ by more than this, at least one of them is wrong. */
 export const MAX_SKEW_MS = 60_000;
-/** For how long a received clock reading counts. */
+/** How long a clock reading from another node stays valid. */
 const READING_COUNTS_MS = 60_000;
 /** For how long a majority must confirm the log's time before segments expire by age. */
 const STEADY_MS = 10_000;
-/** A leader that stamps more often than this does not compare the clocks each time. */
+/** The shortest interval at which a leader compares the clocks while it stamps records. */
 const COMPARE_EVERY_MS = 100;
-/** For how long a majority must show another time before the log follows it; doubles each time. */
+/**
+ * How long a majority must show a different time before the log follows it. The wait doubles with
+ * each new time period.
+ */
 const FIRST_WAIT_MS = 10_000;
 const MAX_WAIT_MS = 3_600_000;
-/** How often voters that do not send their time are asked for it, and how long each may take. */
+/** How often the leader asks voters that do not send their time, and how long it waits for each. */
 const ASK_EVERY_MS = 10_000;
 const ASK_TIMEOUT_MS = 1000;
 
-/** Another voter's wall clock: what it shows when this node's monotonic clock shows 0. */
+/**
+ * A reading of another voter's wall clock. The origin of a clock is the time that it shows when
+ * this node's monotonic clock shows 0.
+ */
 interface Reading {
   readonly originMs: number;
   readonly receivedMs: number;
 }
 
 /**
- * The time that a leader stamps with. It is this node's wall clock while a majority of the voters
- * is within a minute of it. Otherwise the log's time continues by the monotonic clock, whatever any
- * wall clock says. When a majority agrees on another time for long enough, the log follows it in a
- * new time period (docs/internals/log-maintenance.md).
+ * Provides the time with which a leader stamps records. That is this node's wall clock while a
+ * majority of the voters is within a minute of it. Otherwise the log time advances by the monotonic
+ * clock, whatever any wall clock says. When a majority agrees on a different time for long enough,
+ * the log follows that time in a new time period (docs/internals/log-maintenance.md).
  */
 export class LogTime {
   readonly #context: NodeContext;
   readonly #validation: Pick<PeerValidation, "handshake">;
   readonly #others = new Map<NodeId, Reading>();
-  /** The log's time when the monotonic clock shows 0; absent until it is needed. */
+  /** The log time when the monotonic clock shows 0. Undefined until it is first needed. */
   #originMs: number | undefined;
-  /** The log's time was compared with the other clocks since this node last followed a leader. */
+  /**
+   * True if the log time was compared with the other clocks since this node was last a follower.
+   */
   #compared = false;
   #comparedMs = Number.NEGATIVE_INFINITY;
   /**
-   * The origin that the last leader sent, or by which records were stamped before the comparison.
+   * The origin that the previous leader sent, or the origin with which this node stamped records
+   * before it could compare the clocks.
    */
   #earlierOriginMs: number | undefined;
-  /** The origin that a majority shows instead, and since when. */
+  /** The origin that a majority shows, and since when, if it differs from the log's origin. */
   #other: { readonly originMs: number; readonly sinceMs: number } | undefined;
   readonly #wait = new DoublingDelay(FIRST_WAIT_MS, MAX_WAIT_MS);
-  /** Since when a majority confirms the log's time; absent while it does not. */
+  /** The time since which a majority has confirmed the log time. Undefined while it does not. */
   #confirmedSinceMs: number | undefined;
   #askedMs = Number.NEGATIVE_INFINITY;
 
@@ -57,7 +66,7 @@ export class LogTime {
     this.#validation = validation;
   }
 
-  /** A voter answered, and its wall clock shows `wallMs`. */
+  /** Records that a voter's wall clock shows `wallMs`. */
   heard(from: NodeId, wallMs: number): void {
     const { members, clock } = this.#context;
     if (!members.peers.includes(from)) return;
@@ -65,12 +74,12 @@ export class LogTime {
     this.#others.set(from, { originMs: wallMs - receivedMs, receivedMs });
   }
 
-  /** The leader sent the log's time. */
+  /** Records the log time that the leader has sent. */
   received(logMs: number): void {
     this.#earlierOriginMs = logMs - this.#context.clock.nowMs();
   }
 
-  /** This node does not lead: another one decides what time it is for the log. */
+  /** Forgets the log time when this node is not the leader, because only the leader decides it. */
   reset(): void {
     this.#originMs = undefined;
     this.#compared = false;
@@ -79,8 +88,8 @@ export class LogTime {
   }
 
   /**
-   * Asks the voters whose clocks are not known: older programs send their time only in handshakes.
-   * A leader calls it every second.
+   * Requests the time from the voters whose clocks are not known, because older versions send their
+   * time only in handshakes. A leader calls this every second.
    */
   askOthers(): void {
     const { clock, members } = this.#context;
@@ -91,8 +100,8 @@ export class LogTime {
   }
 
   /**
-   * The timestamp for records now. Once records are stamped, a majority that shows a later time
-   * proves that clocks were wrong, not that nobody wrote: the records are as young as they are.
+   * Returns the timestamp for new records. If a majority shows a later time after records were
+   * stamped, that counts as a jump of the clocks and not as idle time, so the records do not age.
    */
   stampMs(lastMs: number): number {
     const stampMs = this.nowMs(lastMs);
@@ -100,7 +109,7 @@ export class LogTime {
     return stampMs;
   }
 
-  /** The log's time now; `lastMs` is the timestamp of the log's last entry. */
+  /** Returns the current log time. `lastMs` is the timestamp of the log's last entry. */
   nowMs(lastMs: number): number {
     const nowMs = this.#context.clock.nowMs();
     const isRecent = this.#compared && nowMs - this.#comparedMs < COMPARE_EVERY_MS;
@@ -108,7 +117,10 @@ export class LogTime {
     return Math.max(lastMs, Math.round(nowMs + originMs));
   }
 
-  /** The log's time for computing ages; absent unless a majority has confirmed it for a while. */
+  /**
+   * Returns the log time for computing ages, or undefined if a majority has not confirmed it for
+   * long enough.
+   */
   confirmedMs(lastMs: number): number | undefined {
     const originMs = this.#compare(lastMs);
     const nowMs = this.#context.clock.nowMs();
@@ -116,7 +128,7 @@ export class LogTime {
     return nowMs - sinceMs >= STEADY_MS ? Math.round(nowMs + originMs) : undefined;
   }
 
-  /** Whether a majority has shown another time than the log's for long enough. */
+  /** Whether a majority has disagreed with the log time for long enough to start a new period. */
   isOutdated(lastMs: number): boolean {
     this.#compare(lastMs);
     const other = this.#other;
@@ -125,7 +137,7 @@ export class LogTime {
     );
   }
 
-  /** Names the wall clocks that are wrong, as far as a leader knows them. */
+  /** A message that names the nodes whose wall clocks are wrong, as far as the leader knows. */
   get wrongClocks(): string | undefined {
     const { members, nodeId } = this.#context;
     const agreed = this.#agreed();
@@ -148,7 +160,10 @@ export class LogTime {
     return Math.max(0, Math.round(this.#context.clock.nowMs() + (this.#originMs ?? 0)));
   }
 
-  /** Takes over the majority's time. Timestamps wait where they are ahead of it. */
+  /**
+   * Adopts the majority's time. If the last timestamp is later, timestamps stand still until the
+   * time catches up.
+   */
   follow(): void {
     this.#originMs = this.#agreed() ?? this.#other?.originMs ?? this.#originMs;
   }
@@ -163,7 +178,8 @@ export class LogTime {
     let originMs = this.#originMs ?? lastOriginMs;
     if (!this.#compared) {
       originMs = Math.max(originMs, lastOriginMs);
-      // Time has passed since the last entry. Anything beyond what the last leader sent is a jump.
+      // Time has passed since the last entry, so the log time moves forward. It does not move
+      // beyond the time that the previous leader sent, because that would be a jump.
       if (agreed !== undefined)
         originMs = Math.max(originMs, Math.min(agreed, this.#earlierOriginMs ?? agreed));
       this.#compared = agreed !== undefined;
@@ -186,7 +202,10 @@ export class LogTime {
     return clock.wallMs() - clock.nowMs();
   }
 
-  /** The origin of a clock that a majority is within a minute of: this node's own, if it is one. */
+  /**
+   * Returns the origin of a clock that is within a minute of a majority of the voters. This node's
+   * own clock is preferred.
+   */
   #agreed(): number | undefined {
     const { members, nodeId } = this.#context;
     const { voters } = members;
@@ -194,7 +213,7 @@ export class LogTime {
       .filter(([peer, reading]) => voters.includes(peer) && this.#counts(reading))
       .map(([, { originMs }]) => originMs);
     const clocks = [this.#ownMs(), ...others];
-    // A leader that is being removed is no voter any more.
+    // A leader that is being removed is not a voter, so its own clock does not count.
     const ofVoters = voters.includes(nodeId) ? clocks : others;
     return clocks.find((one) => {
       const near = ofVoters.filter((another) => isNear(one, another));

@@ -26,13 +26,13 @@ import type {
 import type { ReplicaContext } from "../replica-context.ts";
 
 /**
- * Saves a checkpoint at the end of every segment that is sealed *and* applied: only then is all of
- * it durable and committed.
+ * Saves a checkpoint at the end of every segment that is both sealed and applied. Only then is the
+ * whole segment durable and committed.
  */
 export class Checkpointer {
   readonly #context: ReplicaContext;
   readonly #saved: (durationMs: number) => void;
-  /** States at the ends of segments that are not sealed yet. */
+  /** The states at the ends of segments that are not sealed yet. */
   readonly #waiting = new Map<LogIndex, StateImage>();
   #saving: Promise<unknown> = Promise.resolve();
   #stopped = false;
@@ -43,7 +43,9 @@ export class Checkpointer {
     this.#saved = saved;
   }
 
-  /** All up to `index`, the end of a segment, is applied. */
+  /**
+   * Receives the state at `index`, the end of a segment, and saves it once the segment is sealed.
+   */
   captured(index: LogIndex, image: StateImage): void {
     const { directory, log } = this.#context;
     if (isIntact(directory.checkpoints, index)) return;
@@ -60,7 +62,10 @@ export class Checkpointer {
     this.save(segment, image).catch(this.#context.fail);
   }
 
-  /** A snapshot replaced all entries up to `index`: segments that end there are never sealed. */
+  /**
+   * Drops the waiting states up to `index`. A snapshot has replaced their segments, which will
+   * never be sealed.
+   */
   replaced(index: number): void {
     for (const end of [...this.#waiting.keys()]) if (end <= index) this.#waiting.delete(end);
   }
@@ -70,7 +75,9 @@ export class Checkpointer {
     this.#waiting.clear();
   }
 
-  /** Resolves when the state at the end of `segment` is durable; one after the other. */
+  /**
+   * Saves the state at the end of `segment` and resolves when it is durable. Saves run in order.
+   */
   save(segment: SegmentStatus, image: StateImage): Promise<void> {
     const { directory, log, clock } = this.#context;
     const done = this.#saving.then(async () => {
@@ -87,9 +94,9 @@ export class Checkpointer {
 }
 
 /**
- * The file of the checkpoint before the first entry of a segment that the log holds; empty before
- * entry 1.
- * @throws LogError CORRUPT while an entry on the way is corrupt
+ * Returns the bytes of the checkpoint file for the state before a segment of the log. The result is
+ * empty if the segment begins with entry 1.
+ * @throws LogError CORRUPT if an entry that is needed to compute the state is corrupt
  */
 export async function checkpointBefore(
   context: Pick<ReplicaContext, "directory" | "log">,
@@ -111,7 +118,7 @@ export async function checkpointBefore(
   throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);
 }
 
-/** The log start after `segment`; absent when the log does not hold its end any more. */
+/** Returns the log start after `segment`, or undefined if the segment's end has left the log. */
 function startAfter(log: WriteAheadLog, segment: SegmentStatus): LogStart | undefined {
   const { lastIndex: index, nextOffset, lastTimestamp } = segment;
   const term = termAt(log.terms(), index);
@@ -122,17 +129,17 @@ function startAfter(log: WriteAheadLog, segment: SegmentStatus): LogStart | unde
   return { last: { index, term }, nextOffset, chain, timestamp: lastTimestamp };
 }
 
-/** The state before the log's first entry: what the cluster was founded with. */
+/** Returns the state before the log's first entry: the initial voters and cluster version. */
 export function originOf({ cluster }: DiskIdentity): LogOrigin {
   const { voters = [], initialVersion: clusterVersion = FIRST_CLUSTER_VERSION } = cluster ?? {};
   return { voters, clusterVersion };
 }
 
 /**
- * Computes the state after the committed entry at `index` from the newest intact checkpoint before
- * it and the few control entries between. Only the newest checkpoints are kept, so the one that the
- * log will begin at is made when it is needed.
- * @throws LogError CORRUPT while one of these is corrupt, or when there is no checkpoint
+ * Computes the state after the committed entry at `index`, from the newest intact checkpoint before
+ * it and the few control entries in between. Only the newest checkpoints are kept, so the
+ * checkpoint for a new log start is computed when it is needed.
+ * @throws LogError CORRUPT if one of those entries is corrupt, or if there is no checkpoint
  */
 export async function deriveImage(
   log: WriteAheadLog,
@@ -153,27 +160,29 @@ export async function deriveImage(
   throw new LogError("CORRUPT", `entry ${torn} is corrupt, and may change the state`);
 }
 
-/** What a start reads from checkpoints and log. */
+/** What a starting node reads from its checkpoints and its log. */
 export interface RestoredState {
   readonly state: LogState;
-  /** Last entry of the newest intact checkpoint: committed, and applied in `state`. */
+  /** The last entry of the newest intact checkpoint. It is committed, and applied in `state`. */
   readonly committed: EntryId | undefined;
-  /** Entries after it that change more than the high watermark, in order. */
+  /** The entries after `committed` that change more than the high watermark, in order. */
   readonly changes: readonly Frame[];
-  /** The one in effect at that entry, and those in the entries after it, committed or not. */
+  /** The configuration in effect at `committed`, followed by those in all later entries. */
   readonly configurations: readonly Configuration[];
-  /** Corrupt entries after it that may name other members. */
+  /** The corrupt entries after `committed` that may change the membership. */
   readonly unread: readonly LogIndex[];
-  /** States at the ends of segments whose checkpoint was corrupt or missing, to be saved again. */
+  /**
+   * The states at the ends of segments whose checkpoint is corrupt or missing, to be saved again.
+   */
   readonly captured: readonly { readonly index: LogIndex; readonly image: StateImage }[];
   readonly corrupt: readonly CheckpointStatus[];
 }
 
 /**
- * Restores the state from the newest intact checkpoint: what it covers is committed and not
- * replayed. If an older one is corrupt, the replay begins before it, so that it can be written
- * again.
- * @throws FatalError("corruption") when the log's start is deleted and no checkpoint has its state
+ * Restores the state from the newest intact checkpoint. The entries that it covers are committed
+ * and are not replayed. If an older checkpoint is corrupt, the replay begins before that one, so
+ * that it can be written again.
+ * @throws FatalError("corruption") if the log's start is deleted and no checkpoint has its state
  */
 export async function restoreState(
   log: WriteAheadLog,
@@ -214,7 +223,10 @@ export async function restoreState(
   };
 }
 
-/** Whether a corrupt entry may name members. Without a header its index entry has to tell. */
+/**
+ * Whether a corrupt entry may be a configuration. If its header is unreadable, its index entry is
+ * used to decide.
+ */
 async function mayNameMembers(log: WriteAheadLog, index: LogIndex): Promise<boolean> {
   const type = await log.entryType(index);
   if (type !== undefined) return type === "config";
@@ -229,8 +241,8 @@ interface Changes {
 }
 
 /**
- * The entries up to `upTo` that change `state` and are not applied in it. Corrupt entries, which
- * may have changed it, too, are added to `leftOut`.
+ * Yields the entries up to `upTo` that change the given state and are not applied in it yet.
+ * Corrupt entries, which might change the state too, are added to `leftOut`.
  */
 async function* changesBehind(
   log: WriteAheadLog,
@@ -245,7 +257,7 @@ async function* changesBehind(
     if (frame.header.index > upTo) break;
     found.push(frame);
   }
-  // A corrupt entry may have opened the first name.
+  // Data entries change the state only once a cursor is open. A corrupt entry may have opened one.
   const hasNames = cursors.lastEpoch > 0 || leftOut.length > 0 || found.some(opensName);
   if (!hasNames) return yield* found;
   for await (const frame of log.stateFrames(from, note)) {
@@ -272,7 +284,10 @@ function stateAt({ start, state }: Checkpoint): LogState {
   return LogState.restore(decodeStateImage(state), { index: last.index, nextOffset });
 }
 
-/** The intact checkpoint before the oldest corrupt one, if the log between is intact. */
+/**
+ * Returns the checkpoint at which the replay begins. That is the intact checkpoint before the
+ * oldest corrupt one if the entries after it are intact, and otherwise `newest`.
+ */
 async function replayFrom(
   log: WriteAheadLog,
   store: CheckpointStore,
@@ -337,7 +352,9 @@ function lost(
   );
 }
 
-/** The term of the entry at `index`, or of the one before the first that is held. */
+/**
+ * Returns the term of the entry at `index`, which may also be the entry just before the log start.
+ */
 export function termAt({ prev, runs }: LogTerms, index: LogIndex): Term | undefined {
   if (index === prev.index) return prev.term;
   let last: number = prev.index;

@@ -123,7 +123,7 @@ export function parseScenario(name: string, text: string, path: string): Scenari
     throw new LogError(
       "INVALID_ARGUMENT",
       `${path}: once the members have changed, nodes connect directly: ` +
-        "no fault of links would work",
+        "link faults would have no effect",
       { hint: FORMAT.hint },
     );
   return {

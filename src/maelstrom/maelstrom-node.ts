@@ -101,7 +101,11 @@ export class MaelstromNode {
     await this.#inTurn(lanes, waits, {
       withinMs: kind?.withinMs,
       answer: (endMs) => this.#carryOut(message, kind, endMs),
-      tooLate: () => this.#refuse(message, unavailable("no leader, or no turn, in time")),
+      tooLate: () =>
+        this.#refuse(
+          message,
+          unavailable("timed out waiting for a leader or for earlier requests"),
+        ),
     });
   }
 
@@ -259,7 +263,9 @@ function readMembership(body: Body): InitMessage {
   const nodeIds = textsField(body, "node_ids");
   const odd = nodeIds.find((name) => !NAME.test(name));
   if (odd !== undefined)
-    throw malformed(`"${odd}" is no name of a node: letters, digits, dot, dash, underscore`);
+    throw malformed(
+      `"${odd}" is not a valid node name: use letters, digits, dot, dash, underscore`,
+    );
   if (new Set(nodeIds).size < nodeIds.length) throw malformed('"node_ids" names a node twice');
   if (!nodeIds.includes(nodeId)) throw malformed(`"node_ids" does not name ${nodeId}`);
   return { nodeId, nodeIds };

@@ -29,7 +29,7 @@ export function parseMessage(line: string): WorkbenchMessage | BadLine {
   const nobody = { src: undefined, dest: undefined, msgId: undefined };
   if (!isObject(parsed)) {
     const shown = line.length > SHOWN_CHARACTERS ? `${line.slice(0, SHOWN_CHARACTERS)}…` : line;
-    return { ...nobody, problem: `a line that is no JSON object: ${shown}` };
+    return { ...nobody, problem: `a line is not a JSON object: ${shown}` };
   }
   const { src, dest, body } = parsed;
   if (!isName(src)) return { ...nobody, problem: 'a message without "src": nobody to answer' };

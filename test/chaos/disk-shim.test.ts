@@ -11,7 +11,9 @@ import { DiskSwitches, SWITCH_VARIABLE } from "../../src/chaos/disk-switch.ts";
 import { until } from "../support/until.ts";
 
 const FILE_SYSTEM = pathToFileURL(repositoryPath("dist/storage/node-file-system.js")).href;
-/** Does one thing with the production file system for each line of its input; says how it went. */
+/**
+ * For each line of input, runs one operation on the production file system and prints the result.
+ */
 const SCRIPT = `
   import { createInterface } from "node:readline";
   import { nodeFileSystem } from "${FILE_SYSTEM}";
@@ -35,7 +37,7 @@ const SCRIPT = `
   });
 `;
 
-describe("the shim before a node's disk", () => {
+describe("the disk fault shim", () => {
   let directory: string;
   let switches: DiskSwitches;
   let child: ReturnType<typeof spawn>;
@@ -59,7 +61,9 @@ describe("the shim before a node's disk", () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** The shim looks at its switch now and then: asked again until the answer is there. */
+  /**
+   * The shim polls its switch file, so this repeats the request until it gets the expected answer.
+   */
   async function askUntil(what: string, answer: string | RegExp): Promise<void> {
     for (;;) {
       const line = await ask(what);
@@ -84,7 +88,7 @@ describe("the shim before a node's disk", () => {
   it.each([
     ["sync-error", "sync", /EIO|input.output/],
     ["no-space", "write", /ENOSPC|full|space/],
-  ] as const)("strikes once: %s", async (kind, what, error) => {
+  ] as const)("injects a one-time fault only once: %s", async (kind, what, error) => {
     switches.set("n1", { kind });
     await askUntil(what, error);
     expect(await ask(what)).toBe(`${what} done`);
@@ -92,7 +96,7 @@ describe("the shim before a node's disk", () => {
 
   it.each(["write", "sync"])("delays every %s until the fault ends", async (what) => {
     switches.set("n1", { kind: "hang" });
-    // Once it is in force, what is asked for stays without an answer, however much is read.
+    // Once the fault is active, a request stays unanswered, however much output is read.
     for (let answered = true; answered; ) {
       const before = lines.length;
       child.stdin?.write(`${what}\n`);
@@ -109,7 +113,7 @@ describe("the shim before a node's disk", () => {
     expect(await ask("read")).toBe("read hello world");
   });
 
-  it("reports no free space, and later some", async () => {
+  it("reports no free space until the fault ends", async () => {
     switches.set("n1", { kind: "low-space" });
     await askUntil("free", "false");
     switches.set("n1", undefined);

@@ -38,8 +38,8 @@ function readHistory(all: Iterable<string>, logId?: string): RunRecord {
   } as unknown as RunRecord;
 }
 
-describe("the file of a history", () => {
-  it("has the whole record", () => {
+describe("a history file", () => {
+  it("contains the whole record of the run", () => {
     expect(readHistory(writeHistory(goodRun()))).toEqual(goodRun());
   });
 

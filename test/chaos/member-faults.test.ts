@@ -38,7 +38,7 @@ function roles() {
 
 const ALL_VOTE = { n1: "voter", n2: "voter", n3: "voter" };
 
-it("brings a node back whose removal has not ended when the fault does", async () => {
+it("adds a node again if its removal is still in progress when the fault ends", async () => {
   const fault = removeFault(cluster, "n3");
   let hasBegun = false;
   // A cluster without a leader refuses the call.
@@ -49,7 +49,7 @@ it("brings a node back whose removal has not ended when the fault does", async (
   expect(await roles()).toEqual(ALL_VOTE);
 });
 
-it("ends the loss of a disk only when the new one votes", async () => {
+it("ends a new-disk fault only when the node votes with its new disk", async () => {
   const fault = newDiskFault(cluster, "n2");
   await fault.begin();
   await fault.end();

@@ -6,7 +6,7 @@ function line(event: string, term: number, facts: object = {}): string {
 }
 
 describe("the trace of real nodes", () => {
-  it("keeps the term of the node apart from the term that a pre-vote is for", () => {
+  it("distinguishes the node's term from the term of a pre-vote", () => {
     const trace = new NodeTrace();
     trace.add("n1", line("preVote.started", 3, { standingFor: 4 }));
     expect(trace.events).toMatchObject([
@@ -14,7 +14,7 @@ describe("the trace of real nodes", () => {
     ]);
   });
 
-  it("takes a node for the leader once it accepts appends, not when its no-op is committed", () => {
+  it("treats a node as the leader once it accepts appends, before its no-op commits", () => {
     const trace = new NodeTrace();
     trace.add("n1", line("leader.noopApplied", 3, { noopIndex: 9 }));
     expect(trace.leader).toBeUndefined();

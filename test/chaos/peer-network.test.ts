@@ -4,10 +4,10 @@ import { hostOf, portOf } from "../../src/common/address.ts";
 import { PeerNetwork } from "../../src/chaos/peer-network.ts";
 import { turns, until } from "../support/until.ts";
 
-/** Enough turns of the event loop for whatever could pass to have passed. */
+/** Waits for enough turns of the event loop that all bytes that can pass have passed. */
 const LONG_ENOUGH = 300;
 
-/** A peer that notes what it hears. */
+/** A peer that records what it receives. */
 class Peer {
   readonly server: Server;
   readonly sockets: Socket[] = [];
@@ -26,7 +26,7 @@ class Peer {
   }
 }
 
-/** What `n1` holds in its hand when it has connected to `n2`. */
+/** The end of a connection that `n1` has opened to `n2`. */
 class Call {
   readonly socket: Socket;
   heard = "";
@@ -80,7 +80,7 @@ describe("the links between peers", () => {
     expect(peer.heard).toBe("");
   });
 
-  it("deliver what a cut held back when it ends, in order", async () => {
+  it("deliver held-back bytes in order when a cut ends", async () => {
     network.setCut("n1", "n2", true);
     for (const word of ["one ", "two ", "three"]) say(word);
     await turns(LONG_ENOUGH);
@@ -92,7 +92,7 @@ describe("the links between peers", () => {
   it.each([
     ["n1", "n2"],
     ["n2", "n1"],
-  ])("let nobody connect while %s is not heard by %s", async (from, to) => {
+  ])("allow no connection while the link from %s to %s is cut", async (from, to) => {
     network.setCut(from, to, true);
     const second = new Call(network.addressOf("n1", "n2"));
     await until(() => second.socket.readyState === "open");

@@ -44,7 +44,7 @@ function recordAt(offset: number, value: string, key?: string): Frame {
   );
 }
 
-/** An append of this run that was acknowledged at `offset`; answers its value. */
+/** Adds an append of this run that was acknowledged at `offset`, and returns its value. */
 function acknowledged(offset: number): string {
   const operation = history.begin("p1", offset, 1);
   history.acknowledge(operation, offset);
@@ -71,7 +71,7 @@ async function readBack(reads: readonly ReadOperation[] = []): Promise<RunRecord
 }
 
 describe("A log that is read back after a run", () => {
-  it("may lack records with a newer one of their key", async () => {
+  it("may lack a record if a newer record has the same key", async () => {
     const mine = acknowledged(5000);
     hold([recordAt(7, "old", "a"), recordAt(4000, "b", "b"), recordAt(5000, mine)], 5000);
     const record = await readBack();
@@ -86,7 +86,7 @@ describe("A log that is read back after a run", () => {
     expect(violations[0]?.message).toContain(`has not ${mine}, acknowledged at 3000`);
   });
 
-  it("is read from its start where it was trimmed", async () => {
+  it("is read from its log start offset if it was trimmed", async () => {
     const mine = acknowledged(100);
     hold([recordAt(99, "theirs"), recordAt(100, mine)], 0, 99);
     const record = await readBack();

@@ -37,7 +37,7 @@ function reportIn(stdout: Buffer): ChaosReport {
 }
 
 describe("balsa chaos run", () => {
-  it("breaks everything on nodes of its own, and every promise is kept", async () => {
+  it("injects all kinds of faults into its own nodes and finds no violation", async () => {
     const words = "chaos run everything --own --duration 8s --seed 1 --json".split(" ");
     const { code, stdout, stderr } = await balsa(words, { env: { TMPDIR: scratch } });
     expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
@@ -52,7 +52,7 @@ describe("balsa chaos run", () => {
     expect(processesOfScratch()).toEqual([]);
   });
 
-  it("changes members and loses disks on nodes of its own, and every promise is kept", async () => {
+  it("changes members and wipes disks of its own nodes and finds no violation", async () => {
     const words = "chaos run members --own --duration 10s --seed 1 --json".split(" ");
     const { code, stdout, stderr } = await balsa(words, { env: { TMPDIR: scratch } });
     expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
@@ -60,7 +60,7 @@ describe("balsa chaos run", () => {
     expect(reportIn(stdout).faults).toHaveProperty("remove");
   });
 
-  it("breaks a running cluster with a compacted log, and gives it back whole", async () => {
+  it("injects faults into a running cluster with a compacted log, and leaves it healthy", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     const run = async (line: string, input = "") => {
@@ -87,7 +87,7 @@ describe("balsa chaos run", () => {
     const nodes = JSON.parse(await run("cluster status --json")) as { readonly state: string }[];
     expect(nodes.map(({ state }) => state)).toEqual(["running", "running", "running"]);
 
-    // Its links and disks are out of reach.
+    // The driver cannot control the links and disks of this cluster.
     const { code, stderr } = await cluster.balsa(["chaos", "run", "partitions"]);
     expect(code).toBe(3);
     expect(stderr).toContain("balsa chaos run partitions --own");
@@ -116,8 +116,8 @@ describe("the verdict", () => {
     await eventually(`${more} more acknowledgements`, () => history.acknowledged >= before + more);
   }
 
-  /** The planted fault: all three disks are set back, as no crash can, and forget. */
-  it("is that records were lost when every disk is replaced by an older copy", async () => {
+  /** The planted fault resets all three disks to an older state, which no crash can do. */
+  it("reports lost records when every disk is replaced by an older copy", async () => {
     const cluster = await OwnCluster.start(join(scratch, "run"), "64KiB");
     try {
       const { signal } = new AbortController();

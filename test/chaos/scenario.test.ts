@@ -12,7 +12,7 @@ faults:
 `;
 
 describe("scenarios that come with Balsa", () => {
-  it("are found by name, and each says in one line what it is", () => {
+  it("are found by name, and each has a one-line summary", () => {
     const names = listScenarios().map(({ name }) => name);
     expect(names).toEqual([
       "disks",
@@ -25,7 +25,7 @@ describe("scenarios that come with Balsa", () => {
     for (const { summary } of listScenarios()) expect(summary).toMatch(/^[A-Z].{10,90}$/);
   });
 
-  it("have every fault there is in everything, except those that would make others useless", () => {
+  it("include every fault in `everything`, except those that would disable others", () => {
     const kinds = new Set<string>(findScenario("everything").faults.map((plan) => plan.do));
     const rest = Object.keys(FAULTS).filter((kind) => !kinds.has(kind));
     expect(rest.sort()).toEqual(["new-disk", "remove"]);
@@ -39,7 +39,7 @@ describe("scenarios that come with Balsa", () => {
 });
 
 describe("a scenario file", () => {
-  it("needs little: what breaks, for how long, and the calm between", () => {
+  it("needs only the faults, their durations, and the pause between them", () => {
     expect(parseScenario("mine", MINIMAL, "mine.yaml")).toEqual({
       name: "mine",
       summary: "one kill",
@@ -76,7 +76,7 @@ describe("a scenario file", () => {
     ],
     ["no faults", "summary: a\ncalm: 1s\nfaults: []", "mine.yaml:3: faults"],
     ["what is not YAML", "summary: [", "mine.yaml:1: "],
-  ])("with %s is refused, and the place is named", (_what, text, message) => {
+  ])("with %s is refused, and the error says where", (_what, text, message) => {
     expect(() => parseScenario("mine", text, "mine.yaml")).toThrow(message);
   });
 });

@@ -2,7 +2,9 @@ import { HISTORY_CHECKS, judge } from "../../src/sim/checkers/index.ts";
 import type { KafkaLoad } from "./kafka-load.ts";
 import type { LinKvLoad } from "./lin-kv-load.ts";
 
-/** What the two loads and the project's checks have to say against one run, one line each. */
+/**
+ * Returns the violations that the two loads and the project's checks find in a run, one per line.
+ */
 export async function complaints(
   registers: LinKvLoad,
   logs: KafkaLoad,

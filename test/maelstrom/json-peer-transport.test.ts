@@ -20,7 +20,7 @@ import { until } from "../support/until.ts";
 
 const TIMEOUT_MS = 60_000;
 
-/** One node's end: what its owner is told, and levers for what it answers. */
+/** One node's end of the transport. It records the handler's calls and controls its answers. */
 class Owner {
   readonly received: PeerMessage[] = [];
   readonly streams: string[] = [];
@@ -57,7 +57,7 @@ interface End {
   readonly owner: Owner;
   readonly transport: JsonPeerTransport;
   readonly complaints: string[];
-  /** What the network brings it. */
+  /** Delivers a message from the network to this node. */
   arrive(from: string, body: Body): void;
 }
 
@@ -103,7 +103,7 @@ function losing(type: string): Way {
 const term = Term(7);
 const index = LogIndex(9);
 
-/** One of every message, with what may be absent present and absent. */
+/** One message of every type, with and without its optional fields. */
 const MESSAGES: readonly Message[] = [
   {
     type: "RequestVote",
@@ -147,7 +147,7 @@ const MESSAGES: readonly Message[] = [
 ];
 
 describe("the transport of JSON messages", () => {
-  it("carries every message of Raft", async () => {
+  it("carries every Raft message", async () => {
     const { one, two } = await pair();
     for (const message of MESSAGES) one.transport.send("n2", { message, frames: [], prevChain: 0 });
     await until(() => two.owner.received.length === MESSAGES.length);
@@ -187,7 +187,7 @@ describe("the transport of JSON messages", () => {
     expect(two.owner.received).toEqual([]);
   });
 
-  it("carries meetings and fetched entries", async () => {
+  it("carries handshakes and fetched entries", async () => {
     const { one, two } = await pair();
     const ours = await one.owner.handler.meet(undefined as never);
     const theirs = await one.transport.meet("n2", ours, TIMEOUT_MS);
@@ -206,7 +206,7 @@ describe("the transport of JSON messages", () => {
     await expect(one.transport.fetch("n2", request, TIMEOUT_MS)).rejects.toThrow("not yet");
   });
 
-  it("carries pieces of files, or that the peer does not have the file", async () => {
+  it("carries pieces of files, and reports when the peer does not have the file", async () => {
     const { one, two } = await pair();
     const requests: readonly PieceRequest[] = [
       { file: { kind: "manifest" }, position: 0 },
@@ -263,7 +263,7 @@ describe("the transport of JSON messages", () => {
     await two.transport.close();
   });
 
-  describe("carries a snapshot", () => {
+  describe("a snapshot transfer", () => {
     const content = Buffer.from(Array.from({ length: 700_000 }, (_, at) => at % 251));
     const offer = {
       ...{ term, leaderId: "n1", last: { index, term }, totalBytes: content.length },
@@ -277,7 +277,7 @@ describe("the transport of JSON messages", () => {
     };
     const never = new AbortController().signal;
 
-    it("completely, although its messages overtake each other", async () => {
+    it("completes although its messages overtake each other", async () => {
       const random = seededRandom(5);
       const { one, two, sent } = await pair((arrive) => setTimeout(arrive, 5 * random.next()));
       const pieces: Uint8Array[] = [];
@@ -295,14 +295,14 @@ describe("the transport of JSON messages", () => {
       expect(sent.filter(({ say }) => JSON.stringify(say)?.includes("chunk"))).toHaveLength(3);
     });
 
-    it("not to a peer that refuses it, and reports the reason", async () => {
+    it("fails with the reason if the peer refuses it", async () => {
       const { one, two } = await pair();
       two.owner.offered = () => Promise.reject(new LogError("STORAGE_FULL", "no room for it"));
       const sent = one.transport.installSnapshot("n2", source, never);
       await expect(sent).rejects.toThrow("no room for it");
     });
 
-    it("until either end closes or the sender aborts it", async () => {
+    it("ends when either end closes or the sender aborts it", async () => {
       const { one, two } = await pair();
       const abandon = () => undefined;
       const write = () => new Promise<void>(() => undefined);

@@ -5,7 +5,7 @@ import {
 } from "./linearizable-register.ts";
 import { type Exchange, Load } from "./load.ts";
 
-/** A key takes so many operations that may have happened; then the next one is used. */
+/** After this many operations that may have happened, the load moves on to the next key. */
 const OPERATIONS_OF_A_KEY = 40;
 
 /** The `lin-kv` workload: reads, writes, `cas`; every value is written once. */
@@ -15,7 +15,7 @@ export class LinKvLoad extends Load {
   #key = 0;
   #value = 0;
 
-  /** Keys whose history no register could have. */
+  /** Returns the keys whose history is not linearizable. */
   contradictions(): readonly number[] {
     return [...this.histories].flatMap(([key, history]) => (isLinearizable(history) ? [] : [key]));
   }
@@ -52,7 +52,7 @@ export class LinKvLoad extends Load {
     this.#add(key, exchange, { f: "cas", from, to });
   }
 
-  /** What certainly failed is left out: were its value read, nobody would have written it. */
+  /** Operations that certainly failed are left out, so a read of their value is a violation. */
   #add(key: number, { outcome, invokedMs, completedMs }: Exchange, step: RegisterStep): void {
     if (outcome === "failed") return;
     const history = this.histories.get(key) ?? [];

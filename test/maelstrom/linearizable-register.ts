@@ -1,7 +1,7 @@
 /** One operation on one key, as its client saw it. Times are of one clock. */
 export interface RegisterOperation {
   readonly invokedMs: number;
-  /** Infinity: nobody knows whether it took effect, or will. */
+  /** Infinity if it is unknown whether the operation took effect, or will. */
   readonly completedMs: number;
   /** The value before it; absent in the register: undefined. */
   readonly step: RegisterStep;
@@ -11,9 +11,9 @@ export interface RegisterOperation {
 export type RegisterStep =
   | { readonly f: "write"; readonly value: number }
   | { readonly f: "cas"; readonly from: number; readonly to: number }
-  /** `value` absent: there is no such key. */
+  /** `value` is undefined if the key does not exist. */
   | { readonly f: "read"; readonly value: number | undefined }
-  /** Refused: the value was another one, or absent. */
+  /** The operation was refused because the value was different or absent. */
   | { readonly f: "cas mismatch"; readonly from: number }
   | { readonly f: "cas missing" };
 
@@ -49,7 +49,7 @@ export function isLinearizable(operations: readonly RegisterOperation[]): boolea
   return search(0n, 0, { value: undefined });
 }
 
-/** The register afterwards; absent when the step cannot happen here. */
+/** Returns the register after the step, or undefined if the step is impossible in this state. */
 function apply(step: RegisterStep, register: Register): Register | undefined {
   const { value } = register;
   switch (step.f) {

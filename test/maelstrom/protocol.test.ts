@@ -43,7 +43,7 @@ describe("a lone node", () => {
     expect(messages.map(({ dest }) => dest)).toEqual(["c0", "c1", "c1", "c1", "c1"]);
   });
 
-  it("serves lin-kv: any key, any value", async () => {
+  it("serves lin-kv with any JSON as key or value", async () => {
     const of = (type: string, fields: object, msgId: number) =>
       request("c1", { type, msg_id: msgId, ...fields });
     const said = await speak([
@@ -69,7 +69,7 @@ describe("a lone node", () => {
     ]);
   });
 
-  it("serves kafka: keys as logs, with committed offsets", async () => {
+  it("serves kafka with a log and a committed offset for each key", async () => {
     const of = (type: string, fields: object, msgId: number) =>
       request("c1", { type, msg_id: msgId, ...fields });
     const said = await speak([
@@ -167,7 +167,7 @@ describe("a bad message", () => {
     ];
     const said = await speak([INIT, ...lines.flatMap((line) => [line, ""]), ECHO]);
     expect(said.messages.map(({ body }) => body["type"])).toEqual(["init_ok", "echo_ok"]);
-    expect(said.stderr.match(/no JSON object/g)).toHaveLength(4);
+    expect(said.stderr.match(/not a JSON object/g)).toHaveLength(4);
     expect(said.stderr.match(/nobody to answer/g)).toHaveLength(1);
     expect(said.stderr.match(/more than 16777216 bytes was passed over/g)).toHaveLength(1);
     expect(said.code).toBe(0);
@@ -189,14 +189,14 @@ describe("a bad message", () => {
     expect(answersTo(said, "c9")).toHaveLength(1);
   });
 
-  it("as init is refused, and a valid one after it is accepted", async () => {
+  it("is refused if it is an init, and a later valid init is accepted", async () => {
     const inits: readonly (readonly [fields: object, text: string])[] = [
       [{ node_ids: ["n1"] }, '"node_id" is missing'],
       [{ node_id: "n1" }, '"node_ids" is missing'],
       [{ node_id: "n1", node_ids: "n1" }, '"node_ids" must be a list of strings'],
       [{ node_id: "n1", node_ids: ["n2"] }, '"node_ids" does not name n1'],
       [{ node_id: "n1", node_ids: ["n1", "n1"] }, '"node_ids" names a node twice'],
-      [{ node_id: "../n1", node_ids: ["../n1"] }, '"../n1" is no name of a node'],
+      [{ node_id: "../n1", node_ids: ["../n1"] }, '"../n1" is not a valid node name'],
     ];
     const lines = inits.map(([fields]) => request("c1", { type: "init", msg_id: 1, ...fields }));
     const said = await speak([...lines, INIT, ECHO]);
@@ -274,13 +274,13 @@ describe("the workbench's launcher", () => {
   });
 });
 
-describe("the end", () => {
-  it("of an empty input ends the process with 0", async () => {
+describe("the process", () => {
+  it("exits with 0 when its input is empty", async () => {
     const { code, stdout, leftovers } = await speak([]);
     expect({ code, stdout, leftovers }).toEqual({ code: 0, stdout: "", leftovers: [] });
   });
 
-  it("of the input ends the process with 0 within a line, and without other nodes", async () => {
+  it("exits with 0 when its input ends within a line, or without other nodes", async () => {
     const three = { node_id: "n1", node_ids: ["n1", "n2", "n3"] };
     const said = await speak([
       request("c0", { type: "init", msg_id: 1, ...three }),
@@ -302,7 +302,7 @@ describe("the end", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("by SIGKILL deletes the data, too", async () => {
+  it("leaves no data behind, even after SIGKILL", async () => {
     const directory = temporary();
     const running = new RunningBalsa(["maelstrom"], { env: { TMPDIR: directory } });
     running.child.stdin?.write(`${INIT}\n`);
@@ -314,7 +314,7 @@ describe("the end", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("of the reader ends the process with 0", async () => {
+  it("exits with 0 when the reader of its output goes away", async () => {
     const directory = temporary();
     const running = new RunningBalsa(["maelstrom"], { env: { TMPDIR: directory } });
     running.child.stdin?.write(`${INIT}\n`);
@@ -331,7 +331,7 @@ describe("the end", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("comes with a reason when the data directory is in use", async () => {
+  it("exits with a reason when the data directory is in use", async () => {
     const directory = temporary();
     const first = new RunningBalsa(["maelstrom", "--data-dir", directory]);
     first.child.stdin?.write(`${INIT}\n`);

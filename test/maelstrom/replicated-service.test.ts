@@ -11,7 +11,7 @@ import { frameRecords } from "../../src/wire/records/frame-records.ts";
 import { FakeNode } from "../support/fake-node.ts";
 import { until } from "../support/until.ts";
 
-/** A clock and timers that stand still until they are told. */
+/** A clock and timers that advance only when the test says so. */
 class Hands {
   nowMs = 0;
   readonly #timers = new Set<{ atMs: number; run: () => void }>();
@@ -76,7 +76,7 @@ describe("a command", () => {
     expect((await service.current()).values.read(1)).toBe(3);
   });
 
-  it("is sent again while it is refused, and is in the log once", async () => {
+  it("is retried while it is refused, and appears in the log once", async () => {
     const node = new FakeNode("n1");
     const { service, hands } = serviceOf(node);
     const answer = watch(service.carryOut(WRITE));

@@ -21,7 +21,7 @@ function stage(after?: Scheduler["after"]) {
 }
 
 describe("the order of requests", () => {
-  it("is that of their arrival within a lane, but not between lanes", async () => {
+  it("follows their arrival within a lane, but not between lanes", async () => {
     const { begun, ask } = stage();
     const endFirst = ask("first", "a");
     const endSecond = ask("second", "a");
@@ -51,7 +51,7 @@ describe("the order of requests", () => {
     expect(begun).toEqual(["a", "b", "both"]);
   });
 
-  it("begins the next one when one is not answered in time", async () => {
+  it("lets the next request begin when one is not answered in time", async () => {
     const timers: (() => void)[] = [];
     const { begun, ask } = stage((_, run) => {
       timers.push(run);

@@ -24,7 +24,7 @@ function segmentsIn(answer: Readonly<Record<string, unknown>> | undefined): read
 }
 
 describe("the segment exercise", () => {
-  it("answers field for field, and numbers its answers from 0", async () => {
+  it("answers with exactly the expected fields, and numbers its answers from 0", async () => {
     const { stdout, code, leftovers } = await speak([
       '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}',
       '{"src":"c1","dest":"n1","body":{"type":"wal_segment_config","msg_id":2,"max_segment_bytes":1024}}',

@@ -167,7 +167,7 @@ export async function prepareFolder(fileSystem: FileSystem, folder: string): Pro
   if (other !== undefined && !names.includes(FILES))
     throw new FatalError(
       "config",
-      `${folder} is no backup folder (it has ${other}): choose an empty or a new one`,
+      `${folder} is not a backup folder (it has ${other}): choose an empty or a new one`,
     );
   await fileSystem.makeDirectory(files);
   for (const name of (await fileSystem.list(files)) ?? [])
@@ -295,7 +295,7 @@ function logIn(fields: JsonFields): BackupLog | string {
   if (!isText(nodeId)) return "a name is missing";
   if (!isCount(newBytes)) return "a number is missing";
   if (start === undefined || end === undefined) return "a position is missing";
-  if (!Array.isArray(files) || !files.every(isBackupFile)) return "a file is not one of a log";
+  if (!Array.isArray(files) || !files.every(isBackupFile)) return "it lists a file that no log has";
   return { nodeId, start, end, newBytes, files };
 }
 

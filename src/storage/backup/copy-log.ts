@@ -81,7 +81,7 @@ class FileGone extends LogError {
   readonly file: SourceFile;
 
   constructor(nodeId: string, file: SourceFile) {
-    super("UNAVAILABLE", `${nodeId} has no ${file.kind} file any more that it listed before`);
+    super("UNAVAILABLE", `${nodeId} no longer has a ${file.kind} file that it listed`);
     this.file = file;
   }
 }
@@ -89,9 +89,12 @@ class FileGone extends LogError {
 /** Returns the error for a file that no node delivered in any attempt. */
 async function missing({ sources }: CopyOptions, file: SourceFile): Promise<LogError> {
   if (file.kind !== "segment")
-    return new LogError("UNAVAILABLE", `no node gives a ${file.kind} file that it needs`);
+    return new LogError(
+      "UNAVAILABLE",
+      `no node provides a ${file.kind} file that the backup needs`,
+    );
   const listed = (await sources[0].segments()).find(({ firstIndex }) => firstIndex === file.index);
-  const what = `no node gives the segment that begins with entry ${file.index}`;
+  const what = `no node provides the segment that begins with entry ${file.index}`;
   if (listed?.state !== "remote") return new LogError("UNAVAILABLE", what);
   return new LogError("UNAVAILABLE", `${what}, which is only in remote storage`, {
     hint: "do the nodes reach it? `balsa verify --remote-storage-location` names lost objects",

@@ -183,7 +183,7 @@ class CompactedCheck {
       sha256: hash.copy().digest(),
     });
     const differs = expected.findIndex((byte, i) => byte !== found[i]);
-    if (differs >= 0) this.#corrupt(at + differs, "the footer is not the one of these frames");
+    if (differs >= 0) this.#corrupt(at + differs, "the footer does not match these frames");
     const end = last.baseOffset + last.recordCount;
     if (first.baseOffset < baseOffset || end > nextOffset || last.index > lastIndex)
       this.#corrupt(at + 16, "the file has frames outside the range that its footer gives");

@@ -184,5 +184,5 @@ function faultOf(manifest: Manifest, index: LogIndex): Fault | undefined {
     end = nextOffset;
   }
   if (end <= manifest.nextOffset) return undefined;
-  return { byte: BODY_AT, what: `its files end behind its own offset ${manifest.nextOffset}` };
+  return { byte: BODY_AT, what: `its files end after its own offset ${manifest.nextOffset}` };
 }

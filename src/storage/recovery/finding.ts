@@ -212,7 +212,7 @@ export function unusableRecord(
 
 /** Reports a file of a pair that is intact but was not written at the same time as the other. */
 export function oldRecord(file: string, what: string): VerifyFinding {
-  const means = "the files are never written so: one of them is an old copy";
+  const means = "a node never leaves the two files like this: one of them is an old copy";
   const next = "nothing: the next start repairs it; find out who put it there";
   return finding("damaged", { file, byte: 16, what }, means, next);
 }

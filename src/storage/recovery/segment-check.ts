@@ -234,7 +234,7 @@ function checkFooter(
     return [tornEnd({ file, byte: position, what: "the footer is not complete" })];
   }
   const more = `${found.length - footer.length} bytes after the footer`;
-  const what = differs < 0 ? more : "the footer is not the one of these entries";
+  const what = differs < 0 ? more : "the footer does not match these entries";
   return [corruptFooter({ ...seen, what })];
 }
 
@@ -247,6 +247,6 @@ function whyNotAfter(header: FrameHeader, previous: FrameHeader | undefined): st
     return `a ${header.type} entry says that it has ${header.recordCount} records`;
   if (previous === undefined) return undefined;
   if (header.term < previous.term || header.timestamp < previous.timestamp)
-    return "its term or its time is before that of the entry before";
+    return "its term or its timestamp is lower than that of the previous entry";
   return undefined;
 }

@@ -28,7 +28,7 @@ import {
 } from "../support/backup-bench.ts";
 
 describe("a backup", () => {
-  it("has the sealed segments, and becomes a new cluster with the same entries", async () => {
+  it("has the sealed segments, and restores to a new cluster with the same entries", async () => {
     const { disk, backup } = await backedUp();
     expect(backup.files.map(({ kind }) => kind)).toEqual(["segment", "segment"]);
     const { clusterId, end } = await restore(disk.mount(), backup);
@@ -51,11 +51,11 @@ describe("a backup", () => {
     const fileSystem = source.mount();
     await fileSystem.makeDirectory(`${FOLDER}/log`);
     await expect(backUp(fileSystem, [nodeOn(source)])).rejects.toThrow(
-      "backup is no backup folder (it has log)",
+      "backup is not a backup folder (it has log)",
     );
   });
 
-  it("ends before any offset, with whole batches only", async () => {
+  it("can be restored up to any offset, with whole batches only", async () => {
     const { disk, backup } = await backedUp();
     const ends: number[] = [];
     for (let offset = 1; offset <= backup.end.offset; offset++) {
@@ -69,7 +69,7 @@ describe("a backup", () => {
     expect(ends).toEqual([0, 2, 3, 4, 5]);
   });
 
-  it("ends with the last entry of a time, and not before its first entry", async () => {
+  it("can be restored up to a time, but not to one before its first entry", async () => {
     const { disk, backup } = await backedUp();
     // All entries are stamped 1000.
     await expect(restore(disk.mount(), backup, { timestamp: 999 })).rejects.toThrow(
@@ -97,7 +97,7 @@ describe("a backup", () => {
     expect((await backUp(disk.mount(), [nodeOn(source)]))?.newBytes).toBe(0);
   });
 
-  it("takes a segment from another node where one is corrupt", async () => {
+  it("takes a segment from another node if the first node's copy is corrupt", async () => {
     const corrupt = await writtenDisk();
     const [segment] = await listSegments(corrupt.mount(), "data");
     corrupt.flip(`data/log/${segment?.file}`, 200);
@@ -135,7 +135,7 @@ describe("a backup", () => {
       read: async () => undefined,
     };
     await expect(backUp(new SimDisk().mount(), [lost])).rejects.toThrow(
-      "no node gives the segment that begins with entry 1, which is only in remote storage",
+      "no node provides the segment that begins with entry 1, which is only in remote storage",
     );
   });
 
@@ -152,7 +152,7 @@ describe("a backup", () => {
     ).rejects.toThrow("backup has backups of cluster c1, and this one is c2");
   });
 
-  it("shows every flipped byte", async () => {
+  it("detects every flipped byte", async () => {
     const { disk, backup } = await backedUp();
     const names = (await disk.mount().list(`${FOLDER}/files`)) ?? [];
     expect(names).toHaveLength(2);
@@ -195,7 +195,7 @@ describe("a restore", () => {
 });
 
 describe("pruning", () => {
-  it("deletes the files that no kept backup needs, and a plan deletes nothing", async () => {
+  it("deletes the files that no kept backup needs, but nothing in a dry run", async () => {
     const { disk, backup } = await backedUp();
     const fileSystem = disk.mount();
     const files = async () => (await fileSystem.list(`${FOLDER}/files`))?.length;

@@ -124,7 +124,7 @@ describe("the compacted log", () => {
     expect(offsets(await readAll(compacted))).toEqual([2, 3]);
   });
 
-  it("skips an order when too little is dirty", async () => {
+  it("skips a compaction when the dirty ratio is too low", async () => {
     const { disk, source, compacted, hardState } = await bench();
     for (let i = 0; i < 20; i++) source.entry(put(`k${i}`, "x".repeat(50)));
     source.seal(disk);

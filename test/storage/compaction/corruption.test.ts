@@ -37,7 +37,7 @@ describe("a read that fails", () => {
   // Story: simulator seed 71763. One EIO while the manifest was looked at was taken for corruption,
   // and the node compacted nothing for ever, though its files were whole.
   it.each([/\.manifest$/, /\.compacted$/])(
-    "ends the node and is not taken for corruption: %s",
+    "halts the node and is not mistaken for corruption: %s",
     async (path) => {
       const { disk, compacted } = await smallLog();
       disk.fault({ operation: "read", path, effect: "fail" });
@@ -161,7 +161,7 @@ describe("the start", () => {
     expect(names).toContain("00000000000000000002.checkpoint");
   });
 
-  it("uses the newest whole manifest when the hard state is lost", async () => {
+  it("uses the newest intact manifest when the hard state is lost", async () => {
     const { disk, records } = await smallLog();
     const lost = Object.assign(new FakeHardState(), { trusted: false });
     const { compacted, notes } = await openOn(disk.mount(), lost);

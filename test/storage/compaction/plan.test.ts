@@ -33,8 +33,8 @@ async function bench(given: OrderChanges) {
 
 const range = (count: number) => Array.from({ length: count }, (_, i) => i);
 
-describe("a plan by key", () => {
-  it("does not write large files again that lose no record", async () => {
+describe("the strategy `key`", () => {
+  it("does not rewrite large files that lose no record", async () => {
     const { take, files, compacted } = await bench({ strategy: "key" });
     await take(...range(40));
     const before = files();
@@ -47,7 +47,7 @@ describe("a plan by key", () => {
   });
 });
 
-describe("a plan by merge", () => {
+describe("the strategy `merge`", () => {
   it("joins small neighbours, and compares everything once more than half is dirty", async () => {
     const { take, files, compacted } = await bench({ strategy: "merge" });
     await take(...range(40));
@@ -62,7 +62,7 @@ describe("a plan by merge", () => {
   });
 });
 
-describe("a plan by time windows", () => {
+describe("the strategy `time-window`", () => {
   it("merges the files of a window once, when it is complete", async () => {
     const { take, files, compacted, source } = await bench({
       strategy: "time-window",
@@ -86,7 +86,7 @@ describe("a plan by time windows", () => {
   });
 });
 
-describe("a plan by tiers", () => {
+describe("the strategy `tiered`", () => {
   it("merges four neighbours of the same size", async () => {
     const { take, files, compacted } = await bench({ strategy: "tiered", segmentBytes: 20_000 });
     await take(...range(40));
@@ -102,7 +102,7 @@ describe("a plan by tiers", () => {
   });
 });
 
-describe("a new key", () => {
+describe("a new encryption key", () => {
   it.each([
     ["key", 0],
     ["merge", 0.9],

@@ -144,7 +144,7 @@ describe("a repair", () => {
     expect(await readAll(compacted)).toEqual(await readAll(twin));
   });
 
-  it("is refused when it reaches less far, and during an install", async () => {
+  it("is refused if the other log is shorter, or during an install", async () => {
     const { corrupt, disk, source, twin, records } = await pair();
     const older = corrupt.mount();
     const { compacted: behind } = await openCorrupt(older, twin);
@@ -188,7 +188,7 @@ describe("a repair", () => {
     }
   });
 
-  it("keeps the trim of this node when the other node has older records", async () => {
+  it("keeps this node's log start when the other node has older records", async () => {
     const { corrupt, twin } = await pair();
     const fileSystem = corrupt.mount();
     const { compacted } = await openCorrupt(fileSystem, twin);
@@ -274,7 +274,7 @@ describe("a repair that a crash interrupts", () => {
     return seen.size;
   }
 
-  it("leaves the log corrupt as it was, or repaired", async () => {
+  it("leaves the log either as corrupt as it was, or repaired", async () => {
     expect(await survives()).toBeGreaterThan(8);
   });
 

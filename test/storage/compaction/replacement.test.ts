@@ -84,7 +84,7 @@ describe("a reader", () => {
   });
 });
 
-describe("a run", () => {
+describe("a compaction run", () => {
   it("changes nothing when it is aborted, and can be repeated", async () => {
     const { disk, fileSystem, hardState, source, compacted } = await bench();
     const before = disk.files();
@@ -165,7 +165,7 @@ async function stage(from: CompactedLog, fileSystem: FileSystem): Promise<Staged
 }
 
 describe("an installed compacted log", () => {
-  it("replaces the one before when the hard state names it", async () => {
+  it("replaces the previous one when the hard state names it", async () => {
     const leader = await bench();
     supersede(leader.source, leader.disk);
     await compactAll(leader.compacted, leader.source);
@@ -222,7 +222,7 @@ describe("an installed compacted log", () => {
     expect(follower.compacted.upTo.index).toBe(10 as LogIndex);
   });
 
-  it("aborts the compaction under way and the one that waits", async () => {
+  it("aborts the running compaction and the waiting one", async () => {
     const leader = await bench();
     const { source, compacted, hardState, fileSystem } = await bench(10);
     const files = await stage(leader.compacted, fileSystem);
@@ -251,7 +251,7 @@ describe("an installed compacted log", () => {
     expect(await readAll(again.compacted)).toEqual(own);
   });
 
-  it("may be empty, and the log is not compacted then", async () => {
+  it("may be empty, which leaves the log uncompacted", async () => {
     const { compacted, disk, fileSystem, hardState } = await bench(10);
     const prepared = await compacted.install([]);
     expect(prepared.index).toBe(0);

@@ -26,7 +26,7 @@ describe("the key table", () => {
     expect(newest(table, "key 9000")).toBeUndefined();
   });
 
-  it("distinguishes keys with the same checksum, and long keys with another end", () => {
+  it("distinguishes keys with the same checksum, and long keys that differ at the end", () => {
     const table = new KeyTable(1 << 20);
     const long = "x".repeat(5000);
     table.add(bytes(`${long}a`), 1);

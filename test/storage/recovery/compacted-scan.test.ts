@@ -46,7 +46,7 @@ function manifestOf(on: SimDisk): Manifest {
 }
 
 describe("verify of a compacted log", () => {
-  it("finds nothing in a clean directory, and counts what it looked at", async () => {
+  it("finds nothing in a clean directory, and counts what it checked", async () => {
     expect(lines(await verify(disk))).toEqual([]);
     expect(await counted(disk)).toMatchObject({
       ...{
@@ -82,7 +82,7 @@ describe("verify of a compacted log", () => {
       }
   });
 
-  it("names the flipped byte's frame by its entry where the header is intact", async () => {
+  it("names the entry of a frame with a flipped byte if the header is intact", async () => {
     disk.flip(COMPACTED, 100);
     expect(await verify(disk)).toMatchObject([
       { kind: "damaged", file: COMPACTED, byte: 0, index: 3 },
@@ -100,7 +100,7 @@ describe("verify of a compacted log", () => {
       }
   });
 
-  it("says which file is absent, and who names it", async () => {
+  it("says which file is absent, and which file refers to it", async () => {
     const without = (path: string) => {
       const fork = disk.fork();
       fork.remove(path);
@@ -170,8 +170,8 @@ describe("verify of a compacted log", () => {
   });
 });
 
-describe("verify beside a node that compacts", () => {
-  it("looks again when the compacted log is replaced between two looks", async () => {
+describe("verify during a compaction", () => {
+  it("scans again when the compacted log is replaced between two scans", async () => {
     const names = (await disk.mount().list(SNAPSHOTS)) ?? [];
     const old = `${"13".padStart(20, "0")}.manifest`;
     const found: VerifyFinding[] = [];

@@ -13,7 +13,7 @@ async function dump(disk: SimDisk, path: string): Promise<readonly DumpedFrame[]
 }
 
 describe("dump", () => {
-  it("gives every frame of a directory in order, with place, header and payload", async () => {
+  it("yields every frame of a directory in order, with position, header and payload", async () => {
     const disk = await writtenDisk();
     const frames = await dump(disk, "data");
     expect(frames.map(({ header }) => header?.index)).toEqual(frames.map((_, at) => at + 1));
@@ -32,7 +32,7 @@ describe("dump", () => {
     expect(batch?.header).toMatchObject({ type: "data", term: 1, baseOffset: 0, recordCount: 2 });
   });
 
-  it("gives what the log itself reads", async () => {
+  it("yields the same frames as the log itself reads", async () => {
     const disk = await writtenDisk();
     const { log } = await openLog(disk.fork().mount());
     const dumped = await dump(disk, "data/log");
@@ -45,7 +45,7 @@ describe("dump", () => {
     );
   });
 
-  it("gives one segment when it is given one file", async () => {
+  it("yields one segment when it is given one file", async () => {
     const disk = await writtenDisk();
     const [, second] = await listSegments(disk.mount(), "data");
     const frames = await dump(disk, `data/log/${second?.file}`);
@@ -74,7 +74,7 @@ describe("dump", () => {
     expect(after[3]).toMatchObject({ header: undefined, length: undefined });
   });
 
-  it("gives the entries that only the journal of a killed node has, after all others", async () => {
+  it("ends with the entries that only the journal of a killed node has", async () => {
     const disk = await killedDisk();
     const frames = await dump(disk, "data");
     expect(frames.map(({ header }) => header?.index)).toEqual(frames.map((_, at) => at + 1));
@@ -88,7 +88,7 @@ describe("dump", () => {
     expect(frames.at(-1)?.header?.index).toBe(log.tail.last.index);
   });
 
-  it("refuses a path that is no log", async () => {
+  it("refuses a path that is not a log", async () => {
     const disk = await writtenDisk();
     await expect(dump(disk, "nowhere")).rejects.toMatchObject({ kind: "io" });
     await expect(dump(disk, "data/log/00000000000000077777.log")).rejects.toThrow("ENOENT");
@@ -111,7 +111,7 @@ describe("the list of segments, read offline", () => {
     expect(listed).toEqual(log.segments());
   });
 
-  it("ends an open segment where its whole frames end", async () => {
+  it("ends an open segment after its last intact frame", async () => {
     const disk = await writtenDisk();
     const before = await listSegments(disk.mount(), "data");
     const active = `data/log/${before.at(-1)?.file}`;

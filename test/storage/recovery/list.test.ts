@@ -70,7 +70,7 @@ describe("the files of snapshots", () => {
     expect(found?.damage).toBe("its manifest names it and it is absent");
   });
 
-  it("are refused for a path that is no data directory", async () => {
+  it("are refused for a path that is not a data directory", async () => {
     const { fileSystem } = await directory();
     await expect(snapshotFiles(fileSystem, "nowhere")).rejects.toMatchObject({ kind: "io" });
     await fileSystem.makeDirectory("other");
@@ -91,7 +91,7 @@ describe("the compacted segments of a directory", () => {
       expect(next.baseOffset).toBe(segments[at]?.nextOffset);
   });
 
-  it("are none if nothing was compacted, or if one segment file is named", async () => {
+  it("are not listed if nothing was compacted, or if the path is one segment file", async () => {
     const { fileSystem } = await directory();
     expect(await listCompacted(fileSystem, "data/log/00000000000000000000.log")).toEqual([]);
     expect(await listCompacted(fileSystem, "nowhere")).toEqual([]);

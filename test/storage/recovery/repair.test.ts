@@ -36,7 +36,7 @@ describe("an offline repair", () => {
     expect(contents(disk)).toEqual(before);
   });
 
-  it("repairs what follows from the other files, and only with `apply`", async () => {
+  it("rebuilds what the other files determine, and only with `apply`", async () => {
     const harms: readonly (readonly [RegExp, (disk: SimDisk) => void])[] = [
       [/^mend .*0\.index .*: the header does not match/, (d) => d.flip(`${FIRST}.index`, 3)],
       [/^mend .*0\.index .*: the index entry for entry 2/, (d) => d.flip(`${FIRST}.index`, 100)],
@@ -67,7 +67,7 @@ describe("an offline repair", () => {
     }
   });
 
-  it("leaves corrupt entries as they are: only other nodes have their bytes", async () => {
+  it("leaves corrupt entries as they are, because only other nodes have their bytes", async () => {
     const made = await threeSegments(2);
     for (const index of [2, 6, 9]) {
       const { disk } = made;
@@ -117,7 +117,7 @@ describe("an offline repair", () => {
     }
   });
 
-  it("repairs or reports flips and cuts all over each file", async () => {
+  it("repairs or reports flipped bytes and truncations anywhere in each file", async () => {
     const made = await threeSegments(2);
     for (const path of made.disk.files().filter((name) => name !== "data/LOCK")) {
       const { length } = made.disk.readFile(path);
@@ -142,7 +142,7 @@ describe("an offline repair", () => {
     expect(notes.join()).toMatch(/moved entries \d+ to \d+ from data\/journal/);
   });
 
-  it("reports a journal that is absent: the node does not start without it", async () => {
+  it("reports an absent journal, because the node does not start without it", async () => {
     const disk = await killedDisk();
     disk.remove("data/journal");
     expect((await repair(disk, true)).map(({ kind }) => kind)).toEqual(["stuck"]);

@@ -47,7 +47,7 @@ function ignoredFields<T extends object>(one: T, same: (one: T, other: T) => boo
     .map(([name]) => name);
 }
 
-describe("a frame that is not intact where it should lie", () => {
+describe("a bad frame", () => {
   const FILE_BYTES = 1000;
   let log: File;
 
@@ -117,7 +117,7 @@ describe("a frame that is not intact where it should lie", () => {
 });
 
 describe("a walk through the frames of a segment", () => {
-  it("begins where the footer or the index says, or believes the first frame", async () => {
+  it("begins where the footer or the index says, or else trusts the first frame", async () => {
     const disk = new SimDisk();
     disk.put("40.log", new Uint8Array(100));
     const log = await disk.mount().open("40.log", "read");
@@ -148,7 +148,7 @@ describe("an index", () => {
     expect(ignoredFields(entry, isSameEntry)).toEqual(["index", "recordCount"]);
   });
 
-  it("lacks runs of entries", () => {
+  it("reports its missing entries as ranges", () => {
     const intact = new Set([0, 3, 5]);
     const indexEntry = (at: number) => (intact.has(at) ? entry : undefined);
     const missing = (count: number) => missingIndexEntries(index({ indexEntry }), count);
@@ -162,11 +162,11 @@ describe("an index", () => {
 });
 
 describe("a segment", () => {
-  it("continues the one before only if entry, offset, term and chain do", () => {
+  it("continues the previous one only if index, offset, term and chain match", () => {
     expect(ignoredFields(START, continues)).toEqual([]);
   });
 
-  it("has its first entry in the name if the one before begins with the same record", () => {
+  it("has its first index in its name if the previous one has the same base offset", () => {
     const plain = "00000000000000000040";
     const long = `${plain}-5`;
     const sameOffset = { ...START, firstIndex: LogIndex(3) };

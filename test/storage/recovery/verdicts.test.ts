@@ -166,7 +166,7 @@ function sampleOf<T>(cases: readonly T[]): readonly T[] {
   ).filter((one) => one !== undefined);
 }
 
-describe("the verdict of `verify` is what a start does", () => {
+describe("`verify` agrees with a start of the node", () => {
   const images = Object.keys(IMAGES) as ImageKind[];
   it.each(
     images.flatMap((image) =>
@@ -178,7 +178,7 @@ describe("the verdict of `verify` is what a start does", () => {
     expect(await disagreements(diskOf(image), cases)).toEqual([]);
   });
 
-  it("with one file corrupt that a killed node left, or its journal and another one", async () => {
+  it("after a kill, when one file is corrupt, or the journal and another file are", async () => {
     const disk = await killedDisk();
     const journal = "data/journal";
     const ofJournal: readonly InflictedFault[] = [
@@ -204,7 +204,7 @@ describe("the verdict of `verify` is what a start does", () => {
     expect(await disagreements(disk, [...one, ...sampleOf(two)])).toEqual([]);
   });
 
-  it("with both files of the active segment corrupt", async () => {
+  it("when both files of the active segment are corrupt", async () => {
     const image = await prepareImage();
     const last = image.entries.at(-1);
     if (last === undefined) throw new Error("the image has entries");

@@ -16,8 +16,8 @@ function bytesToFlip(file: string, length: number): readonly number[] {
   return file.startsWith("data/log/") ? bytes : bytes.filter((at) => at < 256 || at % 97 === 0);
 }
 
-describe("verify, of a clean directory", () => {
-  it("finds nothing, and counts what it looked at", async () => {
+describe("verify, on a clean directory", () => {
+  it("finds nothing, and counts what it checked", async () => {
     const disk = await writtenDisk();
     const segments = await listSegments(disk.mount(), "data");
     const states = segments.map(({ state }) => state);
@@ -70,7 +70,7 @@ describe("verify, of a clean directory", () => {
 });
 
 describe("verify, with one byte flipped", () => {
-  it("names the file and calls it corruption, whichever byte of whichever file", async () => {
+  it("names the file and reports corruption, for every byte of every file", async () => {
     const disk = await writtenDisk();
     const active = (await listSegments(disk.mount(), "data")).at(-1)?.file.replace(".log", "");
     let flips = 0;
@@ -96,7 +96,7 @@ describe("verify, with one byte flipped", () => {
     ]);
   });
 
-  it("finds corruption after corruption", async () => {
+  it("continues after corruption and finds more", async () => {
     const disk = await writtenDisk();
     const [first] = await listSegments(disk.mount(), "data");
     for (const byte of [5, 88 + 100, 88 + 128 + 30]) disk.flip(`data/log/${first?.file}`, byte);
@@ -115,7 +115,7 @@ describe("verify, with one byte flipped", () => {
   });
 });
 
-describe("verify, of files that are absent or cut", () => {
+describe("verify, with files that are absent or truncated", () => {
   it("names each file of the log that was removed", async () => {
     const disk = await writtenDisk();
     for (const file of disk.files().filter((name) => name.startsWith("data/log/"))) {
@@ -137,7 +137,7 @@ describe("verify, of files that are absent or cut", () => {
     );
   });
 
-  it("finds every length but the right one of a sealed segment's files", async () => {
+  it("detects every wrong length of a sealed segment's files", async () => {
     const disk = await writtenDisk();
     for (const file of ["data/log/00000000000000000000.log", "data/log/00000000000000000000.index"])
       for (let length = 0; length <= disk.readFile(file).length + 64; length += 7) {
@@ -171,7 +171,7 @@ describe("verify, of files that are absent or cut", () => {
   });
 });
 
-describe("verify, of what a crash leaves", () => {
+describe("verify, after a crash", () => {
   it("distinguishes a torn tail from corruption", async () => {
     const disk = await writtenDisk();
     const active = (await listSegments(disk.mount(), "data")).at(-1);
@@ -182,7 +182,7 @@ describe("verify, of what a crash leaves", () => {
     expect(found.filter(isCorruption)).toEqual([]);
   });
 
-  it("distinguishes index entries that a crash prevented from lost ones", async () => {
+  it("distinguishes lost index entries from those that a crash left unwritten", async () => {
     const disk = await writtenDisk();
     const active = (await listSegments(disk.mount(), "data")).at(-1);
     const file = `data/log/${active?.file}`.replace(".log", ".index");
@@ -218,7 +218,7 @@ describe("verify, of what a crash leaves", () => {
   });
 });
 
-describe("verify, of the journal that a killed node left", () => {
+describe("verify, on the journal that a killed node left", () => {
   const JOURNAL = "data/journal";
 
   it("finds nothing wrong with entries that only the journal has", async () => {
@@ -240,7 +240,7 @@ describe("verify, of the journal that a killed node left", () => {
     await expect(verify(disk, JOURNAL)).rejects.toThrow("ENOENT");
   });
 
-  it("names a corrupt copy of a group, and calls it harmless beside an intact one", async () => {
+  it("names a corrupt copy of a group, and calls it harmless if the other is intact", async () => {
     const disk = await killedDisk();
     disk.flip(JOURNAL, 4096 + 100);
     for (const path of ["data", JOURNAL]) {
@@ -253,7 +253,7 @@ describe("verify, of the journal that a killed node left", () => {
   });
 });
 
-describe("verify, of a running node's directory", () => {
+describe("verify, on a running node's directory", () => {
   /** Appends, cuts, commits; rolls and seals follow. */
   async function write({ log, heard }: OpenLog): Promise<void> {
     for (let turn = 0; turn < 15; turn++) {
@@ -286,7 +286,7 @@ describe("verify, of a running node's directory", () => {
   });
 });
 
-describe("verify, of files that do not belong together", () => {
+describe("verify, with files that do not belong together", () => {
   it("names an intact segment that belongs to another history", async () => {
     const disk = await writtenDisk();
     const other = await writtenDisk("another payload");

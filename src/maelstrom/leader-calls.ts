@@ -11,13 +11,15 @@ import { base64, fromJson, toJson } from "./peer-codec.ts";
 /** The part of a node that this adapter uses. */
 export type AdaptedLog = Pick<LogApi, "replica" | "nodeId" | "status">;
 
-/** The result of one attempt: done, refused without effect, or not known. */
+/**
+ * The result of one attempt. A `LogError` means that the operation was refused and had no effect.
+ */
 export type Attempt = "done" | "unknown" | LogError;
 
-/** Time for another node to answer. */
+/** The time that another node has to answer a call. */
 const ANSWER_TIMEOUT_MS = 5000;
 
-/** Executes operations of the leader: here, or by a call to the node that leads. */
+/** Executes operations that need the leader, either locally or by calling the node that leads. */
 export class LeaderCalls {
   readonly #log: AdaptedLog;
   readonly #calls: PeerCalls;
@@ -82,7 +84,7 @@ export class LeaderCalls {
     }
   }
 
-  /** Without an answer the outcome is unknown. */
+  /** Calls the leader. If it does not answer, the outcome is unknown. */
   #ask(leader: NodeId, what: string, question: Body): Promise<Attempt> {
     return this.#calls
       .ask(leader, what, question, ANSWER_TIMEOUT_MS)
@@ -109,11 +111,20 @@ function isErrorCode(code: unknown): code is ErrorCode {
   return ERROR_CODES.some((known) => known === code);
 }
 
-/** Less than the second after which a client's next request begins, so that they stay in order. */
+/**
+ * Retries end in less than the second after which a client's next request begins, so the requests
+ * stay in order.
+ */
 const RETRY_FOR_MS = 800;
-/** The last attempt begins so long before the answer is due, so that its refusal is the answer. */
+/**
+ * The last attempt begins this long before the answer is due, so that a refusal can still be sent
+ * as the answer.
+ */
 const LAST_ATTEMPT_MS = 100;
-/** Some refusals end without a change of the node's state, such as too many uncommitted bytes. */
+/**
+ * The longest pause between retries. Some causes of a refusal, such as too many uncommitted bytes,
+ * end without a change of the node's state.
+ */
 const RETRY_EVERY_MS = 25;
 
 /** Waits for changes of the node's state, with time limits. */
@@ -129,9 +140,9 @@ export class Patience {
   }
 
   /**
-   * Tries again after refusals that may pass, such as a missing leader.
-   * @param dueMs when the request must be answered
-   * @throws WorkbenchError (rejects) a definite one: nothing was done
+   * Repeats `attempt` after temporary refusals, such as a missing leader.
+   * @param dueMs The time by which the request must be answered.
+   * @throws WorkbenchError (rejects) with a definite code, which means that nothing was done
    */
   async untilAccepted<T>(dueMs: number, attempt: () => Promise<T | LogError>): Promise<T> {
     const endMs = Math.min(this.#clock.nowMs() + RETRY_FOR_MS, dueMs - LAST_ATTEMPT_MS);

@@ -13,14 +13,14 @@ const SEALED_WITHIN_MS = 1000;
 interface ShownSegment {
   readonly file: string;
   readonly start_offset: Offset;
-  /** The offset after its last record. */
+  /** The offset after the segment's last record. */
   readonly end_offset: Offset;
-  /** Bytes of the entries with records. */
+  /** The total size of the entries that hold records. */
   readonly size_bytes: number;
   readonly sealed: boolean;
 }
 
-/** This node's segments, for `wal_segment_info`. */
+/** Lists this node's segments for `wal_segment_info`. */
 export class SegmentListing {
   readonly #log: Pick<LogApi, "status">;
   readonly #applier: CommandApplier;
@@ -40,7 +40,7 @@ export class SegmentListing {
     this.#patience = patience;
   }
 
-  /** Must be called when a segment was sealed. */
+  /** The owner must call this whenever a segment has been sealed. */
   sealed(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -48,8 +48,8 @@ export class SegmentListing {
   }
 
   /**
-   * The fields of `wal_segment_info_ok`. Waits until closed segments are sealed, but not longer
-   * than until `endMs`.
+   * Returns the fields of `wal_segment_info_ok`. It first waits for closed segments to be sealed,
+   * but not beyond `endMs`.
    */
   async describe(endMs: number): Promise<Body> {
     const settled = this.#allSealed();

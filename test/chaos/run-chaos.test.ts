@@ -60,7 +60,7 @@ describe("balsa chaos run", () => {
     expect(reportIn(stdout).faults).toHaveProperty("remove");
   });
 
-  it("injects faults into a running cluster with a compacted log, and leaves it healthy", async () => {
+  it("injects faults into a running compacted cluster, and leaves it healthy", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     const run = async (line: string, input = "") => {

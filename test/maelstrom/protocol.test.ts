@@ -291,16 +291,19 @@ describe("the process", () => {
     expect({ code: said.code, leftovers: said.leftovers }).toEqual({ code: 0, leftovers: [] });
   });
 
-  it.each(["SIGTERM", "SIGINT"] as const)("by %s takes the data along", async (signal) => {
-    const directory = temporary();
-    const running = new RunningBalsa(["maelstrom"], { env: { TMPDIR: directory } });
-    running.child.stdin?.write(`${INIT}\n`);
-    await running.says("init_ok");
-    running.child.kill(signal);
-    expect((await running.finished).code).toBe(signal === "SIGTERM" ? 143 : 130);
-    expect(readdirSync(directory)).toEqual([]);
-    rmSync(directory, { recursive: true });
-  });
+  it.each(["SIGTERM", "SIGINT"] as const)(
+    "deletes its data when it receives %s",
+    async (signal) => {
+      const directory = temporary();
+      const running = new RunningBalsa(["maelstrom"], { env: { TMPDIR: directory } });
+      running.child.stdin?.write(`${INIT}\n`);
+      await running.says("init_ok");
+      running.child.kill(signal);
+      expect((await running.finished).code).toBe(signal === "SIGTERM" ? 143 : 130);
+      expect(readdirSync(directory)).toEqual([]);
+      rmSync(directory, { recursive: true });
+    },
+  );
 
   it("leaves no data behind, even after SIGKILL", async () => {
     const directory = temporary();

@@ -1,19 +1,20 @@
 import { LogError } from "../common/errors.ts";
 
-// Plain JavaScript has no compiler that finds an argument of the wrong type, or in the wrong place.
+// These checks are for callers in plain JavaScript, where no compiler finds an argument that has
+// the wrong type or position.
 
 export function invalid(message: string, hint: string): LogError {
   return new LogError("INVALID_ARGUMENT", message, { hint });
 }
 
-/** What a value is, for a message: `undefined`, `42`, `a string`, `an Array`. */
+/** Describes a value for an error message: `undefined`, `42`, `a string`, `an Array`. */
 export function kindOf(value: unknown): string {
   if (value === undefined || value === null || typeof value === "number") return String(value);
   const kind = typeof value === "object" ? classOf(value) : typeof value;
   return `${/^[aeio]/i.test(kind) ? "an" : "a"} ${kind}`;
 }
 
-/** The built-in class of an object; `Object` for those of a program's own classes. */
+/** Returns the built-in class of an object, which is `Object` for a program's own classes. */
 export function classOf(value: object): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }

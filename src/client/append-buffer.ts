@@ -6,15 +6,15 @@ import type { AppendExpectation } from "./conditions.ts";
 import type { Names } from "./mistakes.ts";
 import type { Codec } from "./record.ts";
 
-/** On disk, synced, on a majority. */
+/** The acknowledgement that a record is synced to disk on a majority of the nodes. */
 export interface AppendAck {
   readonly offset: number;
   readonly term: number;
-  /** Raft index of the entry that holds the record. */
+  /** The Raft index of the entry that holds the record. */
   readonly index: number;
   /**
-   * True when the named producer had appended it before; the other fields are those of the first
-   * copy. If that is older than the latest five appends, the log does not know its place any more:
+   * True if the named producer had already appended this record. The other fields then describe the
+   * first copy. The log remembers the positions of only the latest five appends; for an older one,
    * `offset` is -1, and `term` and `index` are 0.
    */
   readonly duplicate: boolean;
@@ -22,34 +22,37 @@ export interface AppendAck {
 
 export interface ProducerOptions<V = string | Uint8Array> {
   /**
-   * The log remembers what was appended under this name, so that a program that crashed can
-   * continue. One producer at a time has the name: the newest one.
+   * The log remembers what was appended under this name, so that a program can continue after a
+   * crash. Only the newest producer with the name can append.
    */
   readonly name?: string | undefined;
   /**
-   * After an append has failed, all later ones fail too, so what is written has no gap. Default
-   * false.
+   * If true, all appends after a failed one fail too, so that the written records have no gap. The
+   * default is false.
    */
   readonly stopOnFailure?: boolean | undefined;
-  /** Default: values are strings, stored as UTF-8, or bytes. */
+  /** Encodes the values. By default, values are bytes, or strings that are stored as UTF-8. */
   readonly codec?: Codec<V> | undefined;
   /**
-   * How long an append waits for others to share its batch. Default 0: appends share a batch when
-   * they are made in the same tick, or while `maxInFlight` batches are under way; none waits.
+   * How long an append waits for others to share its batch. With the default of 0, appends share a
+   * batch only if they are made in the same tick, or while `maxInFlight` batches are in flight.
    */
   readonly lingerMs?: number | undefined;
-  /** Largest batch made by coalescing, in encoded bytes. Default 256 KiB. */
+  /** The largest batch that the producer forms from appends, in encoded bytes. Default 256 KiB. */
   readonly batchBytes?: number | undefined;
-  /** Most records in a coalesced batch. Default 4096; 1: every append is its own entry. */
+  /**
+   * The most records in a batch that the producer forms from appends. Default 4096. With 1, every
+   * append gets its own entry.
+   */
   readonly batchRecords?: number | undefined;
   /**
-   * Bytes of batches that share one gRPC message; a larger batch travels alone. Default 1 MiB;
-   * 1: every batch travels alone.
+   * The most bytes of batches that share one gRPC message; a larger batch is sent alone. Default 1
+   * MiB. With 1, every batch is sent alone.
    */
   readonly maxMessageBytes?: number | undefined;
-  /** Batches sent and not yet acknowledged. Default 64. */
+  /** The most batches that may be sent and not yet acknowledged. Default 64. */
   readonly maxInFlight?: number | undefined;
-  /** An append that would take the buffer past this is refused. Default 32 MiB. */
+  /** The producer refuses an append that would make its buffer larger than this. Default 32 MiB. */
   readonly maxBufferedBytes?: number | undefined;
 }
 
@@ -67,71 +70,74 @@ export const PRODUCER_OPTIONS: Names<ProducerOptions> = {
 
 type LimitOptions = Omit<ProducerOptions, "codec" | "name" | "stopOnFailure">;
 
-/** The options with their defaults. */
+/** The numeric options of a producer, with the defaults filled in. */
 export type ProducerLimits = {
   readonly [Name in keyof LimitOptions]-?: number;
 };
 
-/** One `append` or `appendBatch` until its promise is settled. */
+/** A call of `append` or `appendBatch` whose promise is not settled yet. */
 export interface PendingAppend {
-  /** Encoded records. */
+  /** The encoded records. */
   readonly payload: Uint8Array;
   readonly recordCount: number;
-  /** What it counts for in `bufferedBytes`. */
+  /** The number of bytes that this append adds to `bufferedBytes`. */
   readonly bytes: number;
-  /** Time of the monotonic clock. */
+  /** The time at which the append times out, on the monotonic clock. */
   readonly deadlineMs: number;
-  /** The caller gave no time of its own: the deadline moves while a slow link carries appends. */
+  /**
+   * True if the caller set no timeout. The deadline then moves while a slow link carries appends.
+   */
   readonly isPatient?: boolean;
-  /** Sequence of its first record, if the program numbers them. */
+  /** The sequence of the first record, if the program numbers its records. */
   readonly sequence: number | undefined;
-  /** An append with a condition is a batch of its own. */
+  /** The condition of the append. An append with a condition gets a batch of its own. */
   readonly expect: AppendExpectation | undefined;
-  /** Its caller gets an array of acknowledgements. */
+  /** True if the caller expects an array of acknowledgements. */
   readonly isBatch: boolean;
-  /** Those of the caller's promise. */
+  /** `resolve` and `reject` settle the caller's promise. */
   readonly resolve: (acks: AppendAck | AppendAck[]) => void;
   readonly reject: (error: LogError) => void;
-  /** Absent unless it is traced. */
+  /** The tracing span, or undefined if the append is not traced. */
   readonly span: AppendSpan | undefined;
-  /** Number of the append among all of its producer. */
+  /** The position of this append among all appends of its producer. */
   serial: number;
   /**
-   * `unsent`: its batch has a sequence, but is certainly not in the log. `sent`: its batch may be
-   * in the log. `settled`: its caller knows the outcome.
+   * - `unsent`: the append's batch has a sequence, but is certainly not in the log.
+   * - `sent`: the batch may be in the log.
+   * - `settled`: the caller knows the outcome.
    */
   state: "queued" | "unsent" | "sent" | "settled";
-  /** Called once when it is settled. */
+  /** A function that is called once, when the append is settled. */
   onSettled: (() => void) | undefined;
 }
 
 /**
- * Learns the outcome of each append, once. Functions of each append's own would double what the
- * garbage collector copies while it waits.
+ * Receives the outcome of each append exactly once. All appends share these callbacks, because
+ * closures for each append would double what the garbage collector copies while appends wait.
  */
 export interface AppendOutcomes {
-  /** @param first of the first record; its offset is -1 if the log does not know where it is */
+  /** @param first acknowledges the first record; its offset is -1 if the log has forgotten it */
   readonly written: (append: PendingAppend, first: AppendAck) => void;
   readonly failed: (append: PendingAppend, error: LogError) => void;
 }
 
 /** Appends that share one entry of the log. */
 export interface SentBatch {
-  /** Sequence of the first record; counts records. */
+  /** The sequence of the first record. Sequences count records, not batches. */
   readonly sequence: number;
   readonly recordCount: number;
   readonly payload: Uint8Array;
   readonly appends: readonly PendingAppend[];
   readonly expect: AppendExpectation | undefined;
-  /** Of the first append that is traced: the nodes continue its trace. */
+  /** The span of the first traced append in the batch. The nodes continue its trace. */
   readonly span: AppendSpan | undefined;
-  /** False once it is certain that it was not written. */
+  /** False once it is certain that the batch was not written. */
   maybeWritten: boolean;
-  /** It was sent again although nobody knows whether the first copy is in the log. */
+  /** True if the batch was sent again without knowing whether the first copy is in the log. */
   unproven?: boolean;
 }
 
-/** Notes whether the batch may be in the log; a caller that gives up now learns it. */
+/** Records whether the batch may be in the log, which is reported to a caller that gives up. */
 export function markWritten(batch: SentBatch, maybe: boolean): void {
   if (!maybe && batch.unproven === true) return;
   batch.maybeWritten = maybe;
@@ -144,23 +150,23 @@ interface Waiter extends Deferred<void> {
 }
 
 /**
- * Appends from the call to the acknowledgement: first queued, then sent in batches, in order of
- * sequence. Every append is settled exactly once.
+ * Holds appends from the call until the acknowledgement. They are first queued, and then sent in
+ * batches in the order of their sequences. Every append is settled exactly once.
  */
 export class AppendBuffer {
   readonly #limits: ProducerLimits;
   readonly #outcomes: AppendOutcomes;
   #queue: PendingAppend[] = [];
-  /** Position of the first queued append: shifting the array would cost by its length. */
+  /** The position of the first queued append. Shifting the array would take linear time. */
   #head = 0;
   readonly #sent = new Map<number, SentBatch>();
   readonly #waiters = new Set<Waiter>();
   #nextSequence = 0;
-  /** Lower sequences were in the log when this producer began: they are repetitions. */
+  /** Lower sequences were already in the log when this producer started, so they are duplicates. */
   #firstNew = 0;
   /** Lower sequences may be in the log: they were sent, and their outcome is unknown. */
   #unknownEnd = 0;
-  /** Sequence of the last batch that the leader may refuse while it accepts the next one. */
+  /** The sequence of the latest batch that the leader may refuse while accepting later batches. */
   #conditional: number | undefined;
   #nextSerial = 0;
   #bytes = 0;
@@ -189,34 +195,34 @@ export class AppendBuffer {
     return this.queued === 0 && this.#sent.size === 0;
   }
 
-  /** Offset after the last record known to be acknowledged. */
+  /** The offset after the last record that is known to be acknowledged. */
   get acknowledgedEnd(): number {
     return this.#acknowledgedEnd;
   }
 
-  /** Whether a full batch is queued: lingering gains nothing. */
+  /** Whether a full batch is queued, so that waiting for more appends gains nothing. */
   get batchReady(): boolean {
     const { batchBytes, batchRecords } = this.#limits;
     return this.#queuedBytes >= batchBytes || this.#queuedRecords >= batchRecords;
   }
 
-  /** Whether a batch with a condition has no answer: nothing may follow it before. */
+  /** Whether a conditional batch is unanswered. No other batch may be sent until it is answered. */
   get awaitsCondition(): boolean {
     return this.#conditional !== undefined && this.#sent.has(this.#conditional);
   }
 
-  /** The log has the records of this producer up to here. Called before anything is sent. */
+  /** Records that the log has all records below `sequence`. Call it before anything is sent. */
   continueAt(sequence: number): void {
     this.#firstNew = sequence;
     this.#nextSequence = sequence;
   }
 
-  /** Numbered records below `end` may be in the log, although their appends have failed. */
+  /** Records that sequences below `end` may be in the log, although their appends have failed. */
   mayBeWritten(end: number): void {
     this.#unknownEnd = Math.max(this.#unknownEnd, end);
   }
 
-  /** Batches without an answer, in order of sequence. */
+  /** Returns the unanswered batches in the order of their sequences. */
   sent(): IterableIterator<SentBatch> {
     return this.#sent.values();
   }
@@ -234,8 +240,9 @@ export class AppendBuffer {
   }
 
   /**
-   * Takes the next batch out of the queue; it counts as sent. Undefined when nothing is queued. Its
-   * appends have consecutive sequences. A repetition is alone: the first copies may be anywhere.
+   * Removes the next batch from the queue and marks it as sent. Returns undefined if nothing is
+   * queued. The appends of a batch have consecutive sequences. A repeated append gets a batch of
+   * its own, because the first copies of several appends may be in different entries.
    */
   take(): SentBatch | undefined {
     const { batchBytes, batchRecords } = this.#limits;
@@ -252,7 +259,7 @@ export class AppendBuffer {
       if (first === undefined) {
         start = this.#head;
         sequence = append.sequence ?? sequence;
-        // The answer to a shorter first copy would be taken for the answer to this repetition.
+        // The answer to a shorter first copy would be mistaken for the answer to this append.
         if ((this.#sent.get(sequence)?.recordCount ?? Infinity) < append.recordCount) break;
       } else {
         const full =
@@ -276,11 +283,11 @@ export class AppendBuffer {
     if (first === undefined) return undefined;
     this.#nextSequence = sequence + recordCount;
     const { expect } = first;
-    // The log refuses a batch of which it has a part.
+    // The leader refuses a batch if the log already has only some of its records.
     const mayOverlap =
       recordCount > 1 && sequence < firstNew && this.#nextSequence > this.#firstNew;
     if (expect !== undefined || mayOverlap) this.#conditional = sequence;
-    // Its callers gave up, and the program repeats it.
+    // The program repeats a sequence whose earlier callers gave up, so drop the old batch.
     const repeated = this.#sent.get(sequence);
     if (repeated !== undefined) this.reject(repeated, new LogError("ABORTED", "it is repeated"));
     const payload = joined(appends);
@@ -290,8 +297,8 @@ export class AppendBuffer {
   }
 
   /**
-   * The batch that begins with `sequence` is written. Does nothing when it is not known.
-   * @param index 0: the log does not know any more where the batch is
+   * Acknowledges the batch that begins with `sequence`. Does nothing if there is no such batch.
+   * @param index the index of the entry, or 0 if the log has forgotten the position of the batch
    */
   acknowledge(
     sequence: number,
@@ -318,7 +325,7 @@ export class AppendBuffer {
     this.#wakeWaiters();
   }
 
-  /** Forgets a sent batch: it is not sent again. */
+  /** Fails the appends of a sent batch and removes it, so that it is not sent again. */
   reject(batch: SentBatch, error: LogError): void {
     this.#sent.delete(batch.sequence);
     for (const append of batch.appends) {
@@ -330,7 +337,7 @@ export class AppendBuffer {
     this.#wakeWaiters();
   }
 
-  /** Rejects all appends: with `unsent` those that are certainly not in the log. */
+  /** Rejects all appends: with `sent` if they may be in the log, and otherwise with `unsent`. */
   rejectAll(unsent: LogError, sent: LogError): void {
     for (const batch of this.#sent.values()) this.reject(batch, batch.maybeWritten ? sent : unsent);
     for (const append of this.#queue.slice(this.#head)) this.giveUp(append, unsent);
@@ -351,7 +358,7 @@ export class AppendBuffer {
     this.#wakeWaiters();
   }
 
-  /** Forgets sent batches whose callers have all given up. */
+  /** Removes sent batches whose callers have all given up. */
   dropAbandoned(): void {
     for (const batch of this.#sent.values())
       if (batch.appends.every(({ state }) => state === "settled"))
@@ -359,8 +366,8 @@ export class AppendBuffer {
   }
 
   /**
-   * Takes appends whose callers gave up out of the sent batches: what was reported as failed must
-   * never be written later.
+   * Removes appends whose callers gave up from the sent batches. An append that was reported as
+   * failed must never be written later.
    */
   regroup(): void {
     const batches = [...this.#sent.values()];
@@ -372,7 +379,7 @@ export class AppendBuffer {
     this.#wakeWaiters();
   }
 
-  /** Every append that is not settled, oldest first. */
+  /** Yields every append that is not settled, oldest first. */
   *unsettled(): Generator<PendingAppend> {
     for (const { appends } of this.#sent.values())
       for (const append of appends) if (append.state !== "settled") yield append;
@@ -382,7 +389,7 @@ export class AppendBuffer {
     }
   }
 
-  /** A condition that holds when everything appended until now is settled. */
+  /** Returns a condition that becomes true when all appends made so far are settled. */
   allSettled(): () => boolean {
     const end = this.#nextSerial;
     return () => {
@@ -420,7 +427,7 @@ export class AppendBuffer {
   }
 }
 
-/** The appends of a batch that still wait, without gaps: each record keeps its sequence. */
+/** Splits a batch into runs of consecutive unsettled appends. Each record keeps its sequence. */
 function remaining(batch: SentBatch): readonly SentBatch[] {
   if (batch.appends.every(({ state }) => state !== "settled")) return [batch];
   const runs: { readonly sequence: number; readonly appends: PendingAppend[] }[] = [];
@@ -441,7 +448,10 @@ function remaining(batch: SentBatch): readonly SentBatch[] {
   }));
 }
 
-/** An array that grows by `push` takes room for 17, and most batches of their own have one. */
+/**
+ * Drops settled appends. A single append skips the filter, because an array that grows by `push`
+ * allocates room for 17 items.
+ */
 function withoutSettled(appends: PendingAppend[]): PendingAppend[] {
   return appends.length === 1 ? appends : appends.filter(({ state }) => state !== "settled");
 }

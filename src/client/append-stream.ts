@@ -24,21 +24,23 @@ import {
 import { type ClientContext, worthRetrying } from "./calls.ts";
 import { wireCondition } from "./conditions.ts";
 
-/** Number, tags and lengths of one append in a message; generous. */
+/** A generous estimate of the bytes that sequence, tags and lengths add to each append. */
 const APPEND_ENVELOPE_BYTES = 32;
 
 /**
- * Sends queued appends: at the end of the tick, or after `lingerMs`, while the stream takes more
- * and fewer than `maxInFlight` batches wait for an acknowledgement.
+ * Sends queued appends at the end of the tick, or after `lingerMs`. It sends only while the stream
+ * is writable and fewer than `maxInFlight` batches are unacknowledged.
  */
 export class BatchSender {
-  /** Where new appends go; undefined while older ones have to be resolved first. */
+  /**
+   * The stream for new appends. Undefined while the outcomes of older appends are being resolved.
+   */
   stream: AppendStream | undefined;
   readonly #context: ClientContext;
   readonly #limits: ProducerLimits;
   readonly #buffer: AppendBuffer;
   #scheduled = false;
-  /** Calls of `flush` that are waiting. */
+  /** The number of `flush` calls that are waiting. */
   #flushing = 0;
   #lingered = false;
   #cancelLinger: Cancel | undefined;
@@ -57,11 +59,11 @@ export class BatchSender {
       this.#scheduled = false;
       this.#send();
     };
-    // After all promise callbacks that are ready: the appends that they make share the batch.
+    // Run after all pending promise callbacks, so that their appends share the batch.
     this.#context.endOfTick(send);
   }
 
-  /** Sends without lingering until `sent` settles. */
+  /** Sends appends without waiting for `lingerMs`, until `sent` settles. */
   async flushUntil(sent: Promise<void>): Promise<void> {
     this.#flushing++;
     this.schedule();
@@ -116,10 +118,10 @@ export class BatchSender {
   }
 }
 
-/** One `AppendStream` call: appends go out, acknowledgements and failures reach the buffer. */
+/** One `AppendStream` call. It sends appends, and passes their outcomes to the buffer. */
 export class AppendStream {
   readonly address: string;
-  /** When the last message came, or the call was made. */
+  /** The time of the last message from the node, or of the start of the call. */
   heardMs: number;
   readonly #buffer: AppendBuffer;
   readonly #sender: BatchSender;
@@ -158,27 +160,27 @@ export class AppendStream {
     this.#call.write({ open, appends: [] });
   }
 
-  /** Rejects with the reason when the stream ends before it opened. */
+  /** Resolves when the node opens the producer, and rejects if the stream ends before that. */
   get opened(): Promise<ProducerOpened> {
     return this.#opened.promise;
   }
 
-  /** Resolves with the reason, at the end of every stream. */
+  /** Resolves with the reason when the stream ends, however it ends. */
   get ended(): Promise<LogError> {
     return this.#ended.promise;
   }
 
-  /** Whether the node has something to answer. */
+  /** Whether the producer is waiting for an answer from the node. */
   get owesAnswer(): boolean {
     return !this.#isOpen || this.#buffer.sentBatches > 0;
   }
 
-  /** Whether any append was acknowledged on it. */
+  /** Whether any append was acknowledged on this stream. */
   get acknowledged(): boolean {
     return this.#acknowledged;
   }
 
-  /** False while the connection has more than it can take. */
+  /** False while the connection's send buffer is full, and after the stream has ended. */
   get writable(): boolean {
     return this.#writable && !this.#over;
   }
@@ -195,12 +197,14 @@ export class AppendStream {
     this.#writable = this.#call.write({ open: null, appends });
   }
 
-  /** Sends no more appends; the server answers those it has and ends the stream. */
+  /**
+   * Closes the sending side. The node answers the appends that it has, and then ends the stream.
+   */
   finish(): void {
     if (!this.#over) this.#call.end();
   }
 
-  /** Ends the stream at once; what still arrives is ignored. */
+  /** Ends the stream at once. Messages that arrive later are ignored. */
   cancel(reason: LogError): void {
     if (this.#over) return;
     this.#end(reason);
@@ -236,7 +240,7 @@ export class AppendStream {
     const error = fromFailure(failure);
     if (batch === undefined || error.outcome === "unknown") return;
     markWritten(batch, false);
-    // An append that may be sent again waits for the end of the stream, which comes next.
+    // After a retryable failure, the batch stays in the buffer. The node ends the stream next.
     if (isFinal(error)) this.#buffer.reject(batch, error);
   }
 
@@ -249,28 +253,29 @@ export class AppendStream {
 }
 
 /**
- * Whether it is pointless to send again. After PRODUCER_FENCED it is not: the leader only knows a
- * newer stream of the same producer.
+ * Returns whether sending the append again is pointless. PRODUCER_FENCED is not final: it only
+ * means that the leader knows a newer stream of the same producer.
  */
 export function isFinal(error: LogError): boolean {
   const passing = new Set(["TIMEOUT", "ABORTED", "PRODUCER_FENCED"]);
   return !worthRetrying(error) && !passing.has(error.code);
 }
 
-/** No follower takes over from its leader sooner. */
+/** No follower replaces a silent leader sooner than this. */
 const SILENCE_MS = 500;
 const TICK_MS = SILENCE_MS / 2;
 
 type WatchedStream = Pick<AppendStream, "address" | "cancel" | "heardMs" | "owesAnswer">;
 
 /**
- * Finds out whether another node leads while a stream's node is silent. A paused leader keeps its
- * connections, and a ping notices it only after seconds. So when the node has owed an answer for
- * half a second, the other nodes are asked, and one that leads a *newer* term ends the stream.
- * Silence alone ends nothing: a slow disk is no reason to leave a leader.
+ * Finds out whether another node has become the leader while a stream's node is silent. A paused
+ * leader keeps its connections open, and a ping detects that only after seconds. So when an answer
+ * is half a second overdue, this class asks the other nodes, and cancels the stream if one of them
+ * leads a *newer* term. Silence alone cancels nothing, because the leader may just have a slow
+ * disk.
  */
 export class LeaderLivenessCheck {
-  /** Newest term in which a leader is known to have served the producer. */
+  /** The newest term in which a leader is known to have served the producer. */
   term: number;
   readonly #context: ClientContext;
   readonly #stream: WatchedStream;
@@ -311,7 +316,7 @@ export class LeaderLivenessCheck {
     this.#asking = false;
   }
 
-  /** Never rejects: a node that does not answer leads nobody. */
+  /** Asks one node whether it leads a newer term. A failed call counts as "no". */
   async #ask(other: string): Promise<void> {
     const { binding, scheduler } = this.#context;
     using scope = new Scope().follow(this.#scope.signal).limit(scheduler, SILENCE_MS);

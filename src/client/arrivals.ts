@@ -1,10 +1,10 @@
 import { type Deferred, deferred } from "../common/promises.ts";
 
 /**
- * The items of `source` in arrays: each has all that arrived while the loop was busy with the one
- * before, and no item waits for another. An error of the source comes after its items. The caller
- * must end a wait of the source when it leaves the loop.
- * @param maxBytes it reads ahead until it has so many
+ * Yields the items of `source` in arrays. Each array has all items that arrived while the caller
+ * was busy with the previous one, so no item waits for another. An error of the source is thrown
+ * after its items. A caller that leaves the loop must itself cancel a pending read of the source.
+ * @param maxBytes the limit for reading ahead
  */
 export async function* arrivals<T>(
   source: AsyncGenerator<T, void, void>,

@@ -6,35 +6,38 @@ import { Scope } from "../common/scope.ts";
 import { type CallNetwork, type Channel, clusterMismatch } from "../wire/call-network.ts";
 import type { Endpoints } from "./endpoints.ts";
 
-/** A node that does not name its cluster within this is given up: it may be paused. */
+/**
+ * The client gives up on a node that does not report its cluster in this time: it may be paused.
+ */
 const CHECK_TIMEOUT_MS = 3000;
 
 interface BindingOptions {
   readonly network: CallNetwork;
   readonly scheduler: Scheduler;
   readonly view: Endpoints;
-  /** Absent: that of the first endpoint that names one. */
+  /** The expected cluster. If undefined, the first endpoint that reports a cluster decides. */
   readonly clusterId: string | undefined;
-  /** Ends the client: every address that it knows belongs to another cluster. */
+  /** Ends the client. It is called when every known address belongs to another cluster. */
   readonly end: (error: LogError) => void;
 }
 
 /**
  * Binds all calls of a client to one cluster. Offsets, sequences and positions mean nothing in
- * another one, and an address may lead to another one: a forwarded port, a restored backup.
+ * another cluster, and an address can lead to one, for example through a forwarded port or after a
+ * backup was restored.
  */
 export class ClusterBinding {
   readonly #options: BindingOptions;
   #clusterId: string | undefined;
-  /** Addresses at which the cluster has answered, and no connection has failed since. */
+  /** The addresses at which the cluster has answered, and no connection has failed since. */
   readonly #own = new Set<string>();
-  /** Addresses at which another cluster has answered, with what it said. */
+  /** The addresses at which another cluster has answered, each with the error of that call. */
   readonly #foreign = new Map<string, LogError>();
-  /** Addresses at which the cluster has ever answered. */
+  /** The addresses at which the cluster has ever answered. */
   readonly #reached = new Set<string>();
-  /** Why the others could not be reached, if a node has named them. */
+  /** The errors for addresses that were learned from a node and have never been reached. */
   readonly #unreached = new Map<string, LogError>();
-  /** The address of the leader, as a node named it last. */
+  /** The address of the leader, as most recently reported by a node. */
   #namedLeader: string | undefined;
 
   constructor(options: BindingOptions) {
@@ -48,8 +51,8 @@ export class ClusterBinding {
   }
 
   /**
-   * The calls to the node at `address`. Each of them names the cluster, and the node checks it.
-   * Older nodes do not, so a new connection begins with the question which cluster is there.
+   * Returns a channel to the node at `address`. Each call carries the cluster id, which the node
+   * checks. Older nodes do not check it, so the client first asks a new connection for its cluster.
    */
   async channel(address: string, signal: AbortSignal, logId?: LogId): Promise<Channel> {
     if (!this.#own.has(address)) {
@@ -61,19 +64,22 @@ export class ClusterBinding {
     return this.#options.network.channel(address, this.#clusterId, logId);
   }
 
-  /** For time limits of calls to `address` (absent: to any node), which a slow link extends. */
+  /**
+   * Returns a function that reports the time since the link to `address` (if omitted, to any node)
+   * was last congested. A slow link extends the time limits of calls.
+   */
   congestion(address?: string): SinceCongested {
     return () => this.#options.network.sinceCongested?.(address) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Asks the node at `address` for its cluster. @throws LogError CLUSTER_MISMATCH */
+  /** Checks that the node at `address` belongs to the cluster. @throws LogError CLUSTER_MISMATCH */
   async check(address: string, signal: AbortSignal): Promise<void> {
     const { network, view } = this.#options;
     const request = { cluster: false, brief: true };
     const { nodes } = await network.channel(address, undefined).unary("Status", request, signal);
     const found = nodes[0]?.clusterId || undefined;
     if (found === undefined) return;
-    // An address that a node has named may mean something else on this machine.
+    // An address learned from a node may lead somewhere else when used from this machine.
     if (this.#clusterId === undefined && !view.endpoints.includes(address))
       throw new LogError("UNAVAILABLE", "no endpoint has named its cluster yet");
     this.#clusterId ??= found;
@@ -86,8 +92,8 @@ export class ClusterBinding {
   }
 
   /**
-   * Notes that a call to `address` failed. Returns the error for the caller: it names the address,
-   * or the other cluster if that is what stands in the way.
+   * Records that a call to `address` failed, and returns the error for the caller. The error names
+   * the address, or the other cluster if one answers there.
    */
   failed(address: string, thrown: unknown): LogError {
     const error = LogError.from(thrown);
@@ -102,12 +108,18 @@ export class ClusterBinding {
     return this.#advertised(address, error) ?? withAddress(error, address, !this.#isAnswering);
   }
 
-  /** A former member does not count: no call goes there, so none would show that it is gone. */
+  /**
+   * Whether the cluster answers at any current address. Former members do not count: no call goes
+   * to them, so the client would never notice that they are gone.
+   */
   get #isAnswering(): boolean {
     return this.#options.view.addresses.some((address) => this.#own.has(address));
   }
 
-  /** The error if the leader's advertised address is the cause, as behind one forwarded port. */
+  /**
+   * Returns a clearer error if the cause is that the leader's advertised address does not lead to
+   * the leader, as happens when the client has only one forwarded port.
+   */
   #advertised(address: string, error: LogError): LogError | undefined {
     const { code, leader } = error;
     if (code === "NOT_LEADER" && leader === address) {
@@ -128,7 +140,10 @@ export class ClusterBinding {
     return new LogError("UNAVAILABLE", message, details);
   }
 
-  /** Only nodes of other clusters answer. */
+  /**
+   * Builds the error for the case that only nodes of other clusters answer. Ends the client if that
+   * is true of every known address.
+   */
   #replaced(cause: LogError): LogError {
     const { view, end } = this.#options;
     const addresses = [...this.#foreign.keys()].toSorted().join(", ");
@@ -141,7 +156,9 @@ export class ClusterBinding {
     return changed(error, message, { outcome: cause.outcome });
   }
 
-  /** The cluster answers, but not at this address. */
+  /**
+   * Builds the error for the case that the cluster answers elsewhere, but another one answers here.
+   */
   #unreachable(address: string, cause: LogError): LogError {
     const { outcome, leader } = cause;
     const message = `another cluster answers at ${address}, not cluster ${this.#clusterId}`;
@@ -151,8 +168,8 @@ export class ClusterBinding {
 }
 
 /**
- * The same error with its address, unless the message names it.
- * @param isAlone no other node is known to answer
+ * Adds the address to the message of an error, unless the message already has it.
+ * @param isAlone true if no other node is known to answer
  */
 function withAddress(error: LogError, address: string, isAlone: boolean): LogError {
   if (error.message.includes(address)) return error;
@@ -161,7 +178,7 @@ function withAddress(error: LogError, address: string, isAlone: boolean): LogErr
   return changed(error, `${address}: ${error.message}`, { hint });
 }
 
-/** The same error with another message, and other details. */
+/** Copies an error with a new message, overriding the given details. */
 export function changed(error: LogError, message: string, details: LogErrorDetails): LogError {
   const { code, outcome, leader, term, logStartOffset, hint } = error;
   const same = { outcome, leader, term, logStartOffset, hint, cause: error };

@@ -13,47 +13,52 @@ import type { LogBinding } from "./log-binding.ts";
 import { refuseDryRun, refuseOtherLog } from "./log-option.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
 
-/** All that a client gets from the world: from the machine, or from a simulation. */
+/** The ports through which a client uses time, randomness and the network, real or simulated. */
 export interface ClientPorts {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** Its timers do not keep the process alive. */
+  /** A scheduler whose timers do not keep the process alive. */
   readonly background: Pick<Scheduler, "after">;
-  /** Calls `run` after all promise callbacks that are ready. */
+  /** Calls `run` after all pending promise callbacks. */
   readonly endOfTick: (run: () => void) => void;
   readonly random: Random;
   readonly network: CallNetwork;
-  /** Begins the span of an append, if the program is traced. */
+  /** Starts the tracing span of an append, if the program uses tracing. */
   readonly startSpan?: (recordCount: number, log: string) => AppendSpan | undefined;
-  /** Warns of options and fields that are not followed. Absent where only Balsa's code calls. */
+  /** Warns about options and fields that are ignored. Undefined if only Balsa uses the client. */
   readonly mistakes?: Mistakes | undefined;
 }
 
-/** What the parts of a client share that work on one log. */
+/** The state that is shared by all parts of a client that work on one log. */
 export interface ClientContext extends Omit<ClientPorts, "network"> {
   readonly view: Endpoints;
-  /** The only way to a node. */
+  /** All calls to nodes go through this binding. */
   readonly binding: LogBinding;
-  /** That of the default log, or a new one for another name, which must have `id` if given. */
+  /**
+   * Returns the context of the default log, or a new context for a named log. If `id` is given, the
+   * named log must have that id.
+   */
   readonly forLog: (name: string, id?: string) => ClientContext;
   readonly policy: RetryPolicy;
   /**
-   * The highest end of the log that this client knows, from acknowledgements and reads. A local
-   * read with `session: true` is answered only by a node that has reached it.
+   * The highest end of the log that this client has seen in acknowledgements and reads. A node
+   * answers a local read with `session: true` only when it has reached this offset.
    */
   seenEnd: number;
-  /** Aborted with `CLOSED` when the client closes, `CLUSTER_MISMATCH` when its cluster is gone. */
+  /**
+   * Aborts with `CLOSED` when the client closes, or `CLUSTER_MISMATCH` when its cluster is gone.
+   */
   readonly closing: AbortSignal;
 }
 
-/** Notes an end of the log from an acknowledgement or a read. */
+/** Records an end of the log that an acknowledgement or a read has shown. */
 export function sawEnd(context: ClientContext, end: number): void {
   context.seenEnd = Math.max(context.seenEnd, end);
 }
 
 /**
- * A scope that ends with the caller's signal, its time, or the client. The default time does not
- * run out while a slow link moves data.
+ * Opens a scope that ends when the caller's signal aborts, the timeout expires, or the client
+ * closes. The default timeout does not expire while a slow link is moving data.
  */
 export function openScope(context: ClientContext, options: CallOptions): Scope {
   checkCallOptions(options);
@@ -65,13 +70,13 @@ export function openScope(context: ClientContext, options: CallOptions): Scope {
     : scope.limit(scheduler, options.timeoutMs);
 }
 
-/** A member that does not answer a read within this is given up: it may be paused. */
+/** The client gives up on a member that does not answer a read in this time: it may be paused. */
 const READ_TIMEOUT_MS = 3000;
 
 /**
- * Makes a call until it succeeds, fails for good, or its time is over. A read goes to any member,
- * and to the next one after a failure. A change goes to the leader, where it may arrive twice; a
- * hint about the leader is followed at once.
+ * Retries a call until it succeeds, fails permanently, or times out. A read goes to any member, and
+ * to the next member after a failure. A change goes to the leader, which may receive it twice. If
+ * an error names the leader, the client tries that node at once.
  */
 export async function callCluster<Name extends UnaryName>(
   context: ClientContext,
@@ -89,7 +94,7 @@ export async function callCluster<Name extends UnaryName>(
   using scope = openScope(context, options);
   const backoff = new Backoff(policy, context.random);
   let hinted = false;
-  /** An earlier attempt may have made the change. */
+  /** True if an earlier attempt may have made the change. */
   let maybeDone = false;
   let last: LogError | undefined;
   for (;;) {
@@ -100,7 +105,8 @@ export async function callCluster<Name extends UnaryName>(
     let isSent = false;
     try {
       using attempt = new Scope().follow(scope.signal);
-      // A leader may have to seal a large segment first; one that is gone is found by pings.
+      // A change has no such limit: the leader may have to seal a large segment first. Pings detect
+      // a leader that is gone.
       if (!isChange) attempt.limit(scheduler, READ_TIMEOUT_MS, binding.congestion(address));
       const channel = await binding.channel(address, attempt.signal, isLocal);
       isSent = true;
@@ -114,7 +120,8 @@ export async function callCluster<Name extends UnaryName>(
       if (!isChange) view.avoid(address);
       const passing = worthRetrying(error) || ["TIMEOUT", "NOT_LEADER"].includes(error.code);
       if (!policy.enabled || !passing) throw withOutcome(last, maybeDone);
-      // A named leader is asked at once, but two nodes that name each other are not asked in turn.
+      // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
+      // each other.
       hinted = isChange && view.leaderFailed(address, error) && !hinted;
     }
     const pauseMs = Math.max(backoff.next(), last?.retryAfterMs ?? 0);
@@ -122,7 +129,10 @@ export async function callCluster<Name extends UnaryName>(
   }
 }
 
-/** The id of the context's log; empty for the default log. @throws LogError LOG_NOT_FOUND */
+/**
+ * Returns the id of the context's log, which is empty for the default log.
+ * @throws LogError LOG_NOT_FOUND
+ */
 export async function logIdOf(context: ClientContext, options?: CallOptions): Promise<string> {
   const { binding, forLog } = context;
   if (!binding.isResolved) {
@@ -134,8 +144,8 @@ export async function logIdOf(context: ClientContext, options?: CallOptions): Pr
 }
 
 /**
- * The error of a caller that waits no longer. If its time is over, the last failure, if any, says
- * more than a timeout.
+ * Returns the error for a caller that stops waiting. After a timeout it is the last failure, if
+ * there is one, because that says more than the timeout does.
  */
 export function gaveUp(end: LogError, last: LogError | undefined, elapsedMs?: number): LogError {
   if (end.code !== "TIMEOUT" || last === undefined) return end;
@@ -145,21 +155,27 @@ export function gaveUp(end: LogError, last: LogError | undefined, elapsedMs?: nu
 
 function withOutcome(error: LogError, maybeDone: boolean): LogError {
   if (!maybeDone || error.outcome === "unknown") return error;
-  const hint = "it may have been done: look before asking again";
+  const hint = "the change may have been made: check before you try again";
   return changed(error, error.message, { outcome: "unknown", hint });
 }
 
-/** How long the caller waits. */
+/** Options that limit how long the caller waits. */
 export interface CallOptions {
-  /** Ends the call with `ABORTED`, or `TIMEOUT` where the signal is a timeout. */
+  /** Ends the call with `ABORTED`, or with `TIMEOUT` if the signal is a timeout. */
   readonly signal?: AbortSignal | undefined;
-  /** Ends the call with `TIMEOUT`. Default: `retry.maxElapsedMs` of the client. */
+  /**
+   * The call fails with `TIMEOUT` after this time. The default is the client's
+   * `retry.maxElapsedMs`.
+   */
   readonly timeoutMs?: number | undefined;
 }
 
 export const CALL_OPTIONS: Names<CallOptions> = { signal: true, timeoutMs: true };
 
-/** @throws LogError INVALID_ARGUMENT when `timeoutMs` is no duration; the signal's reason */
+/**
+ * Throws the reason of the signal if it is already aborted.
+ * @throws LogError INVALID_ARGUMENT if `timeoutMs` is not a valid duration
+ */
 export function checkCallOptions({ signal, timeoutMs }: CallOptions): void {
   if (timeoutMs !== undefined && !(timeoutMs >= 0))
     throw new LogError("INVALID_ARGUMENT", `timeoutMs is ${timeoutMs}`, {
@@ -168,18 +184,18 @@ export function checkCallOptions({ signal, timeoutMs }: CallOptions): void {
   if (signal?.aborted === true) throw LogError.from(signal.reason);
 }
 
-/** How failed calls are tried again: after a random delay from 0 to a limit that doubles. */
+/** Options for retries. Each retry follows a random delay from 0 to a limit that doubles. */
 export interface RetryOptions {
   /** A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. */
   readonly maxElapsedMs?: number | undefined;
-  /** First limit of the delay. Default 20. */
+  /** The limit of the first delay. Default 20. */
   readonly initialMs?: number | undefined;
-  /** Last limit of the delay. Default 500. */
+  /** The highest limit of a delay. Default 500. */
   readonly maxMs?: number | undefined;
 }
 
 export interface RetryPolicy {
-  /** False: every call is tried once. */
+  /** If false, every call is tried only once. */
   readonly enabled: boolean;
   readonly maxElapsedMs: number;
   readonly initialMs: number;
@@ -197,7 +213,7 @@ export function retryPolicy(options: RetryOptions | false | undefined): RetryPol
   return { enabled: options !== false, maxElapsedMs, initialMs, maxMs };
 }
 
-/** Delays of one series of attempts. They are random, so that clients do not return all at once. */
+/** The delays between retries. They are random, so that clients do not all retry at once. */
 export class Backoff {
   readonly #ceiling: DoublingDelay;
   readonly #random: Random;
@@ -207,12 +223,12 @@ export class Backoff {
     this.#random = random;
   }
 
-  /** Milliseconds to wait before the next attempt, always below `mostMs`. */
+  /** Returns the milliseconds to wait before the next attempt, always below `mostMs`. */
   next(mostMs = Number.POSITIVE_INFINITY): number {
     return Math.floor(this.#random.next() * Math.min(mostMs, this.#ceiling.next()));
   }
 
-  /** Starts a new series, after a success. */
+  /** Returns to the shortest delays, after a success. */
   reset(): void {
     this.#ceiling.reset();
   }

@@ -1,4 +1,6 @@
 import { Mistakes } from "./mistakes.ts";
 
-/** Those of all clients in this process: each becomes one process warning. */
+/**
+ * The usage mistakes of all clients in this process. Each is reported once, as a process warning.
+ */
 export const processMistakes = new Mistakes((text) => process.emitWarning(text, "BalsaWarning"));

@@ -16,7 +16,9 @@ import { refuseOtherLog } from "./log-option.ts";
 import type { Names } from "./mistakes.ts";
 
 export interface ClientOptions extends ClientSettings, Identity {
-  /** Any members, as `host:port`; a string may hold several with commas. */
+  /**
+   * The addresses of one or more members, as `host:port`. A string may list several, with commas.
+   */
   readonly endpoints: string | readonly string[];
 }
 
@@ -24,11 +26,11 @@ const IDENTITY: Names<Identity> = { tls: { ca: true, cert: true, key: true }, to
 const CLIENT_OPTIONS: Names<ClientOptions> = { endpoints: true, ...IDENTITY, ...CLIENT_SETTINGS };
 
 /**
- * Connects to a cluster through any of its members. All endpoints are asked once, and the first
- * answer is enough, so a wrong address is noticed at once. Connections that are lost later are
- * replaced without an error.
- * @throws LogError UNAVAILABLE when no endpoint answers, INVALID_ARGUMENT when one is malformed
- *   or a file for TLS is no use, CLUSTER_MISMATCH when only another cluster than `clusterId` does
+ * Connects to a cluster through any of its members. The client asks all endpoints once, and the
+ * first answer is enough, so a wrong address is noticed at once. The client replaces connections
+ * that are lost later without reporting an error.
+ * @throws LogError UNAVAILABLE if no endpoint answers, INVALID_ARGUMENT if an endpoint is malformed
+ *   or a TLS file is unusable, CLUSTER_MISMATCH if only a cluster other than `clusterId` answers
  */
 export async function connect(
   options: ClientOptions | string,
@@ -44,7 +46,8 @@ export async function connect(
   checkClusterId(given.clusterId);
   refuseOtherLog(given);
   refuseOtherLog(call);
-  // Within the first call, a failure to load it would count as a node that does not answer.
+  // Load the service definition here. In the first call, a failure to load it would look like a
+  // node that does not answer.
   logService();
   const ports: ClientPorts = {
     clock: systemClock,
@@ -59,7 +62,10 @@ export async function connect(
   return openClient(ports, endpoints, given, call);
 }
 
-/** A call cannot wait for its token, so nobody would handle the error of an async function. */
+/**
+ * Warns if the token function is async, and catches its rejection. A call cannot wait for its
+ * token, so nothing else would handle that error.
+ */
 function checkedToken(token: Identity["token"]): Identity["token"] {
   if (typeof token !== "function") return token;
   return () => {
@@ -81,7 +87,7 @@ function checkClusterId(clusterId: unknown): void {
   });
 }
 
-/** `host:port`, `[v6]:port`; no scheme. */
+/** Matches `host:port` and `[v6]:port`, without a scheme. */
 const ADDRESS = /^(\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+):(\d{1,5})$/;
 
 /** Splits and checks the endpoints of {@link ClientOptions}. */
@@ -96,7 +102,7 @@ function readEndpoints(given: string | readonly string[] | undefined): readonly 
   for (const endpoint of endpoints) {
     const port = Number(ADDRESS.exec(endpoint)?.[2]);
     if (!(port >= 1 && port <= 65_535))
-      throw new LogError("INVALID_ARGUMENT", `${JSON.stringify(endpoint)} is no endpoint`, {
+      throw new LogError("INVALID_ARGUMENT", `${JSON.stringify(endpoint)} is not a valid endpoint`, {
         hint: "write host:port, as in 127.0.0.1:7101",
       });
   }

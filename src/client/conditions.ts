@@ -6,26 +6,28 @@ import type { Mistakes, Names } from "./mistakes.ts";
 
 /** What must be true of the log for an append to be written. */
 export interface AppendExpectation {
-  /** The first record gets this offset: nobody else has appended since. */
+  /**
+   * The first record must get this offset, which proves that nobody else has appended meanwhile.
+   */
   readonly nextOffset?: number | undefined;
   /**
-   * The newest record of the key has this offset: nobody else has changed its value since. Of a
-   * batch, the key of the first record. `null`: there is no such key, or it is deleted. The log
-   * must be compacted by key.
+   * The newest record of the key must have this offset, which proves that nobody else has changed
+   * its value meanwhile. In a batch, the key of the first record counts. `null` requires that the
+   * key does not exist or is deleted. The log must be compacted by key.
    */
   readonly lastKeyOffset?: number | null | undefined;
 }
 
 /**
- * Every call that writes takes these. It writes only if they hold; otherwise it fails with
- * `EXPECTATION_FAILED`, and the error has the `actualOffset`.
+ * Conditions that every writing call accepts. If a condition does not hold, the call writes nothing
+ * and fails with `EXPECTATION_FAILED`, and the error has the `actualOffset`.
  */
 export interface ConditionOptions {
-  /** Later appends of the same producer wait for the outcome. */
+  /** The condition. Later appends of the same producer wait for the outcome of this one. */
   readonly expect?: AppendExpectation | undefined;
   /**
-   * Compare and set: short for `expect: { lastKeyOffset }`, so `null` means that there is no such
-   * key. For a record without a key it is short for `expect: { nextOffset }`.
+   * Compare and set. This is short for `expect: { lastKeyOffset }`, so `null` requires that the key
+   * does not exist. For a record without a key, it is short for `expect: { nextOffset }`.
    */
   readonly ifOffset?: number | null | undefined;
 }
@@ -35,8 +37,8 @@ export const CONDITION_OPTIONS: Names<ConditionOptions> = { expect: "opaque", if
 const EXAMPLE = "expect: { nextOffset } or expect: { lastKeyOffset }";
 
 /**
- * The condition in the options, if there is one. It is a copy, because the caller may change its
- * object before the append is sent.
+ * Returns the condition in the options, if there is one. The result is a copy, because the caller
+ * may change its object before the append is sent.
  * @param first the first record of the append
  * @throws LogError INVALID_ARGUMENT
  */
@@ -90,7 +92,7 @@ function checkOffset(name: string, offset: unknown): void {
   );
 }
 
-/** The refusal of an append with a next step, which a stream of appends does not carry. */
+/** Adds a hint to the refusal of a conditional append. The append stream does not carry hints. */
 export function withConditionHint(
   error: LogError,
   expect: AppendExpectation | undefined,
@@ -104,7 +106,7 @@ export function withConditionHint(
   });
 }
 
-/** The fields of a request that carry the condition. */
+/** Converts a condition to the fields of a request. */
 export function wireCondition(
   expect: AppendExpectation | undefined,
 ): Pick<AppendRequest, "expectNextOffset" | "expectLastKeyOffset" | "expectNoKey"> {

@@ -1,12 +1,12 @@
 import type { ErrorCode, LogError } from "../common/errors.ts";
 
-/** The leader that a node named. */
+/** The leader, as reported by a node. */
 export interface LeaderInfo {
   readonly id: string;
   readonly term: number;
 }
 
-/** Errors that a leader answers: asking another node would only lead back to it. */
+/** Errors that only the leader sends, so asking another node would just lead back to it. */
 const LEADER_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "BACKPRESSURE",
   "STORAGE_FULL",
@@ -15,31 +15,32 @@ const LEADER_ERRORS: ReadonlySet<ErrorCode> = new Set([
 
 interface Members {
   addresses: string[];
-  /** Position of the one to read from. */
+  /** The position in `addresses` of the member to read from. */
   next: number;
 }
 
 /**
- * The members' addresses, and which of them leads. Those that members name are added, so one
- * reachable endpoint is enough to begin, and all of them may be replaced later.
+ * Tracks the addresses of the members, and which of them is the leader. The client adds addresses
+ * that it learns from members, so one reachable endpoint is enough at the start, and all members
+ * may be replaced later.
  */
 export class Endpoints {
-  /** The addresses that the program gave. */
+  /** The addresses that the program passed to `connect`. */
   readonly endpoints: readonly string[];
-  /** Shared by all logs of a client. */
+  /** The list of addresses, which all logs of a client share. */
   readonly #members: Members;
-  /** Each with the function that gets its errors. */
+  /** The listeners for a new leader, each with the function that receives its errors. */
   readonly #listeners = new Map<(leader: LeaderInfo) => unknown, (thrown: unknown) => void>();
   #leaderAddress: string | undefined;
   #leader: LeaderInfo | undefined;
 
-  /** `first` is the endpoint to begin with: clients spread over the members. */
+  /** `first` selects the endpoint to use first, so that clients spread over the members. */
   constructor(endpoints: readonly string[], first: number, members?: Members) {
     this.endpoints = endpoints;
     this.#members = members ?? { addresses: [...endpoints], next: first % endpoints.length };
   }
 
-  /** The same members for another log, which has a leader of its own. */
+  /** Returns endpoints for another log, with the same members but a leader of its own. */
   forLog(): Endpoints {
     return new Endpoints(this.endpoints, 0, this.#members);
   }
@@ -48,7 +49,7 @@ export class Endpoints {
     return this.#members.addresses;
   }
 
-  /** Replaces what was learned before. Known addresses keep their order. */
+  /** Replaces the addresses that were learned earlier. Addresses that remain keep their order. */
   learned(members: readonly string[]): void {
     const present = this.anyMember();
     const known = new Set([...this.endpoints, ...members]);
@@ -58,12 +59,12 @@ export class Endpoints {
     this.#members.next = Math.max(0, this.#members.addresses.indexOf(present));
   }
 
-  /** The leader's address when it is known, else the next member's. */
+  /** Returns the address of the leader if it is known, and otherwise that of any member. */
   leaderOrNext(): string {
     return this.#leaderAddress ?? this.anyMember();
   }
 
-  /** A member to read from; stays the same until {@link avoid}. */
+  /** Returns a member to read from. The result stays the same until {@link avoid} is called. */
   anyMember(): string {
     return this.#members.addresses[this.#members.next] as string;
   }
@@ -75,7 +76,7 @@ export class Endpoints {
   }
 
   /**
-   * Notes that a call to `address`, which was taken for the leader, failed.
+   * Records that a call to `address`, the presumed leader, failed.
    * @returns whether the error names another leader, which may be tried at once
    */
   leaderFailed(address: string, error: LogError): boolean {
@@ -89,7 +90,9 @@ export class Endpoints {
     return named;
   }
 
-  /** Notes that the node at `address` leads. */
+  /**
+   * Records that the node at `address` is the leader, and notifies the listeners if that is new.
+   */
   leaderFound(address: string, leader: LeaderInfo): void {
     this.#leaderAddress = address;
     const known = this.#leader;
@@ -99,7 +102,9 @@ export class Endpoints {
       new Promise((resolve) => resolve(listener(leader))).catch(failed);
   }
 
-  /** `failed` gets what the listener throws or rejects with, which must not disturb an append. */
+  /**
+   * Adds a listener for a new leader. Its errors go to `failed`, so that they disturb no append.
+   */
   onLeader(listener: (leader: LeaderInfo) => unknown, failed: (thrown: unknown) => void): void {
     this.#listeners.set(listener, failed);
   }

@@ -7,18 +7,18 @@ import type { GetRequest, GetResponse } from "../wire/messages/log-messages.ts";
 import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
 
 /**
- * A stream ends when nothing has happened for a whole period: it is idle, and would keep
- * the process alive, or its node is slow or gone.
+ * A stream ends after a whole period without activity. Either it is idle and would keep the process
+ * alive, or its node is slow or gone.
  */
 const PERIOD_MS = 250;
-/** After a stream has failed, the next one is tried so much later. */
+/** The time to wait after a stream has failed, before opening another. */
 const PAUSE_MS = 5000;
 
 /**
- * The linearizable gets of a view. While they follow each other closely they share a stream to the
- * leader: a message costs much less than a call, and a follower would have to ask the leader. The
- * stream is only a short cut. A get that it does not answer is an ordinary call to any member, with
- * that call's repetitions and errors.
+ * Performs the linearizable gets of a view. Gets in quick succession share a stream to the leader,
+ * because a message costs much less than a call, and a follower would have to ask the leader. The
+ * stream is only an optimization: if it does not answer a get, the get becomes an ordinary call to
+ * any member, with the usual retries and errors.
  */
 export class LinearizableGets {
   readonly #context: ClientContext;
@@ -34,7 +34,8 @@ export class LinearizableGets {
   async get(request: GetRequest, options: CallOptions): Promise<GetResponse> {
     const stream = this.#stream;
     if (stream?.isFree !== true) return this.#call(request, options);
-    // The stream's own period limits a get without options: a scope costs as much as a message.
+    // A scope costs as much as a message, so a get without options has none. The stream's own
+    // period limits how long it takes.
     const hasLimits = (options.signal ?? options.timeoutMs) !== undefined;
     using scope = hasLimits ? openScope(this.#context, options) : undefined;
     const answer = await stream.ask(request, scope?.signal);
@@ -53,7 +54,7 @@ export class LinearizableGets {
     const followsClosely = clock.nowMs() - this.#answeredMs < PERIOD_MS;
     const answer = await callCluster(this.#context, "read", "Get", request, options);
     this.#answeredMs = clock.nowMs();
-    // An older node names no leader, and has no such stream.
+    // An older node does not report the leader, and does not support this stream.
     if (followsClosely && answer.leader !== undefined)
       this.#open(answer.leader || view.anyMember());
     return answer;
@@ -70,15 +71,15 @@ export class LinearizableGets {
   }
 }
 
-/** One `GetStream` call, with one get at a time. */
+/** One `GetStream` call, which carries one get at a time. */
 class GetStream {
   readonly #context: ClientContext;
   readonly #onEnd: (hasFailed: boolean) => void;
   readonly #scope: Scope;
-  /** Absent until the node has been reached. */
+  /** Undefined until the node has been reached. */
   #call: ClientStream<GetRequest> | undefined;
   #waiting: Deferred<GetResponse | undefined> | undefined;
-  /** A get was asked or answered in this period. */
+  /** True if a get was sent or answered in the current period. */
   #isActive = true;
   #cancelTimer: Cancel;
   #isOver = false;
@@ -96,7 +97,9 @@ class GetStream {
     return this.#call !== undefined && this.#waiting === undefined;
   }
 
-  /** Resolves with nothing if the stream ends first. The signal ends it. */
+  /**
+   * Sends a get, and resolves with undefined if the stream ends first. The signal ends the stream.
+   */
   async ask(request: GetRequest, signal?: AbortSignal): Promise<GetResponse | undefined> {
     const waiting = (this.#waiting = deferred<GetResponse | undefined>());
     const giveUp = (): void => this.end();

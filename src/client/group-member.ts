@@ -8,10 +8,12 @@ import { Backoff, type ClientContext, logIdOf } from "./calls.ts";
 import { MemberStream } from "./member-stream.ts";
 import { type From, startOffset } from "./read-options.ts";
 
-/** A stream that lasted for so long was accepted: the next failure is a new one. */
+/**
+ * A stream that lasts this long counts as accepted, so its failure starts a new series of retries.
+ */
 const SETTLED_MS = 1000;
 
-/** Errors that stay when the call is made again. */
+/** Errors that a retry cannot fix. */
 export const FINAL: ReadonlySet<ErrorCode> = new Set([
   "EXPECTATION_FAILED",
   "INVALID_ARGUMENT",
@@ -24,26 +26,30 @@ export const FINAL: ReadonlySet<ErrorCode> = new Set([
 
 export interface MemberSettings {
   readonly name: string;
-  /** The log that is read: that of the group, or another one. */
+  /** The log that the group reads, which may be the group's own log. */
   readonly source: ClientContext;
   readonly from: From | undefined;
   readonly leaseMs: number | undefined;
-  /** This member is active: for the first time, or again after a lost connection. */
+  /** Called when this member becomes active, for the first time or after a lost connection. */
   readonly activated: (opened: GroupOpened) => void;
-  /** Another member has been active since this one was, or a log of the group is deleted. */
+  /**
+   * Called when another member has been active since this one, or a log of the group is deleted.
+   */
   readonly lostTurn: (deleted?: LogError) => void;
 }
 
-/** Keeps a place in a group: one stream after the other, at whichever node leads. */
+/** Maintains the membership in a group. It opens a new stream to the leader whenever one ends. */
 export class GroupMember {
   readonly #context: ClientContext;
   readonly #settings: MemberSettings;
-  /** Kept when a stream ends: the leader fences this member if another one was active since. */
+  /**
+   * The epoch outlives a stream, so the leader can fence this member if another was active since.
+   */
   #epoch = 0;
   #term = 0;
-  /** Where the group begins if it is new. */
+  /** The offset at which the group begins if it is new. */
   #first: number | undefined;
-  /** Lasts from joining to leaving. */
+  /** The scope that lasts from joining the group until leaving it. */
   #joined: Scope | undefined;
   #isActive = false;
   #activation = newActivation();
@@ -53,7 +59,7 @@ export class GroupMember {
     this.#settings = settings;
   }
 
-  /** The stream on which this member is active: at once, or when it is its turn. Joins for that. */
+  /** Waits until this member is active, and returns its stream. Joins the group if necessary. */
   active(signal: AbortSignal): Promise<MemberStream> {
     if (this.#joined === undefined && !signal.aborted) {
       this.#joined = new Scope();
@@ -62,7 +68,10 @@ export class GroupMember {
     return within(signal, this.#activation.promise);
   }
 
-  /** Lets another member take over. Those who wait in {@link active} get the reason. */
+  /**
+   * Leaves the group, so that another member can take over. Pending calls of {@link active} reject
+   * with `reason`.
+   */
   leave(reason: LogError): void {
     this.#joined?.end(reason);
     this.#joined = undefined;
@@ -71,7 +80,7 @@ export class GroupMember {
     this.#activation = newActivation();
   }
 
-  /** Never rejects. */
+  /** Opens streams until the member leaves or fails permanently. Never rejects. */
   async #run(left: AbortSignal): Promise<void> {
     const { binding, clock, closing, policy, random, scheduler, view } = this.#context;
     const backoff = new Backoff(policy, random);
@@ -101,13 +110,14 @@ export class GroupMember {
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
       if (FINAL.has(reason.code) || isTooLong || !(policy.enabled || isReplaced))
         return this.leave(reason);
-      // A named leader is asked at once, but two nodes that name each other are not asked in turn.
+      // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
+      // each other.
       hinted = view.leaderFailed(address, reason) && !hinted;
       if (!hinted) await sleep(scheduler, backoff.next(), left).catch(() => undefined);
     }
   }
 
-  /** One stream from the joining to its end; resolves with the reason of the end. */
+  /** Joins the group on one stream, and resolves with the reason when that stream ends. */
   async #serve(address: string, left: AbortSignal): Promise<LogError> {
     const { from = "start", leaseMs = DEFAULT_LEASE_MS, name, source } = this.#settings;
     const sourceId = source === this.#context ? undefined : await logIdOf(source, { signal: left });

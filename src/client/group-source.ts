@@ -4,14 +4,18 @@ import type { NamesResponse } from "../wire/messages/log-messages.ts";
 import type { ClientContext } from "./calls.ts";
 
 /**
- * The log that a group of the context's log reads: the same context, unless `name` is another log.
+ * Returns the context of the log that a group reads. That is `context` itself, unless `name` is
+ * another log.
  * @throws LogError INVALID_ARGUMENT
  */
 export function sourceContext(context: ClientContext, name: string | undefined): ClientContext {
   return name === undefined || name === context.binding.name ? context : context.forLog(name);
 }
 
-/** The same for the source that is stored with the group. @throws LogError LOG_NOT_FOUND */
+/**
+ * Returns the context of the source that is stored with the group.
+ * @throws LogError LOG_NOT_FOUND
+ */
 export function storedSource(
   context: ClientContext,
   group: string,

@@ -4,34 +4,37 @@ import { invalid, kindOf } from "./append-arguments.ts";
 import type { LogRecord } from "./record.ts";
 import type { TailIterator } from "./tail.ts";
 
-/** What a loop has got: a record, or an array of `batches()` or a part of it. */
+/** What a loop has received: a record, or all or part of an array from `batches()`. */
 export type Processed<V = unknown> = LogRecord<V> | readonly LogRecord<V>[];
 
-/** The way through the log while no other member is active. */
+/** The progress of a member through the log during a period in which no other member is active. */
 export interface Turn<V> {
   readonly generation: number;
   readonly tail: TailIterator<V>;
-  /** Ends with the turn, and all that waits for its commits. */
+  /** Ends when the turn ends, which cancels everything that waits for the turn's commits. */
   readonly scope: Scope;
-  /** Records before this offset are of an earlier turn. */
+  /** Records before this offset belong to an earlier turn. */
   readonly began: number;
-  /** Offset after the last record that the program has got. */
+  /** The offset after the last record that the program has received. */
   delivered: number;
-  /** All records before this offset are finished by the loop, or left out. */
+  /** The loop has finished or filtered out all records before this offset. */
   finished: number;
   /** The position that the last append committed. */
   appended: number;
-  /** The position of an append that was given up. Nothing may be committed past it. */
+  /** The position of an append that the client gave up on. Nothing may be committed past it. */
   givenUp?: number | undefined;
 }
 
-/** The offset of the first of some records, and the one after the last. */
+/** A range of records: the offset of the first, and the offset after the last. */
 export interface Span {
   readonly first: number;
   readonly next: number;
 }
 
-/** Notes that the program gets `records`: it has finished all earlier ones. Returns their end. */
+/**
+ * Records that the program receives `records`, which implies that it has finished all earlier
+ * records. Returns the offset after them.
+ */
 export function deliver(turn: Turn<unknown>, records: Processed): number {
   const { first, next } = offsetsOf(records);
   turn.finished = first;
@@ -39,25 +42,25 @@ export function deliver(turn: Turn<unknown>, records: Processed): number {
   return next;
 }
 
-/** Notes that the log has the results up to `next`. */
+/** Records that the log has the results of all records before `next`. */
 export function appended(turn: Turn<unknown>, next: number): void {
   turn.appended = next;
   if (next === turn.givenUp) turn.givenUp = undefined;
 }
 
-/** Offset after all that the program has got, or that was left out. */
+/** Returns the offset after all records that the program has received or that were filtered out. */
 export function reached({ delivered, finished }: Turn<unknown>): number {
   return Math.max(delivered, finished);
 }
 
-/** @throws LogError unless the loop of this turn has come as far as the records */
+/** Returns the range of `records`. @throws LogError if this turn has not reached them yet */
 export function spanOf(records: Processed, turn: Turn<unknown>): Span {
   const span = offsetsOf(records);
   if (span.next > reached(turn)) throw replaced();
   return span;
 }
 
-/** The program may have sorted its array. */
+/** Finds the lowest and highest offset, because the program may have sorted its array. */
 function offsetsOf(records: Processed): Span {
   const all: readonly LogRecord<unknown>[] = Array.isArray(records) ? records : [records];
   if (all.length === 0) throw noRecord("an empty array");
@@ -72,14 +75,14 @@ function offsetsOf(records: Processed): Span {
   return { first, next };
 }
 
-/** A later position would hide that the results of earlier records may be missing. */
+/** Refuses to commit past an append that was given up, because its results may be missing. */
 export function checkNoneIsMissing({ givenUp = Infinity }: Turn<unknown>, next: number): void {
   if (next > givenUp) throw undecided(givenUp);
 }
 
 /**
- * The log recognises a repeated append by its position alone. So an append must not have results
- * that another one with another position has, or may have.
+ * Checks that an append does not overlap an earlier one. The leader recognizes a repeated append by
+ * its position alone, so two appends with different positions must never cover the same records.
  */
 export function checkAppendable(turn: Turn<unknown>, { first, next }: Span): void {
   if (first < turn.began) throw replaced();
@@ -95,8 +98,8 @@ export function replaced(): LogError {
 
 function noRecord(what: string): LogError {
   return invalid(
-    `what is to be committed is ${what}, which is no record`,
-    "give the record or the array that the loop has got: append(inputs, { commit: records })",
+    `the value to commit is ${what}, not a record`,
+    "give the record or the array that the loop received: append(inputs, { commit: records })",
   );
 }
 

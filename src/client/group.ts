@@ -56,22 +56,25 @@ import {
 
 export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
   /**
-   * The name of the log that the group reads. Position and results stay in the log of the group.
-   * A group keeps the source that it was made with. Default: the log of the group.
+   * The name of the log that the group reads, by default the group's own log. The position and the
+   * results stay in the group's own log. A group keeps the source that it was created with.
    */
   readonly source?: string | undefined;
-  /** Where a new group begins. Default `start`. One that has a position continues there. */
+  /** Where a new group begins. Default `start`. An existing group continues at its position. */
   readonly from?: From | undefined;
   /**
-   * Commits what the loop has finished, every second or as often as given, and on `close`. A record
-   * is finished when the loop asks for the next one. Default true.
+   * Commits the records that the loop has finished, every second or at the given interval, and on
+   * `close`. A record is finished when the loop asks for the next one. Default true.
    */
   readonly autoCommit?: boolean | { readonly everyMs: number } | undefined;
-  /** Another member takes over when the leader has heard nothing for so long. Default 3000. */
+  /**
+   * Another member takes over when the leader has not heard from this one for this long. Default
+   * 3000.
+   */
   readonly leaseMs?: number | undefined;
   /**
-   * Stops the loop without an error: it gets no more records. As soon as its body has returned, the
-   * member commits as `autoCommit` says, and lets another one take over.
+   * Stops the loop without an error. When the loop's body has returned, the member commits
+   * according to `autoCommit`, and lets another member take over.
    */
   readonly signal?: AbortSignal | undefined;
 }
@@ -86,9 +89,15 @@ export const GROUP_OPTIONS: Names<GroupOptions> = {
 };
 
 export interface GroupAppendOptions<W> extends CallOptions, ConditionOptions {
-  /** The records that the inputs come of, or the last of them: the group continues after it. */
+  /**
+   * The records that the inputs were computed from, or the last of them. The group continues after
+   * them.
+   */
   readonly commit: Processed;
-  /** Of the inputs. Default: strings and bytes as they are, other values by the group's codec. */
+  /**
+   * Encodes the inputs. By default, strings and bytes are stored as they are, and the group's codec
+   * encodes other values.
+   */
   readonly codec?: Codec<W> | undefined;
 }
 
@@ -100,28 +109,29 @@ const GROUP_APPEND_OPTIONS: Names<GroupAppendOptions<unknown>> = {
 };
 
 /**
- * Reads the log together with other members of the group: one is active, the others wait in their
- * loops until it is their turn. The log keeps the position of the group.
+ * A member of a consumer group. One member is active and reads the log, while the others wait in
+ * their loops for their turn. The log stores the position of the group.
  */
 export interface GroupConsumer<V = Uint8Array>
   extends AsyncIterable<LogRecord<V>>,
     AsyncDisposable {
   /**
-   * The same records in arrays, each with what has arrived so far. One `append` for each array is
-   * far faster than one for each record. An array is finished when the loop asks for the next one.
+   * Yields the records in arrays, each with the records that have arrived so far. One `append` for
+   * each array is far faster than one for each record. An array is finished when the loop asks for
+   * the next one.
    */
   batches(options?: BatchesOptions): AsyncIterable<LogRecord<V>[]>;
   /**
-   * All records up to this one or these are processed, or all that the loop has got. Nobody gets
-   * them again.
-   * @throws LogError PRODUCER_FENCED when another member has taken over since
+   * Marks all records up to and including `upTo` as processed, so that no member receives them
+   * again. By default, it commits all records that the loop has received.
+   * @throws LogError PRODUCER_FENCED if another member has taken over
    */
   commit(upTo?: Processed<V>, options?: CallOptions): Promise<void>;
   /**
-   * Appends all inputs and commits records, or does neither: the results of a record are written
-   * exactly once. Without inputs it only commits. Errors as {@link commit}; then the records come
-   * again, here or at another member. So they do after an append that ran out of time, unless the
-   * loop's body repeats it.
+   * Atomically appends all inputs and commits the records, so that the results of a record are
+   * written exactly once. Without inputs, it only commits. It throws the same errors as {@link
+   * commit}, and the records are then delivered again, to this or another member. They are also
+   * delivered again after a timeout, unless the loop's body repeats the append.
    */
   append<W = V | string | Uint8Array>(
     inputs: readonly AppendInput<NoInfer<W>>[],
@@ -129,47 +139,50 @@ export interface GroupConsumer<V = Uint8Array>
   ): Promise<AppendAck[]>;
   /** Sets the position of the group; the loop continues there. */
   seek(from: From, options?: CallOptions): Promise<void>;
-  /** Offset after the last committed record; undefined until this member is active. */
+  /** The offset after the last committed record. Undefined until this member is active. */
   readonly committed: number | undefined;
-  /** Records between the committed position and the newest known end of the log that it reads. */
+  /** The number of records from the committed position to the latest known end of the source. */
   readonly lag: number;
-  /** Offsets that `onTrimmed: "skip-to-start"` skipped at this member. */
+  /** The number of offsets that this member skipped because of `onTrimmed: "skip-to-start"`. */
   readonly skipped: number;
   /**
-   * Changes when the loop begins again at the committed position, because another member was
-   * active, or an append or a seek ran out of time: drop what is not committed, its records come
-   * again. 0 until this member is active.
+   * A number that changes when the loop restarts at the committed position, because another member
+   * was active, or an append or a seek timed out. The program should then drop its uncommitted
+   * state, because those records are delivered again. It is 0 until this member is active.
    */
   readonly generation: number;
-  /** Commits as `autoCommit` says, and lets another member take over. */
+  /** Commits according to `autoCommit`, and lets another member take over. */
   close(): Promise<void>;
 }
 
 const COMMIT_EVERY_MS = 1000;
-/** Their results fit into one entry if each has up to 4 KB. */
+/** The results of this many records fit into one entry if each has up to 4 KB. */
 const DEFAULT_MAX_RECORDS = 1000;
 
 export class LogGroup<V> implements GroupConsumer<V> {
   readonly #context: ClientContext;
-  /** The log that is read: the same, or another one. */
+  /** The log that the group reads, which may be the group's own log. */
   readonly #source: ClientContext;
   readonly #name: string;
   readonly #options: GroupOptions<V>;
-  /** The loop gets only the records of some keys. */
+  /** True if the loop receives only the records of some keys. */
   readonly #selectsKeys: boolean;
   readonly #onClosed: () => void;
   readonly #member: GroupMember;
-  /** Ends with the signal or with `close`: the loop gets no more records. */
+  /** Ends when the signal aborts or `close` is called. The loop then receives no more records. */
   readonly #reading = new Scope();
-  /** Commits and appends, one at a time: none may overtake another. */
+  /** Runs commits and appends one at a time, because none may overtake another. */
   readonly #commits = new Sequencer();
-  /** Kept when a leader is lost: the next one fences this member if another one was active. */
+  /**
+   * The current turn. It outlives a leader, because the next leader fences this member if another
+   * member was active meanwhile.
+   */
   #turn: Turn<V> | undefined;
   #generation = 0;
   #committed: number | undefined;
   #skipped = 0;
   #iterating = false;
-  /** The member has given up its place, or is about to. */
+  /** Set once the member has begun to leave the group. */
   #left: Promise<void> | undefined;
   #isClosed = false;
   #cancelCommit: Cancel | undefined;
@@ -254,9 +267,12 @@ export class LogGroup<V> implements GroupConsumer<V> {
     }
   }
 
-  /** A loop that ended in the middle of a record, with an exception perhaps, gets it again. */
+  /**
+   * Returns the turn to continue, if any. If an earlier loop ended in the middle of a record, for
+   * example with an exception, the turn is rewound to deliver that record again.
+   */
   async #unfinishedTurn(signal: AbortSignal): Promise<Turn<V> | undefined> {
-    // The records of an append that is on its way must not come again in another array.
+    // Wait for pending appends, whose records must not be delivered again in another array.
     if (this.#turn !== undefined)
       await within(
         signal,
@@ -271,8 +287,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   /**
-   * Only the log knows where the group is. Joining again tells it, and fences what is still on its
-   * way.
+   * Leaves the group, so that the member joins again. Joining returns the position that the log
+   * has, and fences the requests that are still in flight.
    */
   #askLogAgain(): void {
     this.#endTurn();
@@ -296,7 +312,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     inputs: readonly AppendInput<NoInfer<W>>[],
     given: GroupAppendOptions<W>,
   ): Promise<AppendAck[]> {
-    // Plain JavaScript may give no options.
+    // A caller in plain JavaScript may omit the options.
     const { codec, commit: records, ...options } = { ...given };
     const { mistakes } = this.#context;
     mistakes?.checkOptions("group.append()", given, GROUP_APPEND_OPTIONS);
@@ -305,7 +321,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
     const span = spanOf(records, turn);
-    // The program may use its array again before the append is sent.
+    // The program may reuse its array before the append is sent.
     const { length } = inputs;
     using scope = openScope(this.#context, options).follow(turn.scope.signal);
     if (batch === undefined) {
@@ -357,13 +373,16 @@ export class LogGroup<V> implements GroupConsumer<V> {
     return this.close();
   }
 
-  /** Deferred, so that a commit directly after the loop comes first. */
+  /**
+   * Leaves the group if reading has stopped. This is deferred, so that a commit directly after the
+   * loop runs first.
+   */
   #leaveIfStopped(): void {
     if (this.#reading.signal.aborted && !this.#iterating && this.#left === undefined)
       this.#context.scheduler.defer(() => void this.#leave());
   }
 
-  /** Commits as `autoCommit` says, and gives up the place. Never rejects. */
+  /** Commits according to `autoCommit`, and leaves the group. Never rejects. */
   #leave(): Promise<void> {
     this.#cancelCommit?.();
     this.#left ??= this.#commitFinished().then(() => this.#leaveAfterCommits());
@@ -374,7 +393,10 @@ export class LogGroup<V> implements GroupConsumer<V> {
     return this.#commits.run(async () => this.#member.leave(closed()));
   }
 
-  /** A member that has left joins again for one job. It is fenced if another one has taken over. */
+  /**
+   * Runs `job` after all earlier commits. A member that has left joins again for this one job, and
+   * is fenced if another member has taken over.
+   */
   #inOrder<T>(job: () => Promise<T>): Promise<T> {
     const result = this.#commits.run(job);
     if (this.#left !== undefined) void this.#leaveAfterCommits();
@@ -395,7 +417,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#commitLater();
   }
 
-  /** @param before the turn that this one continues */
+  /** @param before the turn that the new one continues */
   #beginTurn(generation: number, offset: number, before?: Turn<V>): void {
     this.#endTurn();
     const { codec, key, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
@@ -447,12 +469,14 @@ export class LogGroup<V> implements GroupConsumer<V> {
     });
   }
 
-  /** Never rejects: what cannot be committed comes again. */
+  /**
+   * Commits the finished records. Never rejects: uncommitted records are simply delivered again.
+   */
   async #commitFinished(): Promise<void> {
     const turn = this.#turn;
     if (turn === undefined) return;
     const { autoCommit } = this.#options;
-    // A program cannot commit records of other keys, since it never gets them.
+    // The program cannot commit records of other keys itself, because it never receives them.
     const onlyLeftOut = this.#selectsKeys && turn.delivered <= (this.#committed ?? 0);
     if (autoCommit === false && !onlyLeftOut) return;
     const { finished } = turn;
@@ -466,7 +490,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     if (next > (this.#committed ?? 0)) await this.#moveTo(next, signal);
   }
 
-  /** Commits until the log says so: a leader that is lost may take the answer with it. */
+  /** Repeats the commit until a leader confirms it, because a leader can fail before it answers. */
   async #moveTo(next: number, signal: AbortSignal, mayGoBack = false): Promise<void> {
     let maybeMoved = false;
     try {
@@ -490,7 +514,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     }
   }
 
-  /** Repeats the append until it is answered: the log recognises a repetition by its position. */
+  /** Repeats the append until it is answered. The leader recognizes a duplicate by its position. */
   async #append(
     turn: Turn<V>,
     span: Span,
@@ -526,13 +550,13 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 }
 
-/** Anything else may pass: a leader that was lost, for instance. */
+/** Rethrows an error that a retry cannot fix. Others, such as a lost leader, may be temporary. */
 function throwIfFinal(thrown: unknown, signal: AbortSignal): void {
   const error = LogError.from(thrown);
   if (signal.aborted || FINAL.has(error.code)) throw error;
 }
 
-/** The payload of the entry; none without inputs. */
+/** Encodes the inputs as the payload of one entry. Returns undefined if there are no inputs. */
 function encodeResults<W>(
   inputs: readonly AppendInput<W>[],
   codec: Codec<W>,
@@ -554,7 +578,7 @@ function encodeResults<W>(
   }
 }
 
-/** Stores strings and bytes as they are, and other values by `codec`. */
+/** Returns a codec that stores strings and bytes as they are, and uses `codec` for other values. */
 function plainOr(codec: Codec<unknown> = plainValues): Codec<unknown> {
   const isPlain = (value: unknown) => typeof value === "string" || value instanceof Uint8Array;
   return {

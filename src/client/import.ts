@@ -13,24 +13,24 @@ export type Batch = readonly AppendInput[];
 export interface ImportOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** The log remembers how far the import is under this name. */
+  /** The name under which the log remembers the progress of the import. */
   readonly name?: string | undefined;
   /**
-   * Number of the input's first record; it needs a name. Records with numbers that the log knows
-   * are skipped. Default: the number after the name's last one.
+   * The sequence of the input's first record, which requires `name`. The import skips records whose
+   * sequences the log already has. By default, it continues after the name's last sequence.
    */
   readonly sequence?: number | undefined;
   /** Nothing is written unless the input's first record gets this offset. */
   readonly expectNextOffset?: number | undefined;
   readonly recordsPerSecond?: number | undefined;
-  /** No input is read while so many bytes wait for their acknowledgement. Default 16 MiB. */
+  /** The import stops reading while this many bytes are unacknowledged. Default 16 MiB. */
   readonly maxBufferedBytes?: number | undefined;
   /**
-   * The import fails when appends wait and none is acknowledged for this long. Default: each append
-   * has the client's time, however many others are acknowledged meanwhile.
+   * The import fails if appends are pending and none is acknowledged for this long. By default,
+   * each append has the client's timeout, however many others are acknowledged meanwhile.
    */
   readonly silenceMs?: number | undefined;
-  /** Ends the reading. What was read may still be acknowledged for two seconds. */
+  /** Stops reading the input. The import waits two more seconds for acknowledgements. */
   readonly signal?: AbortSignal | undefined;
   /** Called for each batch, in the order of the input. */
   readonly onAcknowledged?: (acks: readonly AppendAck[], batch: BatchSize) => void;
@@ -42,36 +42,42 @@ export interface BatchSize {
 }
 
 /**
- * How far an import came. The log has the first `skipped + acknowledged` records of the input, and
- * perhaps the first few of the next `unknown` ones. It has no others, and never will.
+ * The progress that an import made. The log has the first `skipped + acknowledged` records of the
+ * input, and perhaps a prefix of the next `unknown` records. It will never have any others.
  */
 export interface ImportResult {
-  /** Why it ended: `failed` if an append failed or the input threw. */
+  /** Why the import ended. It is `failed` if an append failed or reading the input threw. */
   readonly end: "complete" | "interrupted" | "failed";
-  /** What was thrown, if it failed. A failed append matters more than bad input after it. */
+  /** The error, if the import failed. A failed append takes precedence over bad input after it. */
   readonly error: unknown;
-  /** Records that an earlier import had appended. */
+  /** The number of records that an earlier import had already appended. */
   readonly skipped: number;
   readonly acknowledged: number;
-  /** Records that were given to the producer, and not acknowledged. */
+  /** The number of records that were passed to the producer but not acknowledged. */
   readonly unacknowledged: number;
-  /** Those of them that may be in the log. */
+  /** The number of unacknowledged records that may be in the log. */
   readonly unknown: number;
-  /** With a name: the number of the input's first record, once it is known. */
+  /** The sequence of the input's first record, once it is known. Only named imports have it. */
   readonly firstSequence: number | undefined;
-  /** With a name: the number after the last one that the log had before, once it is known. */
+  /**
+   * The sequence after the last one that the log had before the import, once it is known. Only
+   * named imports have it.
+   */
   readonly knownEnd: number | undefined;
-  /** How many numbers the log knows beyond the end of a complete input: it may be another input. */
+  /**
+   * The number of sequences that the log has beyond the end of a complete input. If it is not 0,
+   * the earlier import may have had a different input.
+   */
   readonly beyondInput: number;
 }
 
-/** Enough to keep the pipeline full, and a bound on memory. */
+/** This is enough to keep the pipeline full, and it limits the use of memory. */
 const MAX_BUFFERED_BYTES = 16 << 20;
 const INTERRUPT_GRACE_MS = 2_000;
 
 /**
- * Appends the batches in order, many at a time. Whatever fails, what it writes is a prefix of the
- * input. Failures are part of the result.
+ * Appends the batches in order, many at a time. Whatever fails, the written records are a prefix of
+ * the input. Failures are reported in the result.
  * @throws LogError CLOSED | INVALID_ARGUMENT before anything is read
  */
 export async function importRecords(
@@ -82,7 +88,7 @@ export async function importRecords(
   await using producer = client.producer({
     name: options.name,
     stopOnFailure: true,
-    // The import waits for room itself, so no append is refused for lack of it.
+    // The import limits the buffer itself, so the producer need never refuse an append.
     maxBufferedBytes: Number.MAX_SAFE_INTEGER,
   });
   return await new Import(producer, options).run(batches);
@@ -91,11 +97,11 @@ export async function importRecords(
 class Import {
   readonly #producer: Producer;
   readonly #options: ImportOptions;
-  /** Ends with the caller's signal, and with the first append that fails. */
+  /** Ends when the caller's signal aborts, or when the first append fails. */
   readonly #reading = new Scope();
   /** Ends when the import stops waiting for acknowledgements. */
   readonly #waiting = new Scope();
-  /** One for each batch without an outcome; it resolves when the outcome has been counted. */
+  /** A promise for each batch without an outcome. It resolves when the outcome has been counted. */
   readonly #pending: Promise<void>[] = [];
   /** Measures the time without an acknowledgement. */
   #silence: Scope | undefined;
@@ -125,7 +131,7 @@ class Import {
     } catch (thrown) {
       if (reading.error === undefined) refused = { thrown };
     }
-    // Also after bad input: the records before it are appended.
+    // Wait even after bad input, because the records before it are still appended.
     await this.#outcomes();
     const isComplete = isRead && this.#failure === undefined;
     const failure = this.#waiting.error?.code === "ABORTED" ? undefined : this.#failure;
@@ -150,13 +156,13 @@ class Import {
     this.#startedMs = clock.nowMs();
     if (sequence !== undefined) await this.#openName();
     const input = each(batches);
-    // A pipe or a file always has more, so the input alone never lets acknowledgements in.
+    // A pipe or a file may always have more data, so pause regularly to process acknowledgements.
     const slice = new TimeSlice(this.#options);
     try {
       for (;;) {
         if (slice.isOver) await slice.next();
         if (signal.aborted) throw signal.reason;
-        // An input that is silent must not delay the report of a failure.
+        // Waiting for input must not delay the report of a failure.
         const { done, value: read } = await within(signal, input.next());
         if (done === true) return;
         if (name !== undefined && this.#knownEnd === undefined) await this.#openName();
@@ -178,13 +184,13 @@ class Import {
     this.#firstSequence ??= this.#knownEnd;
   }
 
-  /** The number of the next record of the input, if the records have numbers. */
+  /** The sequence of the input's next record, if the records have sequences. */
   get #nextSequence(): number | undefined {
     const first = this.#firstSequence;
     return first === undefined ? undefined : first + this.#skipped + this.#sent;
   }
 
-  /** How many of the next records the log has already. */
+  /** How many of the input's next records the log already has. */
   get #stillKnown(): number {
     return Math.max(0, (this.#knownEnd ?? 0) - (this.#nextSequence ?? 0));
   }
@@ -204,7 +210,7 @@ class Import {
 
   #send(batch: Batch): void {
     const { expectNextOffset: nextOffset, silenceMs } = this.#options;
-    // If the first record was skipped, what was expected of it was true when it was appended.
+    // If the first record was skipped, the condition already held when that record was appended.
     const isFirst = this.#skipped + this.#sent === 0;
     const outcome = this.#producer
       .appendBatch(batch, {
@@ -223,7 +229,7 @@ class Import {
     const { scheduler, silenceMs } = this.#options;
     this.#silence?.[Symbol.dispose]();
     if (silenceMs === undefined || this.#pending.length === 0) return;
-    // On a slow link one message may take longer than that.
+    // On a slow link, one message may take longer than `silenceMs`.
     const producer = this.#producer;
     const congestion =
       producer instanceof LogProducer ? () => producer.sinceCongested() : undefined;
@@ -233,7 +239,7 @@ class Import {
     );
   }
 
-  /** Counts an outcome after that of the batch before. */
+  /** Counts the outcome of a batch, after the outcome of the previous batch has been counted. */
   async #count(
     outcome: Promise<AppendAck[] | LogError>,
     size: BatchSize,
@@ -251,7 +257,7 @@ class Import {
     if (acks instanceof LogError) this.#reading.end((this.#failure ??= acks));
   }
 
-  /** Waits until every batch has an outcome; after an interruption only for a short time. */
+  /** Waits until every batch has an outcome. After an interruption, it waits only briefly. */
   async #outcomes(): Promise<void> {
     const all = this.#pending.at(-1) ?? Promise.resolve();
     await within(this.#reading.signal, all).catch(() => undefined);

@@ -9,20 +9,20 @@ import type { Channel } from "../wire/call-network.ts";
 import type { WireConsistency } from "../wire/messages/log-messages.ts";
 import { changed, type ClusterBinding } from "./binding.ts";
 
-/** A node that does not resolve a name within this is given up: it may be paused. */
+/** The client gives up on a node that does not resolve a name in this time: it may be paused. */
 const RESOLVE_TIMEOUT_MS = 3000;
-/** A caller that can do without a majority waits for one no longer. */
+/** How long a caller that accepts a local answer waits for a majority first. */
 const MAJORITY_PATIENCE_MS = 500;
 
 /**
- * Binds calls to one log of the cluster. Its name is resolved by the first call, and never again:
- * offsets, sequences and positions mean nothing in a later log of the same name.
+ * Binds calls to one log of the cluster. The first call resolves the name to an id, which never
+ * changes, because offsets, sequences and positions mean nothing in a later log of the same name.
  */
 export class LogBinding {
   readonly name: string;
   readonly #cluster: ClusterBinding;
   readonly #scheduler: Scheduler;
-  /** The id that the name must have. */
+  /** The id that the named log must have, if the caller gave one. */
   readonly #expected: LogId | undefined;
   #id: LogId | undefined;
 
@@ -37,7 +37,7 @@ export class LogBinding {
     return this.#cluster.clusterId;
   }
 
-  /** Absent for the default log, and until the name is resolved. */
+  /** Undefined for the default log, and until the name is resolved. */
   get id(): LogId | undefined {
     return this.#id;
   }
@@ -46,7 +46,7 @@ export class LogBinding {
     return this.#id !== undefined || this.name === DEFAULT_LOG_NAME;
   }
 
-  /** Notes the id that a node has given for the name. The first one stays. */
+  /** Records the id that a node returned for the name. Later ids do not replace the first. */
   resolved(id: LogId): void {
     if ((this.#expected ?? id) !== id) throw deletedLog(this.name);
     if (this.isResolved) return;
@@ -55,8 +55,8 @@ export class LogBinding {
   }
 
   /**
-   * The calls for this log to the node at `address`.
-   * @param isLocal the caller can do with what that node knows, if no majority answers
+   * Returns a channel for this log's calls to the node at `address`.
+   * @param isLocal true if the caller accepts what that node knows when no majority answers
    */
   channel(address: string, signal: AbortSignal, isLocal = false): Promise<Channel> {
     if (this.isResolved) return this.#cluster.channel(address, signal, this.#id);
@@ -67,7 +67,10 @@ export class LogBinding {
     return this.#cluster.congestion(address);
   }
 
-  /** As {@link ClusterBinding.failed}. The nodes have forgotten the name of a deleted log. */
+  /**
+   * Works like {@link ClusterBinding.failed}, and adds the name of the log to the error. The nodes
+   * cannot do that for a deleted log, because they have forgotten its name.
+   */
   failed(address: string, thrown: unknown): LogError {
     const error = LogError.from(thrown);
     if (error.code !== "LOG_NOT_FOUND")
@@ -90,12 +93,12 @@ export class LogBinding {
     } catch (thrown) {
       const { code, hint, message, retryable } = LogError.from(thrown);
       if (!retryable && code !== "TIMEOUT") throw thrown;
-      // The leader that the error may name is that of the default log.
+      // Drop the leader that the error may name, because it is the leader of the default log.
       const undecided = new LogError(code, message, { hint, cause: thrown });
       if (!isLocal) throw undecided;
       await ask("CONSISTENCY_LOCAL", RESOLVE_TIMEOUT_MS).catch((local: unknown) => {
-        // A node that is behind may have an earlier log of this name. If it runs an earlier
-        // release, it also denies every log that it does not know.
+        // A node that is behind may still have an earlier log of this name. If it runs an earlier
+        // release, it also answers LOG_NOT_FOUND for every log that it does not know yet.
         throw LogError.from(local).code === "LOG_NOT_FOUND" ? undecided : local;
       });
     }

@@ -22,14 +22,14 @@ import { LogBinding } from "./log-binding.ts";
 import { createLogs, idIn, type LogOptions, type Logs } from "./logs.ts";
 import type { Names, Signatures } from "./mistakes.ts";
 
-/** How a client behaves, whatever carries its calls. */
+/** The settings of a client that do not depend on its network. */
 export interface ClientSettings {
   /**
-   * The cluster that the client may talk to: a program that stores offsets stores `clusterId` with
-   * them. Default: the one that answers first.
+   * The only cluster that the client may talk to. A program that stores offsets should store
+   * `clusterId` with them. By default, the client uses the cluster that answers first.
    */
   readonly clusterId?: string | undefined;
-  /** False: every call is tried once, and appends on a stream that breaks fail. */
+  /** If false, every call is tried only once, and appends fail when their stream breaks. */
   readonly retry?: RetryOptions | false | undefined;
 }
 
@@ -47,16 +47,17 @@ const LOGS_SIGNATURES: Signatures<Logs> = {
   delete: [true, { ...LOG_OPTIONS, ...CALL_OPTIONS }],
 };
 
-/** A connection to a cluster. As a {@link Log} it is the default log. */
+/** A connection to a cluster. Its {@link Log} methods work on the default log. */
 export interface Client extends Log, AsyncDisposable {
   /**
-   * All calls go to this cluster and to no other. A restored or rescued cluster has a new id.
+   * The id of the only cluster that this client calls. A restored or rescued cluster has a new id.
    * Undefined until the nodes have formed a cluster.
    */
   readonly clusterId: string | undefined;
   /**
-   * A handle for the log with this name. Its first call looks the name up; keep it for the next.
-   * @throws LogError INVALID_ARGUMENT when no log can have this name
+   * Returns a handle for the named log. The handle looks up the name on its first call, so keep it
+   * for later calls.
+   * @throws LogError INVALID_ARGUMENT if the name is not valid
    */
   log(name: string, options?: LogOptions): Log;
   /** Creates, lists and deletes logs. */
@@ -66,7 +67,7 @@ export interface Client extends Log, AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** `connect` on the given ports. The client closes their network. */
+/** Implements `connect` on the given ports. Closing the client closes their network. */
 export async function openClient(
   { network, ...ports }: ClientPorts,
   endpoints: readonly string[],
@@ -77,7 +78,7 @@ export async function openClient(
   const { random, scheduler } = ports;
   const view = new Endpoints(endpoints, randomInteger(random, 0, endpoints.length - 1));
   const closing = new AbortController();
-  // Every call under way adds a listener: many are no leak.
+  // Every pending call adds a listener, so a large number of them is not a leak.
   setMaxListeners(0, closing.signal);
   const end = (error: LogError): void => {
     closing.abort(error);
@@ -97,7 +98,7 @@ export async function openClient(
   return new LogClient(context, new OpenWriters(), end);
 }
 
-/** The context of the default log, from which those of the others are made. */
+/** Creates the context of the default log, whose `forLog` creates the contexts of other logs. */
 function firstContext(
   shared: Omit<ClientContext, "binding" | "forLog" | "seenEnd">,
   cluster: ClusterBinding,
@@ -167,11 +168,11 @@ class LogClient extends LogHandle implements Client {
 /** How long the first answer may take. */
 const CONNECT_TIMEOUT_MS = 5000;
 
-/** An endpoint that fails later than this was silent: its node may be paused. */
+/** An endpoint that takes longer than this to fail counts as silent: its node may be paused. */
 const SILENT_MS = 2000;
 
 /**
- * Asks every endpoint and waits for the first answer. Until then, a silent one is asked again.
+ * Asks every endpoint, and waits for the first answer. Silent endpoints are retried meanwhile.
  * @throws LogError UNAVAILABLE
  */
 async function firstContact(
@@ -212,18 +213,18 @@ async function firstContact(
   }
 }
 
-/** How often a client asks who the members are, and how long each may take to answer. */
+/** How often a client asks for the list of members, and how long a node may take to answer. */
 const MEMBERS_EVERY_MS = 10_000;
 const MEMBERS_TIMEOUT_MS = 1000;
-/** A node that only says that it listens everywhere. */
+/** Matches a wildcard listening address, to which a client cannot connect. */
 const ANY_ADDRESS = /^(0\.0\.0\.0|\[::\]):/;
-/** Many clients make one call, and close. */
+/** The first request for the members is delayed, because many clients make one call and close. */
 const FIRST_MEMBERS_MS = 500;
 
 /**
- * Keeps the members' addresses up to date until the client closes: one day all those that it was
- * given may have been replaced. The nodes are asked in turn, because one that was removed or cut
- * off repeats its old list for ever. A node that announces a change is asked at once.
+ * Keeps the members' addresses up to date until the client closes, because all of the original
+ * endpoints may be replaced over time. The client asks the nodes in turn, because a node that was
+ * removed or cut off repeats its old list forever. It asks a node that announces a change at once.
  */
 async function followMembers(context: ClientContext, news: MemberNews): Promise<void> {
   const { closing, view } = context;
@@ -238,7 +239,7 @@ async function followMembers(context: ClientContext, news: MemberNews): Promise<
       asked === undefined ? addresses.indexOf(view.anyMember()) : addresses.indexOf(asked) + 1;
     const first = announcer === undefined ? inTurn : Math.max(0, addresses.indexOf(announcer));
     for (asked of [...addresses.slice(first), ...addresses.slice(0, first)]) {
-      // An older node does not know the call; one that is down may be replaced by now.
+      // An older node does not support the call, and a node that is down may have been replaced.
       const members = await membersBy(context, asked).catch(() => undefined);
       if (closing.aborted) return;
       if (members === undefined) continue;
@@ -248,7 +249,10 @@ async function followMembers(context: ClientContext, news: MemberNews): Promise<
   }
 }
 
-/** Any node may add addresses. Only a leader knows that one is not needed any more. */
+/**
+ * Asks one node for the members' addresses. Any node may add addresses, but only the leader's
+ * answer may remove one.
+ */
 async function membersBy(context: ClientContext, address: string): Promise<readonly string[]> {
   const { binding, closing, scheduler, view } = context;
   using scope = new Scope()
@@ -265,7 +269,7 @@ async function membersBy(context: ClientContext, address: string): Promise<reado
   return nodes[0]?.role === "leader" ? named : [...view.addresses, ...named];
 }
 
-/** The nodes that have announced a change of the members, and were not asked since. */
+/** Tracks the nodes that have announced a membership change and have not been asked since. */
 class MemberNews {
   readonly #announcers = new Set<string>();
   #waiting: Scope | undefined;
@@ -275,7 +279,10 @@ class MemberNews {
     this.#waiting?.end(new LogError("ABORTED", "the members have changed"));
   }
 
-  /** Takes the next of them, or nothing after `delayMs`. It does not keep the process alive. */
+  /**
+   * Removes and returns the next such node, or returns undefined after `delayMs`. The wait does not
+   * keep the process alive.
+   */
   async next(delayMs: number, { background, closing }: ClientContext): Promise<string | undefined> {
     if (this.#announcers.size === 0) {
       using scope = (this.#waiting = new Scope().follow(closing));

@@ -2,14 +2,14 @@ import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 
 /**
- * Other unknown options do no harm. With a log among them or in their place, a call would write to
- * the wrong log, or trim it.
- * @param own the log that the call concerns
+ * Refuses options that name another log, or that are themselves a log. Other unknown options are
+ * harmless, but ignoring this one would make the call write to the wrong log, or trim it.
+ * @param own the log that the call works on
  * @throws LogError INVALID_ARGUMENT
  */
 export function refuseOtherLog(options: object | undefined, own: string = DEFAULT_LOG_NAME): void {
   const given: { readonly log?: unknown; readonly 0?: unknown } | undefined = options;
-  // Also true of a string that was spread into other options on its way here.
+  // The index 0 also reveals a string that was spread into other options.
   if (typeof given?.[0] === "string" || isHandle(given))
     throw new LogError("INVALID_ARGUMENT", "the options are a string or a log, not an object", {
       hint: 'write them as { name: value }; client.log("orders") is the handle for another log',
@@ -22,7 +22,8 @@ export function refuseOtherLog(options: object | undefined, own: string = DEFAUL
 }
 
 /**
- * A caller who asks for a dry run wants nothing changed, so a warning would come too late.
+ * Refuses `dryRun` for a call that does not support it. The caller wants nothing changed, so a
+ * warning would come too late.
  * @throws LogError INVALID_ARGUMENT
  */
 export function refuseDryRun(options: object | undefined): void {
@@ -33,7 +34,7 @@ export function refuseDryRun(options: object | undefined): void {
   });
 }
 
-/** By its one own property, which is left of it when it is spread. */
+/** Recognizes a log handle by `admin`, its only own property, which survives spreading. */
 function isHandle(value: unknown): value is { readonly name: string } {
   const { admin } = Object(value) as { readonly admin?: { readonly trim?: unknown } };
   return typeof admin === "object" && typeof admin?.trim === "function";
@@ -42,7 +43,7 @@ function isHandle(value: unknown): value is { readonly name: string } {
 const LIKE_SOURCE = /^(s[ou]*r[ou]*[cs]e?s?|source_?name|(source|from|input)_?log)$/i;
 
 /**
- * With its source misspelt, a group would read its own results.
+ * Refuses a misspelled `source` option. Ignoring it would make the group read its own results.
  * @throws LogError INVALID_ARGUMENT
  */
 export function refuseMisspeltSource(options: { readonly source?: unknown }): void {

@@ -20,30 +20,30 @@ import { type Tail, TailIterator } from "./tail.ts";
 import { CHANGE_CALL, KeyValueView, type View, VIEW_OPTIONS, type ViewOptions } from "./view.ts";
 
 export interface LogOffsets {
-  /** First offset that may be read. */
+  /** The first offset that can be read. */
   readonly logStartOffset: number;
-  /** Offset after the last committed record. */
+  /** The offset after the last committed record. */
   readonly highWatermark: number;
 }
 
 /**
- * One log of the cluster. Once it is deleted, everything fails with `LOG_NOT_FOUND`, also if
- * another log gets its name.
+ * One log of the cluster. Once the log is deleted, all calls fail with `LOG_NOT_FOUND`, even if a
+ * new log gets the same name.
  */
 export interface Log {
   readonly name: string;
   /**
-   * No other log ever has it: a program that stores offsets stores it with them. Undefined for the
-   * default log, and until the first call has found the log.
+   * An id that no other log ever has. A program that stores offsets should store it with them.
+   * Undefined for the default log, and until the first call has found the log.
    */
   readonly id: string | undefined;
   producer<V = string | Uint8Array>(options?: ProducerOptions<V>): Producer<V>;
   tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
-  /** The log as a map, where it is compacted by key. */
+  /** Returns the log as a key-value map. The log must be compacted by key. */
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
-  /** Reads for a group, whose position is in the log. */
+  /** Returns a member of a consumer group, whose position the log stores. */
   group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V>;
-  /** Where the log begins and ends, as a majority confirms it. */
+  /** Returns the start and the end of the log, as confirmed by a majority. */
   offsets(options?: CallOptions): Promise<LogOffsets>;
   readonly admin: Admin;
   /**
@@ -53,7 +53,7 @@ export interface Log {
   on(event: "leader", listener: (leader: LeaderInfo) => void): Log;
 }
 
-/** The producers and groups of a client, in all its logs. */
+/** The open producers and groups of a client, in all its logs. */
 export class OpenWriters {
   readonly all = new Set<{ close(): Promise<void> }>();
   isClosed = false;
@@ -130,7 +130,7 @@ export class LogHandle implements Log {
     return this;
   }
 
-  /** @param appendCall how warnings name the appends of this producer */
+  /** @param appendCall the name that warnings use for the appends of this producer */
   #producer<V>(options: ProducerOptions<V>, appendCall: string): Producer<V> {
     checkProducerOptions(options);
     this.#check("producer()", options, PRODUCER_OPTIONS);

@@ -8,42 +8,45 @@ import { callCluster, type CallOptions, type ClientContext, logIdOf } from "./ca
 import type { Log } from "./log.ts";
 
 export interface LogOptions {
-  /** The `id` of an earlier handle. If the name has another one by now: `LOG_NOT_FOUND`. */
+  /** The `id` of an earlier handle. Calls fail with `LOG_NOT_FOUND` if the name has another id. */
   readonly id?: string | undefined;
 }
 
 export interface CreateLogOptions extends CallOptions {
-  /** Take the log that has the name already, with the settings that it has. */
+  /** If true and a log with this name exists, that log is returned with its settings unchanged. */
   readonly ifNotExists?: boolean | undefined;
 }
 
-/** A log, as the node that was asked knows it. */
+/** Information about a log, according to the node that answered. */
 export interface LogInfo {
   readonly name: string;
-  /** `null`: the default log. */
+  /** The id of the log, or `null` for the default log. */
   readonly id: string | null;
-  /** `null`: none is known. */
+  /** The id of the leader, or `null` if no leader is known. */
   readonly leader: string | null;
   readonly term: number;
   readonly logStartOffset: number;
   readonly highWatermark: number;
-  /** Size of its segments on one node. */
+  /** The size of the log's segments on one node. */
   readonly bytes: number;
-  /** A corrupt entry has stopped the log: its place. `highWatermark` is then not the log's end. */
+  /**
+   * The place of a corrupt entry that has stopped the log. If this is set, `highWatermark` is not
+   * the end of the log.
+   */
   readonly corruption?: string;
-  /** The log has no majority that confirms these numbers, so they may be old. */
+  /** True if no majority confirms these numbers, so they may be out of date. */
   readonly unconfirmed?: true;
 }
 
 /** The logs of a cluster. */
 export interface Logs {
   /**
-   * Resolves when the new log takes appends. Settings that are not given are those in the nodes'
+   * Creates a log, and resolves when it accepts appends. Omitted settings come from the nodes'
    * configuration.
-   * @throws LogError LOG_EXISTS; INVALID_ARGUMENT for a name, a setting, or one log too many
+   * @throws LogError LOG_EXISTS; INVALID_ARGUMENT for an invalid name or setting, or too many logs
    */
   create(name: string, settings?: Partial<LogSettings>, options?: CreateLogOptions): Promise<Log>;
-  /** The default log, and those to which the caller has a right, oldest first. */
+  /** Lists the default log and the logs to which the caller has a right, oldest first. */
   list(options?: CallOptions): Promise<readonly LogInfo[]>;
   /** @throws LogError LOG_NOT_FOUND */
   describe(name: string, options?: CallOptions): Promise<LogInfo>;
@@ -71,7 +74,8 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       } catch (thrown) {
         const { code, hint, message } = LogError.from(thrown);
         if (code !== "LOG_EXISTS") throw thrown;
-        // The node would have recognised the token of an earlier attempt.
+        // This call did not create the log: the node would have recognized an earlier attempt by
+        // its token.
         if (options.ifNotExists !== true) throw new LogError(code, message, { hint });
         await logIdOf(log, options);
       }
@@ -91,14 +95,16 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
         });
       const id = await logIdOf(cluster.forLog(name, idIn(options)), options);
       await callCluster(cluster, "change", "DeleteLog", { id }, options).catch((thrown) => {
-        // It existed when this call began: an earlier attempt has deleted it, or somebody else.
+        // The log existed when this call began, so an earlier attempt or another client deleted it.
         if (LogError.from(thrown).code !== "LOG_NOT_FOUND") throw thrown;
       });
     },
   };
 }
 
-/** An id in the place of the options would be ignored, and so protect nothing. */
+/**
+ * Returns the id in the options. Refuses a bare string, which would be ignored and protect nothing.
+ */
 export function idIn(options: LogOptions | undefined): string | undefined {
   if (typeof options !== "string") return options?.id;
   throw new LogError("INVALID_ARGUMENT", "the options of the log are a string", {
@@ -120,7 +126,7 @@ export function logInfo({ bytes, id, name, status, unconfirmed }: WireListedLog)
   return {
     name,
     id: id || null,
-    // A node may have won an election in such a log, but it can never take an append.
+    // A node may have won an election in a log with a lost entry, but it can never accept appends.
     leader: corruption?.isLost === true ? null : leaderId || null,
     term,
     logStartOffset,

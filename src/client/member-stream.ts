@@ -13,20 +13,20 @@ import type { AppendAck } from "./append-buffer.ts";
 import type { ClientContext } from "./calls.ts";
 import { type AppendExpectation, wireCondition } from "./conditions.ts";
 
-/** Often, so that nearly all of the lease is left when a pause of the process begins. */
+/** Heartbeats are frequent, so that nearly all of the lease is left if the process is paused. */
 const HEARTBEAT_MS = 250;
 
-/** What a group appends with a commit. */
+/** The batch that a group appends together with a commit. */
 export interface Results {
   readonly batch: Uint8Array;
   readonly recordCount: number;
   readonly expect: AppendExpectation | undefined;
 }
 
-/** One `JoinGroup` call: a member for as long as the call lasts. */
+/** One `JoinGroup` call. The client is a member of the group for as long as the call lasts. */
 export class MemberStream {
   readonly address: string;
-  /** When the last message came, or the call was made. */
+  /** The time of the last message from the node, or of the start of the call. */
   heardMs: number;
   readonly #context: ClientContext;
   readonly #channel: Channel;
@@ -34,9 +34,9 @@ export class MemberStream {
   readonly #ended: Deferred<LogError> = deferred();
   readonly #activated: (opened: GroupOpened) => void;
   #opened: GroupOpened | undefined;
-  /** Ends with the stream. */
+  /** The scope that ends when the stream ends. */
   readonly #life = new Scope();
-  /** Appends without an answer. */
+  /** The number of unanswered appends. */
   #appends = 0;
   #commit: (Deferred<void> & { readonly next: number }) | undefined;
   #cancelSign: Cancel | undefined;
@@ -62,7 +62,7 @@ export class MemberStream {
     this.#live(Math.min(HEARTBEAT_MS, join.leaseMs / 3));
   }
 
-  /** Resolves with the reason, at the end of every stream. */
+  /** Resolves with the reason when the stream ends, however it ends. */
   get ended(): Promise<LogError> {
     return this.#ended.promise;
   }
@@ -71,7 +71,10 @@ export class MemberStream {
     return this.#commit !== undefined || this.#appends > 0;
   }
 
-  /** Resolves when the position is in the log. Rejects when the stream ends before. */
+  /**
+   * Commits the position `next`. Resolves when the log has it, and rejects if the stream ends
+   * first.
+   */
   async commit(next: number, mayGoBack: boolean): Promise<void> {
     this.#life.signal.throwIfAborted();
     this.#commit = { ...deferred<void>(), next };
@@ -79,7 +82,7 @@ export class MemberStream {
     await this.#commit.promise;
   }
 
-  /** Appends the batch, and moves the group to `next`, by one entry of the log. */
+  /** Appends the batch and moves the group to `next`, both in one entry of the log. */
   async append(
     { batch, recordCount, expect }: Results,
     next: number,
@@ -88,7 +91,7 @@ export class MemberStream {
     const { producerEpoch = 0, producerId = 0 } = this.#opened ?? {};
     const stamp = { producerId, producerEpoch, producerSequence: next };
     const request = { batch, recordCount, ...stamp, ...wireCondition(expect) };
-    // A lost leader may never answer.
+    // A lost leader may never answer, so the call ends with the stream.
     using scope = new Scope().follow(signal).follow(this.#life.signal);
     this.#appends++;
     try {
@@ -98,7 +101,7 @@ export class MemberStream {
     }
   }
 
-  /** Another member may take over. */
+  /** Leaves the group, so that another member can take over. */
   leave(): void {
     this.#cancelSign?.();
     if (!this.#life.signal.aborted) this.#call.end();
@@ -110,7 +113,7 @@ export class MemberStream {
     this.#call.cancel();
   }
 
-  /** The leader gives the place to another member when it hears nothing. */
+  /** Sends heartbeats. If the leader hears nothing, it activates another member. */
   #live(everyMs: number): void {
     this.#cancelSign = this.#context.scheduler.after(everyMs, () => {
       this.#call.write({ join: null });

@@ -2,12 +2,12 @@ import { nearest } from "../common/nearest.ts";
 import { classOf, kindOf } from "./append-arguments.ts";
 
 /**
- * The names that options of the type `T` may have, each with what is checked of its value. The
- * compiler refuses a list that lacks a name of the type, or of a nested one.
+ * The valid names in options of the type `T`, each with the rule for checking its value. The
+ * compiler rejects a list that lacks a name of the type or of a nested type.
  */
 export type Names<T> = { readonly [Name in NameIn<T>]: RuleFor<NonNullable<ValueIn<T, Name>>> };
 
-/** These two also work for a union of types, such as `From`. */
+/** `NameIn` and `ValueIn` also work for a union of types, such as `From`. */
 type NameIn<T> = T extends unknown ? keyof T & string : never;
 type ValueIn<T, Name> = T extends unknown ? (Name extends keyof T ? T[Name] : never) : never;
 
@@ -16,7 +16,10 @@ type NestedIn<V> = Exclude<
   AbortSignal | Date | Uint8Array | readonly unknown[] | ((...args: never) => unknown)
 >;
 
-/** `"opaque"`: an object that is not a set of options, or whose names other code checks. */
+/**
+ * The rule for a value of the type `V`. `"opaque"` marks an object that is not a set of options, or
+ * whose names are checked elsewhere.
+ */
 type RuleFor<V> = [NestedIn<V>] extends [never]
   ? [V] extends [boolean]
     ? "boolean"
@@ -29,33 +32,33 @@ type RuleFor<V> = [NestedIn<V>] extends [never]
 
 type Rule = true | "boolean" | "opaque" | AnyNames;
 
-/** The names of any type. */
+/** A list like {@link Names}, for options of any type. */
 export interface AnyNames {
   readonly [name: string]: Rule;
 }
 
 const alternatives = new WeakSet<object>();
 
-/** Marks names of which only one counts: the first in this list that is given. */
+/** Marks names as alternatives. If several are given, only the first in this list takes effect. */
 export function onlyOneOf<List extends AnyNames>(names: List): List {
   alternatives.add(names);
   return names;
 }
 
-/** For each method, the names of each argument that is an object, and `true` for the others. */
+/** The rules for the arguments of each method: the names for an object, and otherwise `true`. */
 export type Signatures<Api> = {
   readonly [Method in keyof Api]: Api[Method] extends (...args: infer Args) => unknown
     ? { readonly [At in keyof Args]-?: RuleFor<NonNullable<Args[At]>> }
     : never;
 };
 
-/** How many mistakes of one call are reported, and so remembered. */
+/** The most mistakes that are reported and remembered for each kind of call. */
 const MAX_MISTAKES = 20;
 const MAX_NAME_LENGTH = 64;
 
 /**
- * Reports what a program says and Balsa does not follow, each mistake once. Plain JavaScript has no
- * compiler that would find it, and an error would break a program that works.
+ * Warns about options and fields that Balsa ignores, once for each mistake. Plain JavaScript has no
+ * compiler that would find them, and an error would break a program that works.
  */
 export class Mistakes {
   readonly #warn: (text: string) => void;
@@ -65,12 +68,12 @@ export class Mistakes {
     this.#warn = warn;
   }
 
-  /** @param call as the user wrote it: `tail()` */
+  /** @param call the call as the user wrote it, such as `tail()` */
   report(call: string, mistake: string, text: () => string): void {
     if (this.#isNew(call, mistake)) this.#emit(call, text());
   }
 
-  /** Reports unknown names in `given`, and values that would count as absent. */
+  /** Reports unknown names in `given`, and values that would be ignored. */
   checkOptions(call: string, given: unknown, names: AnyNames, path = ""): void {
     if (given === undefined || given === null) return;
     if (!isOptions(given)) {
@@ -84,7 +87,7 @@ export class Mistakes {
       if (rule === undefined) hasUnknown = true;
       else if (rule !== true) this.#checkValue(call, path + name, given[name], rule);
     }
-    // A record, an entry or an acknowledgement may stand for `{ offset }`.
+    // The program may pass a record, an entry or an acknowledgement in place of `{ offset }`.
     const isPlace = hasUnknown && "offset" in names && ("term" in given || "value" in given);
     if (isPlace) return;
     if (hasUnknown) this.#reportNames(call, given, names, path);
@@ -105,7 +108,10 @@ export class Mistakes {
     );
   }
 
-  /** The same object, whose methods check their arguments first. @param prefix `admin.` */
+  /**
+   * Wraps `api` so that its methods check their arguments first.
+   * @param prefix what precedes a method's name in warnings, such as `admin.`
+   */
   checking<Api extends object>(prefix: string, api: Api, signatures: Signatures<Api>): Api {
     const methods = Object.entries(api as Record<string, (...args: unknown[]) => unknown>);
     const checked = methods.map(([name, method]) => {
@@ -126,7 +132,8 @@ export class Mistakes {
     if (rule === "opaque" || value === undefined || value === null) return;
     const choices = rule === "boolean" ? undefined : (rule["oneOf"] as AnyNames | undefined);
     if (rule !== "boolean" && choices === undefined) {
-      // Such an option may also be a word or a switch: `from: "end"`, `retry: false`.
+      // An option with nested names may also be a string or a boolean: `from: "end"`, `retry:
+      // false`.
       if (typeof value !== "string" && typeof value !== "boolean")
         this.checkOptions(call, value, rule, `${name}.`);
       return;
@@ -164,7 +171,7 @@ export class Mistakes {
     this.report(call, others.join(), text);
   }
 
-  /** A name whose value is undefined says nothing, so nothing is lost with it. */
+  /** Returns the unknown names that were not reported yet. Undefined values are harmless. */
   #newNames(call: string, given: Record<string, unknown>, names: AnyNames, path: string): string[] {
     return Object.keys(given).filter(
       (name) =>
@@ -189,12 +196,12 @@ export class Mistakes {
   }
 }
 
-/** An object literal or an instance of the program's own class, and not a signal or an array. */
+/** Accepts an object literal or an instance of the program's own class, but no signal or array. */
 function isOptions(value: NonNullable<unknown>): value is Record<string, unknown> {
   return typeof value === "object" && (value.constructor === Object || classOf(value) === "Object");
 }
 
-/** What other calls and other libraries call an option, its name here, and how it is written. */
+/** Names that other calls and libraries use for an option, with its name and its spelling here. */
 const SYNONYMS: readonly (readonly [words: RegExp, name: string, written?: string])[] = [
   [/^(expect(ed)?|if)?_?(next_?offset|offset|version)$/i, "expect", "expect: { nextOffset }"],
   [/^(expect(ed)?|if)?_?(last_?)?key_?offset$/i, "expect", "expect: { lastKeyOffset }"],

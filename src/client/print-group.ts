@@ -4,7 +4,7 @@ import type { GroupConsumer, GroupOptions } from "./group.ts";
 import type { Log } from "./log.ts";
 import type { LogRecord } from "./record.ts";
 
-/** Where the records of a group are printed. */
+/** The destination to which the records of a group are printed. */
 export interface RecordOutput {
   /** Resolves when all bytes of the record have left the process. Rejects if they cannot. */
   write(record: LogRecord): Promise<void>;
@@ -12,18 +12,18 @@ export interface RecordOutput {
 
 export interface PrintOptions
   extends Pick<GroupOptions, "from" | "key" | "keyPrefix" | "onSkipped" | "onTrimmed"> {
-  /** Ends after so many records, 1 or more. Absent: never. */
+  /** The number of records to print, 1 or more. If omitted, there is no limit. */
   readonly count?: number | undefined;
-  /** No further record is printed. */
+  /** Stops printing after the current record. */
   readonly signal?: AbortSignal | undefined;
-  /** Ends the wait for a write that is under way; its record comes again. Default: `signal`. */
+  /** Stops waiting for a pending write, whose record is then delivered again. Default: `signal`. */
   readonly abandon?: AbortSignal | undefined;
 }
 
 /**
- * `balsa tail --group`: prints records as a member of the group. A record is committed only after
- * it has left the process, and however this ends, it tries to commit all such records.
- * @throws the error of the output; LogError when the log cannot be read, or the last commit fails
+ * Prints records as a member of the group, for `balsa tail --group`. A record is committed only
+ * after it has left the process. However the function ends, it tries to commit all such records.
+ * @throws the error of the output; LogError if the log cannot be read, or the last commit fails
  */
 export async function printGroup(
   client: Log,
@@ -49,7 +49,7 @@ export async function printGroup(
   if (printed !== undefined) await commitUnlessReplaced(group, printed);
 }
 
-/** Unlike `close`, this reports a commit that fails. */
+/** Commits the record. Unlike `close`, this function reports a failed commit. */
 async function commitUnlessReplaced(group: GroupConsumer, record: LogRecord): Promise<void> {
   try {
     await group.commit(record);

@@ -10,56 +10,62 @@ import { type AppendBuffer, markWritten } from "./append-buffer.ts";
 import { AppendStream, type BatchSender, isFinal, LeaderLivenessCheck } from "./append-stream.ts";
 import { Backoff, type ClientContext } from "./calls.ts";
 
-/** A node that does not open the name or the stream within this is given up: it may be paused. */
+/**
+ * The client gives up on a node that does not open a name or stream in this time: it may be paused.
+ */
 const OPEN_TIMEOUT_MS = 3000;
 
 /**
- * A cluster that lost its leader has the next one within a few tenths of a second. For this long
- * the pauses between attempts stay short: doubled, they would outlast the election.
+ * A cluster elects a new leader within a few tenths of a second. For this long, the pauses between
+ * attempts stay short, because doubling pauses would outlast the election.
  */
 const ELECTION_MS = 1000;
 const ELECTION_PAUSE_MS = 50;
 
 /**
- * Keeps one stream to the leader while there is something to append. After every loss it
+ * Keeps one stream to the leader open while there is something to append. When a stream is lost,
+ * the session
  * 1. opens the next stream under a new epoch,
- * 2. reads in the log which of the unacknowledged batches are written,
- * 3. sends the others again, in order,
- * 4. lets new appends through.
+ * 2. reads the log to find out which of the unacknowledged batches were written,
+ * 3. sends the other batches again, in order,
+ * 4. allows new appends.
  *
- * A named producer opens its name first. Its appends may be sent again even if their fate cannot be
- * read, because the log recognises repetitions. Why this writes every record once:
- * docs/internals/wire.md.
+ * A named producer opens its name first. It may send appends again even if their outcome cannot be
+ * read, because the leader recognizes duplicates. docs/internals/wire.md explains why this writes
+ * every record exactly once.
  */
 export class ProducerSession {
   readonly #context: ClientContext;
   readonly #buffer: AppendBuffer;
   readonly #sender: BatchSender;
   readonly #name: string | undefined;
-  /** A random number, which a named producer proves itself with when it opens its name again. */
+  /** A random number with which a named producer identifies itself when it reopens its name. */
   readonly #holder: number;
-  /** Of a named producer: 0 until the log has given it one. */
+  /** The producer id. For a named producer, it is 0 until the leader has assigned one. */
   #producerId: number;
   readonly #backoff: Backoff;
   readonly #closing = new Scope();
-  /** When the attempts began to fail; undefined while appends are acknowledged. */
+  /** The time at which attempts began to fail. Undefined while appends are acknowledged. */
   #failingSinceMs: number | undefined;
   #lastFailure: LogError | undefined;
-  /** The node of the last stream that opened. */
+  /** The address of the node that opened the latest stream. */
   #uploadsTo: string | undefined;
-  /** The last stream ended because the leader takes no appends for now. */
+  /** True if the last stream ended because the leader temporarily accepts no appends. */
   #isRefused = false;
   #epoch = 0;
   #running = false;
-  /** Settled when the name is open for the first time, with the sequence that is next. */
+  /** Resolves with the next sequence when the name is opened for the first time. */
   #beginning: Deferred<number> | undefined;
   #ended: LogError | undefined;
   /**
-   * Barrier of the stream on which the unacknowledged batches were sent: no node has them below it.
-   * Never that of an earlier stream: its leader's tail may have been rolled back.
+   * The barrier of the stream on which the unacknowledged batches were sent. No node has them below
+   * this offset. The barrier of an earlier stream would be unsafe, because the end of its leader's
+   * log may have been rolled back.
    */
   #barrier = 0;
-  /** Term of that stream's leader. A leader of an older term cannot know what was sent to it. */
+  /**
+   * The term of that stream's leader. A leader of an older term cannot know about those batches.
+   */
   #term = 0;
 
   constructor(
@@ -77,26 +83,28 @@ export class ProducerSession {
     this.#backoff = new Backoff(context.policy, context.random);
   }
 
-  /** Why the last attempt failed; undefined once a stream is ready. */
+  /** The error of the last attempt. Undefined once a stream is ready. */
   get lastFailure(): LogError | undefined {
     return this.#lastFailure;
   }
 
-  /** Milliseconds since appends were last seen on their way over a slow link. */
+  /** Returns the milliseconds since appends were last seen moving over a slow link. */
   sinceCongested(): number {
     const address = this.#uploadsTo;
-    // Appends that are sent and refused again and again make no progress.
+    // Appends that the leader keeps refusing do not count as progress.
     const isStuck = this.#isRefused && this.#sender.stream?.acknowledged !== true;
     if (address === undefined || isStuck) return Number.POSITIVE_INFINITY;
     return this.#context.binding.congestion(address)();
   }
 
-  /** Why this named producer can never append again: another program has the name, for instance. */
+  /**
+   * The reason why this producer can never append again, such as another program having its name.
+   */
   get ended(): LogError | undefined {
     return this.#ended;
   }
 
-  /** Opens the name, unless that was done. Resolves with the sequence after the last record. */
+  /** Opens the name if that is not done yet. Resolves with the sequence after the last record. */
   begin(): Promise<number> {
     this.#beginning ??= deferred<number>();
     this.#beginning.promise.catch(() => undefined);
@@ -104,7 +112,9 @@ export class ProducerSession {
     return this.#beginning.promise;
   }
 
-  /** Connects, unless it is connected. Called after every append. */
+  /**
+   * Connects to the leader if the session is not running. The producer calls it for every append.
+   */
   wake(): void {
     if (this.#running || this.#closing.signal.aborted) return;
     this.#running = true;
@@ -117,7 +127,7 @@ export class ProducerSession {
     this.#sender.stream?.finish();
   }
 
-  /** Never rejects. */
+  /** Opens one stream after another while there is work to do. Never rejects. */
   async #run(): Promise<void> {
     const { binding, closing, policy, view } = this.#context;
     let hinted = false;
@@ -134,7 +144,8 @@ export class ProducerSession {
         this.#rejectAll(this.#ended ?? reason);
       this.#lastFailure = reason;
       this.#isRefused = reason.code === "BACKPRESSURE" || reason.code === "STORAGE_FULL";
-      // A named leader is asked at once, but two nodes that name each other are not asked in turn.
+      // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
+      // each other.
       hinted = named && !hinted;
       if (!hinted) await this.#pause(reason);
     }
@@ -160,7 +171,7 @@ export class ProducerSession {
     );
   }
 
-  /** One stream from its opening to its end; resolves with the reason of the end. */
+  /** Opens a stream and appends on it. Resolves with the reason when the stream ends. */
   async #serve(address: string): Promise<LogError> {
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
     const open = await this.#nextEpoch(channel, address);
@@ -207,8 +218,8 @@ export class ProducerSession {
   }
 
   /**
-   * Opens the name at the leader, under a new epoch. A program that had it and lost it to another
-   * one never takes it back: both would write.
+   * Opens the name at the leader, under a new epoch. A producer that has lost its name to another
+   * program never takes it back, because then both would write.
    */
   async #openName(channel: Channel, address: string, name: string): Promise<void> {
     const { binding, scheduler } = this.#context;
@@ -219,7 +230,7 @@ export class ProducerSession {
     const opening = channel.unary("OpenName", request, scope.signal, true);
     const opened = await opening.catch((thrown: unknown) => {
       const { code, hint, leader, message, term } = LogError.from(thrown);
-      // A name may be opened twice, so it does not matter whether this opening is in the log.
+      // Opening a name twice is harmless, so an unknown outcome can be reported as a failure.
       const error = new LogError(code, message, { hint, leader, term });
       if (code === "PRODUCER_FENCED") this.#end(error);
       throw error;
@@ -242,19 +253,19 @@ export class ProducerSession {
       stream.cancel(new LogError("UNAVAILABLE", `no answer within ${OPEN_TIMEOUT_MS} ms`)),
     );
     const opened = await stream.opened.finally(cancel);
-    // A leader that was deposed and does not know it yet still opens streams, and its barrier may
-    // lie below what a newer leader has written (docs/decisions/0004).
+    // A deposed leader that does not know it yet still opens streams, and its barrier may be below
+    // what a newer leader has written (docs/decisions/0004).
     if (opened.term >= this.#term) return opened;
     throw new LogError(
       "UNAVAILABLE",
       `${opened.leaderId} still leads term ${opened.term}, but term ${this.#term} has been seen`,
-      { hint: "try again: the newer leader is sought" },
+      { hint: "try again: the client is looking for the newer leader" },
     );
   }
 
   /**
-   * Reads which of the unacknowledged batches are in the log. Those that are missing below the
-   * barrier never will be. Throws when that cannot be read at this node.
+   * Reads the log to find out which of the unacknowledged batches were written. A batch that is not
+   * found below the barrier will never be written. Throws if this node cannot serve the read.
    */
   async #resolveUnknown(channel: Channel, barrier: number, signal: AbortSignal): Promise<void> {
     if (![...this.#buffer.sent()].some(({ maybeWritten }) => maybeWritten)) return;
@@ -265,13 +276,13 @@ export class ProducerSession {
     } catch (thrown) {
       const error = LogError.from(thrown);
       if (error.code !== "OFFSET_TRIMMED") throw error;
-      // They are sent again, and the log recognises those that it has.
+      // A named producer sends all batches again, and the leader recognizes the duplicates.
       if (this.#name !== undefined) {
         for (const batch of this.#buffer.sent()) batch.unproven ||= batch.maybeWritten;
         return;
       }
-      // That part of the log is gone. Batches that were certainly not written are sent again.
-      const message = "the log was trimmed before the append's fate could be read";
+      // That part of the log is gone. Only batches that were certainly not written are sent again.
+      const message = "the log was trimmed before the append's outcome could be read";
       const { logStartOffset } = error;
       const lost = new LogError(error.code, message, { outcome: "unknown", logStartOffset });
       for (const batch of this.#buffer.sent())
@@ -280,7 +291,7 @@ export class ProducerSession {
     for (const batch of this.#buffer.sent()) markWritten(batch, false);
   }
 
-  /** This producer's committed appends from `from` up to the barrier. */
+  /** Yields this producer's committed appends from the offset `from` up to the barrier. */
   async *#committedAppends(
     channel: Channel,
     from: number,
@@ -299,7 +310,7 @@ export class ProducerSession {
     }
   }
 
-  /** The same for a client that may append and not read: the node looks for it. */
+  /** Asks the node to find the committed appends, for a client that may append but not read. */
   async *#foundAppends(
     channel: Channel,
     from: number,
@@ -316,8 +327,9 @@ export class ProducerSession {
   }
 
   /**
-   * The headers of all committed entries from `from` up to the barrier. Waits until the node's high
-   * watermark has reached the barrier: an entry is known to be missing only when all are committed.
+   * Yields the headers of all committed entries from `from` up to the barrier. It waits until the
+   * node's high watermark reaches the barrier, because only then is a missing entry known to be
+   * missing.
    */
   async *#committedHeaders(
     channel: Channel,
@@ -343,7 +355,7 @@ export class ProducerSession {
     }
   }
 
-  /** Sends what is certainly not in the log again, under the same sequences and in order. */
+  /** Resends the batches that are not in the log, in order and with the same sequences. */
   #resend(stream: AppendStream): void {
     this.#buffer.regroup();
     for (const batch of this.#buffer.sent()) {
@@ -363,13 +375,16 @@ export class ProducerSession {
   }
 }
 
-/** A record that is missing there may have been compacted away. */
+/** The error for a compacted range, in which a missing record may have been written and removed. */
 function compacted(from: number, logStartOffset: number): LogError {
   const message = `the log from offset ${from} on is compacted`;
   return new LogError("OFFSET_TRIMMED", message, { logStartOffset });
 }
 
-/** Random bits, never 0: two producers do not meet. The highest numbers belong to names. */
+/**
+ * Draws a random nonzero id, so that producers do not collide. The highest ids are reserved for
+ * named producers.
+ */
 function randomProducerId(random: Random): number {
   const high = randomInteger(random, 0, 0x1f_fffe);
   const low = randomInteger(random, 1, 0xffff_ffff);

@@ -36,11 +36,11 @@ import { TimeSlice } from "./time-slice.ts";
 
 export interface AppendOptions extends CallOptions, ConditionOptions {
   /**
-   * The program's own number for the record (or for the first one of a batch), if the producer has
-   * a name. The numbers rise, and may have gaps. After an append has failed, higher numbers fail
-   * with `ABORTED` until it is repeated; only after `EXPECTATION_FAILED` and `RECORD_TOO_LARGE` may
-   * it be left out. A number that the log knows is a repetition: it is acknowledged with
-   * `duplicate`, and not written again.
+   * The program's own number for the record, or for the first record of a batch. It requires a
+   * named producer. The numbers must rise, and may have gaps. After an append has failed, higher
+   * numbers fail with `ABORTED` until the program repeats that append. It may skip the append only
+   * after `EXPECTATION_FAILED` or `RECORD_TOO_LARGE`. A number that the log already has is
+   * acknowledged with `duplicate`, and is not written again.
    */
   readonly sequence?: number | undefined;
 }
@@ -51,37 +51,40 @@ const APPEND_OPTIONS: Names<AppendOptions> = {
   ...CALL_OPTIONS,
 };
 
-/** Appends records in order; each is written at most once, whatever connections do meanwhile. */
+/** Appends records in order. Each record is written at most once, even if connections fail. */
 export interface Producer<V = string | Uint8Array> extends AsyncDisposable {
-  /** Appends one record; several share an entry of the log. */
+  /** Appends one record. Several appends may share one entry of the log. */
   append(input: Appendable<V>, options?: AppendOptions): Promise<AppendAck>;
   /** Appends all records or none, at consecutive offsets, in one entry of the log. */
   appendBatch(inputs: readonly Appendable<V>[], options?: AppendOptions): Promise<AppendAck[]>;
   /**
-   * Opens the name of the producer, and resolves with the sequence of the last record that was
-   * appended under it before. A program that crashed continues after it. `undefined`: none was.
+   * Opens the producer's name, and resolves with the sequence of the last record that was appended
+   * under it earlier, or `undefined` if there is none. After a crash, a program continues after
+   * that sequence.
    */
   readonly lastSequence: Promise<number | undefined>;
-  /** Bytes of all appends whose promise is not settled, and 256 for each of them. */
+  /** The bytes of all appends whose promises are not settled, plus 256 for each such append. */
   readonly bufferedBytes: number;
   /** Resolves when the buffer is below half of `maxBufferedBytes`. */
   drain(options?: CallOptions): Promise<void>;
-  /** Sends without lingering; resolves when the promise of every earlier append is settled. */
+  /** Sends without waiting for `lingerMs`, and resolves when every earlier append is settled. */
   flush(options?: CallOptions): Promise<void>;
   /** Flushes, then refuses appends with `CLOSED`. */
   close(): Promise<void>;
 }
 
-/** Memory of an append besides its record, so that a flood of tiny records is bounded too. */
+/**
+ * The memory that an append uses besides its records. Counting it also limits many tiny records.
+ */
 const APPEND_OVERHEAD_BYTES = 256;
 
-/** A numbered append that fails with one of these need not be repeated. */
+/** The program need not repeat a numbered append that fails with one of these codes. */
 const MAY_BE_LEFT_OUT: ReadonlySet<ErrorCode> = new Set(["EXPECTATION_FAILED", "RECORD_TOO_LARGE"]);
 
 type Caller = Pick<PendingAppend, "isBatch" | "resolve" | "reject">;
 type Resolve = Caller["resolve"];
 
-/** Appends that share one signal, which has one listener for all of them. */
+/** Appends that share one signal, and therefore one listener. */
 interface SignalGroup {
   readonly appends: Set<PendingAppend>;
   readonly stop: () => void;
@@ -97,23 +100,25 @@ export class LogProducer<V> implements Producer<V> {
   readonly #session: ProducerSession;
   readonly #signals = new Map<AbortSignal, SignalGroup>();
   readonly #onClosed: () => void;
-  /** How warnings name an append. */
+  /** The name that warnings use for an append. */
   readonly #call: string;
   readonly #name: string | undefined;
   readonly #stopsOnFailure: boolean;
   readonly #failed = new FailedSequences();
-  /** What later appends fail with, once one has failed and the producer stops on failure. */
+  /** The error for all later appends, once an append has failed with `stopOnFailure`. */
   #stopped: LogError | undefined;
   #closed: LogError | undefined;
   /** Whether the program numbers its appends; undefined before the first one. */
   #isNumbered: boolean | undefined;
-  /** The sequence after that of the last append, if it does. */
+  /** The sequence that follows the last append, if the program numbers its appends. */
   #nextSequence = 0;
-  /** The log has, or may have, a record with the sequence before it: lower ones come too late. */
+  /**
+   * The lowest sequence that is still allowed, because the log has or may have the previous one.
+   */
   #lowestSequence = 0;
-  /** The appends after one that failed are being rejected. */
+  /** True while the appends that follow a failed one are being rejected. */
   #rejecting = false;
-  /** Earliest deadline that the timer is set for. */
+  /** The deadline for which the timer is set. */
   #timerMs = Number.POSITIVE_INFINITY;
   #cancelTimer: Cancel | undefined;
 
@@ -145,17 +150,17 @@ export class LogProducer<V> implements Producer<V> {
 
   get lastSequence(): Promise<number | undefined> {
     const last = this.#findLastSequence();
-    // Loggers and debuggers read properties, and nobody awaits what they get.
+    // Loggers and debuggers read this property without awaiting it, so handle a rejection here.
     last.catch(() => undefined);
     return last;
   }
 
-  /** Milliseconds since appends were last seen on their way over a slow link. */
+  /** Returns the milliseconds since appends were last seen moving over a slow link. */
   sinceCongested(): number {
     return this.#session.sinceCongested();
   }
 
-  // One promise an append: whatever its executor throws rejects it.
+  // Each append creates only one promise. An error thrown in the executor rejects it.
   append(input: Appendable<V>, options: AppendOptions = {}): Promise<AppendAck> {
     return new Promise((resolve, reject) => {
       this.#submit([input], options, { isBatch: false, resolve: resolve as Resolve, reject });
@@ -170,7 +175,8 @@ export class LogProducer<V> implements Producer<V> {
 
   async drain(options: CallOptions = {}): Promise<void> {
     this.#context.mistakes?.checkOptions("drain()", options, CALL_OPTIONS);
-    // A loop that waits for nothing else would send nothing until the buffer is half full.
+    // Yield to the event loop. Otherwise a loop that awaits only `drain` would send nothing until
+    // the buffer is half full.
     if (this.#slice.isOver) await this.#slice.next();
     const low = this.#limits.maxBufferedBytes / 2;
     return this.#wait(() => this.#buffer.bytes < low, options);
@@ -183,7 +189,7 @@ export class LogProducer<V> implements Producer<V> {
 
   async close(): Promise<void> {
     this.#closed ??= new LogError("CLOSED", "the producer is closed");
-    // Every append has a deadline, so this ends.
+    // Every append has a deadline, so this wait always ends.
     await this.flush({ timeoutMs: Number.MAX_SAFE_INTEGER }).catch(() => undefined);
     this.#cancelTimer?.();
     this.#sender.stop();
@@ -195,7 +201,7 @@ export class LogProducer<V> implements Producer<V> {
     return this.close();
   }
 
-  /** An append that is refused at once has failed like any other. */
+  /** Checks and queues an append. One that is refused here counts as a failure like any other. */
   #submit(inputs: readonly Appendable<V>[], options: AppendOptions, caller: Caller): void {
     const ended = this.#closed ?? this.#session.ended ?? this.#stopped;
     if (ended !== undefined) throw ended;
@@ -277,7 +283,7 @@ export class LogProducer<V> implements Producer<V> {
     }
   }
 
-  /** Either all appends have sequences, which rise, or none has: the log numbers the others. */
+  /** Checks that sequences rise, and that either all appends have one or none has. */
   #checkedSequence(sequence: number | undefined): number | undefined {
     const isNumbered = sequence !== undefined;
     if (isNumbered && this.#name === undefined) throw needsName("sequences");
@@ -295,8 +301,8 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   /**
-   * If a later append were written, a program that starts again would continue after it, and never
-   * know that the failed one is missing.
+   * Refuses an append that follows a failed one. If it were written, a restarted program would
+   * continue after it and never notice that the failed append is missing.
    */
   #checkNoneIsMissing(sequence: number): void {
     const missing = this.#failed.lowest;
@@ -307,7 +313,7 @@ export class LogProducer<V> implements Producer<V> {
     });
   }
 
-  /** @returns whether later appends must not be written */
+  /** Records a failed append, and returns whether later appends must not be written. */
   #noteFailure(sequence: number | undefined, { code, message }: LogError): boolean {
     if (this.#stopsOnFailure) {
       this.#stopped ??= new LogError("ABORTED", `an earlier append failed: ${message}`);
@@ -320,7 +326,10 @@ export class LogProducer<V> implements Producer<V> {
     return mustBeRepeated;
   }
 
-  /** An append in the buffer has failed. Later ones fail at once, before they can be sent again. */
+  /**
+   * Handles the failure of a buffered append. If later appends must not be written, they are
+   * rejected at once, before they can be sent again.
+   */
   #failedLate(append: PendingAppend, error: LogError): void {
     const { recordCount, sequence, serial, span } = append;
     span?.end(error);
@@ -343,7 +352,10 @@ export class LogProducer<V> implements Producer<V> {
     this.#lowestSequence = Math.max(this.#lowestSequence, before);
   }
 
-  /** Those of appends that failed may be used again, unless a later append is under way. */
+  /**
+   * Returns the lowest usable sequence. A failed one is free again unless a later append is
+   * pending.
+   */
   #lowestFree(): number {
     let lowest = this.#lowestSequence;
     for (const { recordCount, sequence = 0 } of this.#buffer.unsettled())
@@ -383,7 +395,7 @@ export class LogProducer<V> implements Producer<V> {
     return group;
   }
 
-  /** One timer serves all appends: it is set for the earliest deadline, then for the next one. */
+  /** Sets the timer, if `deadlineMs` is the earliest deadline. All appends share one timer. */
   #setTimer(deadlineMs: number): void {
     if (deadlineMs >= this.#timerMs) return;
     this.#cancelTimer?.();
@@ -407,7 +419,7 @@ export class LogProducer<V> implements Producer<V> {
     this.#setTimer(next);
   }
 
-  /** Ends an append before its outcome is known. */
+  /** Rejects an append before its outcome is known. */
   #giveUp(append: PendingAppend, why: LogError): void {
     const last = this.#session.lastFailure;
     const sent = append.state === "sent";
@@ -428,7 +440,7 @@ export class LogProducer<V> implements Producer<V> {
   }
 }
 
-/** One for each record of a batch. */
+/** Returns an acknowledgement for each record of a batch. */
 function acksFrom({ offset, term, index, duplicate }: AppendAck, count: number): AppendAck[] {
   const acks: AppendAck[] = [];
   for (let at = 0; at < count; at++)
@@ -436,14 +448,14 @@ function acksFrom({ offset, term, index, duplicate }: AppendAck, count: number):
   return acks;
 }
 
-/** More than a full buffer holds. A program that ignores its errors must not fill the memory. */
+/** This is more than a full buffer holds. It limits memory if a program ignores its errors. */
 const MAX_SEQUENCES = 1 << 20;
 
 /** The sequences of numbered appends that failed, and that the program has not repeated yet. */
 class FailedSequences {
-  /** In rising order. */
+  /** The failed sequences in ascending order. */
   #sequences: number[] = [];
-  /** Position of the lowest one: shifting the array would cost by its length. */
+  /** The position of the lowest sequence. Shifting the array would take linear time. */
   #head = 0;
 
   get lowest(): number | undefined {
@@ -459,7 +471,7 @@ class FailedSequences {
     if (all.length > MAX_SEQUENCES) all.pop();
   }
 
-  /** The program has repeated all that are below `end`. */
+  /** Records that the program has repeated all sequences below `end`. */
   repeated(end: number): void {
     while ((this.lowest ?? end) < end) this.#head++;
   }

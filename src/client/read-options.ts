@@ -7,7 +7,8 @@ import { type Names, onlyOneOf } from "./mistakes.ts";
 import { type Codec, type LogRecord, readKey } from "./record.ts";
 
 /**
- * Where a tail begins. `last`: so many records before the end; `timestamp`: milliseconds or a Date.
+ * Where a tail begins. `last` is a number of records before the end, and `timestamp` is a Date or
+ * milliseconds since 1970.
  */
 export type From =
   | "start"
@@ -16,55 +17,53 @@ export type From =
   | { readonly timestamp: number | Date }
   | { readonly last: number };
 
-/** Which records a tail or a group reads, and what it does about those that it cannot read. */
+/** Options that select the records of a tail or a group, and say how to handle unreadable ones. */
 export interface ReadOptions<V = Uint8Array> {
-  /** Default: values are bytes. */
+  /** Decodes the values. By default, values are bytes. */
   readonly codec?: Codec<V> | undefined;
-  /** Only records with this key. The others are not decoded. */
+  /** Selects the records with this key. Other records are not decoded. */
   readonly key?: string | Uint8Array | undefined;
-  /** Only records whose key begins with it. The others are not decoded. */
+  /** Selects the records whose key begins with this prefix. Other records are not decoded. */
   readonly keyPrefix?: string | undefined;
   /**
-   * Gets each record whose value the codec refuses; the loop then continues after it, unless this
-   * throws. Absent: the loop ends with the error.
+   * Receives each record whose value the codec cannot decode. The loop then continues after that
+   * record, unless this function throws. If omitted, the loop ends with the error.
    */
   readonly onUndecodable?: ((record: LogRecord, error: LogError) => unknown) | undefined;
-  /**
-   * What happens when the next record is trimmed: an error (default), or a skip to the log start.
-   */
+  /** What to do if the next record was trimmed: fail (the default), or skip to the log start. */
   readonly onTrimmed?: "error" | "skip-to-start" | undefined;
-  /** Gets the number of offsets whenever `skip-to-start` skips some. Its error ends the loop. */
+  /** Receives the number of offsets that `skip-to-start` skips. If it throws, the loop ends. */
   readonly onSkipped?: ((offsets: number) => unknown) | undefined;
 }
 
 export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {
-  /** Default `start`. */
+  /** Where the tail begins. Default `start`. */
   readonly from?: From | undefined;
   /**
-   * The tail ends before this offset. `end`: the high watermark at the start, which a majority
-   * confirms. Absent: it follows the log until it is stopped.
+   * The tail ends before this offset. `end` means the high watermark when the tail starts, as
+   * confirmed by a majority. If omitted, the tail follows the log until it is stopped.
    */
   readonly to?: number | "end" | undefined;
   /**
-   * `linearizable` (default): the tail sees everything that was acknowledged before it began,
-   * whichever node serves it. `local`: it sees what its node has.
+   * With `linearizable` (the default), the tail sees everything that was acknowledged before it
+   * began, whichever node serves it. With `local`, it sees what its node has.
    */
   readonly consistency?: "linearizable" | "local" | undefined;
   /**
-   * With `local`: the tail also sees everything that this client appended or read before it began.
-   * Default false.
+   * If true, a `local` tail also sees everything that this client appended or read before the tail
+   * began. Default false.
    */
   readonly session?: boolean | undefined;
-  /** Bytes per message; up to sixteen are read ahead. Default 512 KiB. */
+  /** The size limit of a message in bytes. Up to 16 messages are read ahead. Default 512 KiB. */
   readonly maxBytes?: number | undefined;
-  /** Stops the tail: the loop gets no more records, and ends without an error. */
+  /** Stops the tail. The loop receives no more records, and ends without an error. */
   readonly signal?: AbortSignal | undefined;
-  /** The loop ends with `TIMEOUT` after this long. Absent: never. */
+  /** The loop ends with `TIMEOUT` after this time. By default, there is no limit. */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface BatchesOptions {
-  /** The longest array. Default: 1000 for a group, and what one message has for a tail. */
+  /** The most records in one array. Default 1000 for a group, and one whole message for a tail. */
   readonly maxRecords?: number | undefined;
 }
 
@@ -136,14 +135,14 @@ export function checkReadOptions(options: Omit<ReadOptions, "codec">): void {
   }
 }
 
-/** The records that `key` and `keyPrefix` choose. */
+/** The filter that the options `key` and `keyPrefix` describe. */
 export interface KeyFilter {
-  /** The nodes may leave out the records whose key does not begin with it. */
+  /** The nodes may omit records whose key does not begin with this prefix. */
   readonly prefix: Uint8Array;
   readonly has: (record: LogRecord) => boolean;
 }
 
-/** Undefined if the options choose all records. */
+/** Builds the filter for the options. Returns undefined if they select all records. */
 export function keyFilter({
   key,
   keyPrefix,
@@ -185,10 +184,10 @@ function count(name: string, value: number): void {
   throw new LogError("INVALID_ARGUMENT", `${name} is ${value}`, { hint: "give 0, 1, 2 …" });
 }
 
-/** Asks for the ends of the log, and for the offset at a time. */
+/** Asks a node for the start and end of the log, and optionally for the offset at a time. */
 type AskOffsets = (atTimestamp: number | undefined) => Promise<OffsetsResponse>;
 
-/** The offset that `from` means, as a majority confirms it. */
+/** Resolves `from` to an offset, as confirmed by a majority. */
 export function startOffset(
   context: ClientContext,
   from: From,

@@ -17,24 +17,30 @@ import type { Mistakes, Names } from "./mistakes.ts";
 export interface LogRecord<V = Uint8Array> {
   readonly offset: number;
   readonly term: number;
-  /** Raft index of the entry that holds it. */
+  /** The Raft index of the entry that holds the record. */
   readonly index: number;
-  /** Milliseconds since 1970, chosen by the leader; never less than that of the record before. */
+  /**
+   * The time that the leader assigned, in milliseconds since 1970. It is never less than the
+   * timestamp of the previous record.
+   */
   readonly timestamp: number;
-  /** A string where the bytes are UTF-8, else the bytes; `null`: none. */
+  /**
+   * The key: a string if its bytes are valid UTF-8, otherwise the bytes, or `null` if there is
+   * none.
+   */
   readonly key: string | Uint8Array | null;
-  /** `null`: a tombstone. */
+  /** The value, or `null` for a tombstone. */
   readonly value: V | null;
-  /** If two headers have the same name, the last one. Values are read as UTF-8. */
+  /** The headers, with values decoded as UTF-8. If two have the same name, the last one wins. */
   readonly headers: ReadonlyMap<string, string>;
-  /** The producer that appended it, if any; `sequence` is this record's own. */
+  /** The producer that appended the record, if any. `sequence` is the sequence of this record. */
   readonly producer: ProducerStamp | undefined;
 }
 
-/** A record to append. A record that was read is one, too. */
+/** A record to append. A record that was read from a log can also be appended. */
 export interface AppendInput<V = string | Uint8Array> {
   readonly key?: string | Uint8Array | null | undefined;
-  /** `null`: a tombstone, which deletes the key where the log is compacted. */
+  /** The value, or `null` for a tombstone, which deletes the key in a compacted log. */
   readonly value: V | null;
   readonly headers?: { readonly [name: string]: string } | ReadonlyMap<string, string> | undefined;
 }
@@ -44,7 +50,10 @@ export type Appendable<V = string | Uint8Array> = AppendInput<V> | (V & (string 
 
 const INPUT_FIELDS: Names<AppendInput> = { key: true, value: true, headers: "opaque" };
 
-/** The copy of a record gets its own place in the log, so it need not keep these fields. */
+/**
+ * The fields of a record that was read. Appending such a record causes no warning: the copy gets
+ * its own position in the log, so nothing is lost with the extra fields.
+ */
 const READ_FIELDS: Names<LogRecord> = {
   ...INPUT_FIELDS,
   headers: "opaque",
@@ -59,8 +68,8 @@ const NO_HEADERS: ReadonlyMap<string, string> = new Map();
 const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
 
 /**
- * The bytes of a batch. Nothing else keeps the records: many that wait for their acknowledgement
- * would burden V8.
+ * Encodes records as a batch. Only the bytes are kept, because many record objects that wait for
+ * their acknowledgement would burden the garbage collector.
  * @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE
  */
 export function encodeInputs<V>(
@@ -115,10 +124,13 @@ function batchTooLarge(bytes: number): LogError {
 
 const RECORD_HINT = "a record is { key, value, headers }; only the value is needed";
 
-/** Other fields get a warning. These are refused: they are misspelt, or belong to the options. */
+/**
+ * Fields that are refused, because they are misspelled or belong to the options. Other unknown
+ * fields only cause a warning.
+ */
 const MISPLACED = /^(keys?|headers?|sequence|expect|ifOffset)$/i;
 
-/** @throws LogError INVALID_ARGUMENT unless the log would hold what the caller gave */
+/** Encodes one record. @throws LogError INVALID_ARGUMENT if it cannot be stored as given */
 export function toBatchRecord<V>(
   input: Appendable<V>,
   codec: Codec<V>,
@@ -166,7 +178,7 @@ function encode<V>(value: V, codec: Codec<V>): Uint8Array {
     encoded = codec.encode(value);
   } catch (cause) {
     if (cause instanceof LogError && cause.code === "INVALID_ARGUMENT") throw cause;
-    const message = `the codec cannot encode the value: ${reasonOf(cause)}`;
+    const message = `the codec cannot encode the value: ${messageOf(cause)}`;
     throw new LogError("INVALID_ARGUMENT", message, { cause });
   }
   if (encoded instanceof Uint8Array) return encoded;
@@ -176,12 +188,12 @@ function encode<V>(value: V, codec: Codec<V>): Uint8Array {
   );
 }
 
-/** @throws LogError INVALID_ARGUMENT when the codec cannot read the value */
+/** Decodes a value. @throws LogError INVALID_ARGUMENT if the codec cannot read it */
 export function decode<V>(value: Uint8Array, codec: Codec<V>, offset: number): V {
   try {
     return codec.decode(value);
   } catch (cause) {
-    const message = `the codec cannot decode the value at offset ${offset}: ${reasonOf(cause)}`;
+    const message = `the codec cannot decode the value at offset ${offset}: ${messageOf(cause)}`;
     throw new LogError("INVALID_ARGUMENT", message, {
       cause,
       hint: "read it with the codec it was written with, or with codecs.bytes",
@@ -189,7 +201,7 @@ export function decode<V>(value: Uint8Array, codec: Codec<V>, offset: number): V
   }
 }
 
-function reasonOf(thrown: unknown): string {
+function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
@@ -199,7 +211,7 @@ function isOtherBytes(value: unknown): boolean {
   return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
 }
 
-/** @param what for the error: `the key` */
+/** @param what names the value in an error message, such as `the key` */
 function bytesOf(given: unknown, what: string, hint = "convert it with String()"): Uint8Array {
   if (given instanceof Uint8Array) return given;
   if (typeof given === "string") return Buffer.from(wellFormed(given, what));
@@ -224,7 +236,7 @@ function wireHeaders(headers: unknown): readonly RecordHeader[] {
     Symbol.iterator in headers ? [...(headers as Iterable<unknown>)] : Object.entries(headers);
   return pairs.map((pair) => {
     const [name, value] = Array.isArray(pair) ? (pair as unknown[]) : [];
-    if (typeof name !== "string") throw invalid("a header has no string as its name", hint);
+    if (typeof name !== "string") throw invalid("the name of a header is not a string", hint);
     return {
       name: wellFormed(name, "the name of a header"),
       value: bytesOf(value, `the header "${name}"`),
@@ -233,9 +245,9 @@ function wireHeaders(headers: unknown): readonly RecordHeader[] {
 }
 
 /**
- * Adds the records of a data frame with offsets from `from` to before `to`. Their bytes are views
- * of the message. If a record cannot be read, those before it have been added.
- * @throws LogError CORRUPT when the frame's count and its batch disagree; the codec's errors
+ * Adds the records of a data frame whose offsets are at least `from` and below `to`. Their bytes
+ * are views of the message. If a record cannot be read, the records before it remain added.
+ * @throws LogError CORRUPT if the frame's count and its batch disagree; the codec's errors
  */
 export function addRecords<V>(
   records: LogRecord<V>[],
@@ -267,7 +279,7 @@ function advance(producer: ProducerStamp, by: number): ProducerStamp {
   return by === 0 ? producer : { ...producer, sequence: producer.sequence + by };
 }
 
-/** A key as a record has it. */
+/** Returns a key as a string if it is valid UTF-8, and otherwise as bytes. */
 export function readKey(key: Uint8Array): string | Uint8Array {
   const text = utf8(key);
   // Invalid bytes become U+FFFD, which is also a valid character.
@@ -282,7 +294,7 @@ function utf8(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 
-/** Turns values into bytes and back. The reader gets an error that `decode` throws. */
+/** Converts values to bytes and back. If `decode` throws, the reader receives an error. */
 export interface Codec<T> {
   encode(value: T): Uint8Array;
   decode(bytes: Uint8Array): T;
@@ -304,15 +316,15 @@ const text: Codec<string> = {
 
 const bytes: Codec<Uint8Array> = { encode: plainBytes, decode: (value) => value };
 
-/** For producers without a codec. */
+/** The codec of producers that were not given one. */
 export const plainValues: Codec<string | Uint8Array> = bytes;
 
-/** Classes whose content JSON keeps. */
+/** The classes whose content survives JSON encoding. */
 const JSON_CLASSES = new Set(["Object", "Array", "String", "Number", "Boolean"]);
 
 /**
- * A replacer that refuses what JSON would drop, or turn into `null` or `{}`. A property that is
- * undefined may be dropped: it is undefined again when it is read.
+ * A JSON replacer that refuses values that JSON would drop, or turn into `null` or `{}`. An
+ * undefined property is allowed, because it is undefined again when the value is read.
  */
 function refuseLoss(this: Record<string, unknown>, name: string, value: unknown): unknown {
   if (isKeptByJson(value, this, name)) return value;

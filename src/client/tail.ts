@@ -31,40 +31,43 @@ import {
 import { addRecords, type Codec, codecs, decode, type LogRecord } from "./record.ts";
 import { TimeSlice } from "./time-slice.ts";
 
-/** The options that only views and groups give their tails. */
+/** The options of a tail, with those that only views and groups use. */
 export interface InnerTailOptions<V> extends TailOptions<V> {
-  /** The loop has asked for the next record, and there is none for it before this offset. */
+  /** Called when the loop has asked for the next record, and there is none before `position`. */
   readonly onPassed?: ((position: number) => void) | undefined;
-  /** Sees each message that moves the tail on from `position`; what it throws ends the loop. */
+  /**
+   * Called for each message that advances the tail from `position`. If it throws, the loop ends.
+   */
   readonly check?: ((message: TailResponse, position: number) => void) | undefined;
   /**
-   * Only the newest record of each key, and no tombstones. The tail ends later than `to` where a
-   * key has a newer record after it.
+   * Selects only the newest record of each key, and no tombstones. The tail continues past `to` if
+   * a key has a newer record there.
    */
   readonly newestOnly?: boolean | undefined;
-  /** Records whose key is no text are not decoded: the loop does not get them. Needs a codec. */
+  /** Skips records whose key is not a string, without decoding them. Requires a codec. */
   readonly textKeysOnly?: boolean | undefined;
   /**
-   * Messages that arrived while the loop was busy become one array. Without it, a loop that waits
-   * for a round trip in each turn falls behind a producer of small batches.
+   * Joins the messages that arrived while the loop was busy into one array. Without this, a loop
+   * that waits for a round trip in each iteration falls behind a producer of small batches.
    */
   readonly joinsMessages?: boolean | undefined;
 }
 
 /**
- * Reads records in order, without gap or repetition. When its node is lost, it goes on at another
- * one. One loop may run at a time; a later loop goes on where the last one was left.
+ * Reads records in order, without gaps or duplicates. When its node is lost, the tail continues at
+ * another node. Only one loop may run at a time, and a later loop continues where the previous one
+ * stopped.
  */
 export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, AsyncDisposable {
-  /** The same records in arrays, which is faster: there is one `await` for many records. */
+  /** Yields the records in arrays, which is faster because many records share one `await`. */
   batches(options?: BatchesOptions): AsyncIterable<LogRecord<V>[]>;
-  /** Offset of the next record; `undefined` until the start is known. */
+  /** The offset of the next record. Undefined until the start is known. */
   readonly position: number | undefined;
-  /** Records between the position and the newest known high watermark. */
+  /** The number of records between the position and the latest known high watermark. */
   readonly lag: number;
   /**
-   * Offsets that `onTrimmed: "skip-to-start"` skipped. On a compacted log some of them may have had
-   * no record any more.
+   * The number of offsets that `onTrimmed: "skip-to-start"` skipped. In a compacted log, compaction
+   * may already have removed the records at some of them.
    */
   readonly skipped: number;
   /** Ends the running loop. */
@@ -73,15 +76,15 @@ export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, Async
 
 interface Unpacked {
   readonly records: LogRecord[];
-  /** There are no other records before it. */
+  /** The offset at which to continue. There are no further records before it. */
   readonly next: number;
-  /** Thrown when the loop has got the records. */
+  /** An error to throw after the loop has received the records. */
   readonly fault?: LogError;
 }
 
-/** Twice the largest batch that a producer makes by default, so that one read is enough. */
+/** This is twice the default size limit of a producer's batch, so that one read is enough. */
 const DEFAULT_MAX_BYTES = 512 * 1024;
-/** A node whose first message takes longer is given up: it may be paused. */
+/** The client gives up on a node whose first message takes longer than this: it may be paused. */
 const BEGIN_TIMEOUT_MS = 5000;
 
 export class TailIterator<V> implements Tail<V> {
@@ -95,7 +98,7 @@ export class TailIterator<V> implements Tail<V> {
   #end: number | undefined;
   #highWatermark = 0;
   #skipped = 0;
-  /** A node has served the position: records that are trimmed from now on were missed. */
+  /** True once a node has served the position. Records trimmed after that count as missed. */
   #begun = false;
   #iterating = false;
 
@@ -157,7 +160,7 @@ export class TailIterator<V> implements Tail<V> {
     return this.close();
   }
 
-  /** The scope of one loop. */
+  /** Opens the scope of one loop. */
   #openScope(): Scope {
     const { signal, timeoutMs } = this.#options;
     const { closing, scheduler } = this.#context;
@@ -165,7 +168,10 @@ export class TailIterator<V> implements Tail<V> {
     return timeoutMs === undefined ? scope : scope.limit(scheduler, timeoutMs);
   }
 
-  /** A loop that was stopped ends without an error; one whose time is over, or client, does not. */
+  /**
+   * Rethrows the error, unless the program stopped the loop. A timeout or a closed client is an
+   * error.
+   */
   #throwUnlessStopped(thrown: unknown): void {
     if (this.#closing.signal.aborted || this.#options.signal?.aborted === true) return;
     throw thrown instanceof LogError ? errorAbout(this.#context.binding.name, thrown) : thrown;
@@ -190,7 +196,9 @@ export class TailIterator<V> implements Tail<V> {
     }
   }
 
-  /** Reports a record that cannot be decoded only when the loop has got all earlier ones. */
+  /**
+   * Decodes records. An undecodable one is reported after the loop has received all earlier ones.
+   */
   async *#decoding(
     records: readonly LogRecord[],
     codec: Codec<V>,
@@ -215,13 +223,13 @@ export class TailIterator<V> implements Tail<V> {
     if (decoded.length > 0) yield decoded;
   }
 
-  /** Moves on without a record for the loop. */
+  /** Advances the position without delivering a record. */
   #pass(position: number): void {
     this.#position = position;
     this.#options.onPassed?.(position);
   }
 
-  /** Reads one stream after the other; each begins where the last one broke. */
+  /** Reads from one stream after another. Each begins where the previous one broke off. */
   async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord[], void, void> {
     const { binding, clock, policy, random, scheduler, view } = this.#context;
     const backoff = new Backoff(policy, random);
@@ -252,7 +260,7 @@ export class TailIterator<V> implements Tail<V> {
     }
   }
 
-  /** @throws the error when it will not pass, or no node has served the tail for too long */
+  /** @throws `error` if it is permanent, or if no node has served the tail for too long */
   #checkPatience(error: LogError, lostForMs: number): void {
     const { policy } = this.#context;
     const passing = worthRetrying(error) || error.code === "TIMEOUT" || error.code === "ABORTED";
@@ -265,7 +273,10 @@ export class TailIterator<V> implements Tail<V> {
     return this.#end !== undefined && (this.#position ?? 0) >= this.#end;
   }
 
-  /** Names the first missing offset. (The node names the one that it wanted to send next.) */
+  /**
+   * Makes an OFFSET_TRIMMED error name the first offset that the loop is missing. The node names
+   * the offset that it was about to send.
+   */
   #naming(error: LogError): LogError {
     const { code, logStartOffset, hint } = error;
     if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined) return error;
@@ -273,13 +284,13 @@ export class TailIterator<V> implements Tail<V> {
     return new LogError(code, message, { logStartOffset, hint, cause: error });
   }
 
-  /** Moves the position over trimmed records, if that is allowed; returns whether it did. */
+  /** Moves the position past trimmed records if that is allowed, and returns whether it did. */
   async #skip({ code, logStartOffset }: LogError): Promise<boolean> {
     const { from, onSkipped, onTrimmed } = this.#options;
     const position = this.#position ?? 0;
     if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined || logStartOffset <= position)
       return false;
-    // The log was trimmed between the look-up of the start and the first read: nothing is missed.
+    // If the log was trimmed between looking up the start and the first read, nothing is missed.
     const isNewStart = !this.#begun && !(typeof from === "object" && "offset" in from);
     if (!isNewStart && onTrimmed !== "skip-to-start") return false;
     if (!isNewStart) {
@@ -291,7 +302,7 @@ export class TailIterator<V> implements Tail<V> {
     return true;
   }
 
-  /** Calls `served` when the node moves the tail on, or has nothing more for it. */
+  /** Reads from one node. Calls `served` when the node advances the tail or has no more records. */
   async *#stream(
     address: string,
     signal: AbortSignal,
@@ -309,7 +320,8 @@ export class TailIterator<V> implements Tail<V> {
     };
     const { binding, scheduler } = this.#context;
     const channel = await binding.channel(address, signal, this.#options.consistency === "local");
-    // A connection to a paused node is not refused, and no ping tests it before it is ready.
+    // A paused node does not refuse a connection, and pings begin only once the connection is
+    // ready.
     using beginning = new Scope().limit(scheduler, BEGIN_TIMEOUT_MS, binding.congestion(address));
     using stream = new Scope().follow(signal).follow(beginning.signal);
     const source = channel.serverStream("Tail", request, stream.signal);
@@ -317,12 +329,12 @@ export class TailIterator<V> implements Tail<V> {
       for await (const arrived of joinsMessages ? arrivals(source, weightOf, maxBytes) : source) {
         beginning[Symbol.dispose]();
         const messages = "frames" in arrived ? [arrived] : arrived;
-        // Not the empty first message of a node that then fails to read.
+        // An empty first message does not count, because the node may then fail to read.
         const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
           nextOffset > request.fromOffset || nextOffset >= highWatermark;
         if (messages.some(isServed)) served();
         const { fault, next, records } = this.#unpack(messages);
-        // A node selects by prefix only, and an older one not at all.
+        // Filter here too: a node filters only by prefix, and an older node does not filter at all.
         yield this.#keys === undefined ? records : records.filter(this.#keys.has);
         if (fault !== undefined) throw fault;
         if (next <= (this.#position ?? 0)) continue;
@@ -353,7 +365,7 @@ export class TailIterator<V> implements Tail<V> {
     return { records, next };
   }
 
-  /** Adds the records of a message from `from` to the end; throws at the first corrupt one. */
+  /** Adds the records of a message, starting at `from`. Throws at the first corrupt record. */
   #addRecords(records: LogRecord[], { frames, compactedTo }: TailResponse, from: number): void {
     const to = this.#end ?? Infinity;
     let position = from;
@@ -370,7 +382,7 @@ export class TailIterator<V> implements Tail<V> {
     }
   }
 
-  /** Turns `from` and `to` into offsets, once. */
+  /** Resolves the options `from` and `to` to offsets, unless that was already done. */
   async #lookUp(options: CallOptions): Promise<void> {
     const { from = "start", to } = this.#options;
     this.#position ??= await offsetOf(from, (atTimestamp) => this.#offsets(options, atTimestamp));
@@ -396,7 +408,7 @@ export class TailIterator<V> implements Tail<V> {
   }
 }
 
-/** A message without records takes memory, too. */
+/** Estimates the memory of a message. Even a message without records uses some. */
 function weightOf({ frames }: TailResponse): number {
   return frames.length + 256;
 }
@@ -406,7 +418,7 @@ function* inParts<T>(items: T[], maxLength: number): Generator<T[]> {
   else for (let at = 0; at < items.length; at += maxLength) yield items.slice(at, at + maxLength);
 }
 
-/** A copy of each record would cost more than most codecs. */
+/** Decodes the value in place, because copying each record would cost more than most codecs do. */
 function decodeInPlace<V>(record: LogRecord, codec: Codec<V>): LogRecord<V> {
   const changed: { value: unknown } = record;
   if (record.value !== null) changed.value = decode(record.value, codec, record.offset);

@@ -1,13 +1,15 @@
 import type { ClientPorts } from "./calls.ts";
 
-/** Far below every timeout of a client or an embedded node, and far above the cost of a turn. */
+/**
+ * This is far below every timeout of a client or embedded node, and far above the cost of yielding.
+ */
 const SLICE_MS = 5;
 
 /**
- * Keeps a loop that calls the user's code from starving the event loop. Records that have arrived
- * are delivered through promises alone, so no timer and no message would be handled until the last
- * of them: no heartbeat of a group, no acknowledgement, no step of an embedded node.
- * Before each call of the user's code: `if (slice.isOver) await slice.next()`.
+ * Keeps a loop that calls the user's code from starving the event loop. Records that have already
+ * arrived are delivered through promises alone, so no timer or message would be handled until the
+ * last record. That would stall group heartbeats, acknowledgements and embedded nodes. Before each
+ * call of the user's code, write `if (slice.isOver) await slice.next()`.
  */
 export class TimeSlice {
   readonly #ports: Pick<ClientPorts, "clock" | "scheduler">;
@@ -22,10 +24,10 @@ export class TimeSlice {
     return this.#ports.clock.nowMs() >= this.#endMs;
   }
 
-  /** Gives the event loop a whole turn, and begins the next slice. */
+  /** Lets the event loop run a whole iteration, and then begins the next slice. */
   async next(): Promise<void> {
     const { clock, scheduler } = this.#ports;
-    // Twice: the first may run in the present turn, before any timer.
+    // Defer twice, because the first callback may run in the current iteration, before any timer.
     await new Promise<void>((resolve) => scheduler.defer(() => scheduler.defer(resolve)));
     this.#endMs = clock.nowMs() + SLICE_MS;
   }

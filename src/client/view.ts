@@ -23,16 +23,16 @@ import { refuseOtherLog } from "./log-option.ts";
 import { CONSISTENCIES, READ_OPTIONS, type ReadOptions, type TailOptions } from "./read-options.ts";
 
 export interface ViewOptions<V = Uint8Array> {
-  /** Default: values are bytes. */
+  /** Encodes and decodes the values. By default, values are bytes. */
   readonly codec?: Codec<V> | undefined;
-  /** The view is about the keys that begin with it. Default: about all. */
+  /** Limits the view to the keys that begin with this prefix. By default, it has all keys. */
   readonly prefix?: string | undefined;
 }
 
 export interface GetOptions extends CallOptions {
   /**
-   * `linearizable` (default): the answer reflects everything that was acknowledged before the call.
-   * `local`: it reflects what the asked node has.
+   * With `linearizable` (the default), the answer reflects everything that was acknowledged before
+   * the call. With `local`, it reflects what the answering node has.
    */
   readonly consistency?: "linearizable" | "local" | undefined;
 }
@@ -40,12 +40,12 @@ export interface GetOptions extends CallOptions {
 export interface ChangeOptions extends CallOptions, ConditionOptions {}
 
 export interface ScanOptions extends CallOptions, Pick<ReadOptions, "key" | "onUndecodable"> {
-  /** Only keys that begin with it. Default: the view's prefix. */
+  /** Selects the keys that begin with this prefix. The default is the view's prefix. */
   readonly prefix?: string | undefined;
 }
 
 export interface WatchOptions extends ScanOptions {
-  /** Offset of the first change. Default: `position` of the view. */
+  /** The offset of the first change. The default is the view's `position`. */
   readonly from?: number | undefined;
 }
 
@@ -55,10 +55,10 @@ const GET_OPTIONS: Names<GetOptions> = { consistency: CONSISTENCIES, ...CALL_OPT
 
 const CHANGE_OPTIONS: Names<ChangeOptions> = { ...CONDITION_OPTIONS, ...CALL_OPTIONS };
 
-/** How warnings name the appends of a view. */
+/** The name that warnings use for the appends of a view. */
 export const CHANGE_CALL = "put() or del()";
 
-/** A scan passes these on to its tail, so they work although its type lacks them. */
+/** A scan passes these options on to its tail, so they work although `ScanOptions` lacks them. */
 type PassedOn = Pick<TailOptions, "consistency" | "session" | "maxBytes" | "onSkipped">;
 
 const SCAN_OPTIONS: Names<ScanOptions & PassedOn> = {
@@ -79,7 +79,7 @@ const WATCH_OPTIONS: Names<WatchOptions & PassedOn & Pick<TailOptions, "to" | "o
   onTrimmed: READ_OPTIONS.onTrimmed,
 };
 
-/** The newest value of a key, and where it is in the log. */
+/** The newest value of a key, with its offset in the log. */
 export interface Entry<V = Uint8Array> {
   readonly key: string;
   readonly value: V;
@@ -91,39 +91,44 @@ export type KeyChange<V = Uint8Array> =
   | { readonly type: "del"; readonly key: string; readonly value: null; readonly offset: number };
 
 /**
- * The log as a map from keys to values, where it is compacted by key. The nodes know where the
- * newest record of each key is, so a view needs no memory for them. Keys are UTF-8; a view does not
- * show others.
+ * Presents a log that is compacted by key as a map from keys to values. The nodes know where the
+ * newest record of each key is, so a view does not keep the keys in memory. A view shows only keys
+ * that are valid UTF-8.
  */
 export interface View<V = Uint8Array> extends AsyncDisposable {
   get(key: string, options?: GetOptions): Promise<V | undefined>;
-  /** The same with its offset. */
+  /** Works like {@link get}, but also returns the offset of the value. */
   entry(key: string, options?: GetOptions): Promise<Entry<V> | undefined>;
   put(key: string, value: V, options?: ChangeOptions): Promise<AppendAck>;
   del(key: string, options?: ChangeOptions): Promise<AppendAck>;
   /**
-   * All keys that exist, in the order in which their values were written. A key that changes
-   * meanwhile may come again with its newer value.
+   * Yields all existing keys, in the order in which their values were written. A key that changes
+   * meanwhile may appear again with its newer value.
    */
   entries(options?: ScanOptions): AsyncIterable<[key: string, value: V, offset: number]>;
   /**
-   * All changes from `position` on, in order, until it is stopped.
-   * @throws LogError OFFSET_TRIMMED when the log has lost changes that the program needs: it must
-   *   drop what it knows, and call `entries` again
+   * Yields all changes from `position` on, in order, until it is stopped.
+   * @throws LogError OFFSET_TRIMMED if the log has lost changes that the program needs. The program
+   *   must then drop its state and call `entries` again.
    */
   watch(options?: WatchOptions): AsyncIterable<KeyChange<V>>;
-  /** Resolves when a node can answer `get`: after a start, nodes read the whole log first. */
+  /**
+   * Resolves when a node can answer `get`. A node that has just started reads the whole log first.
+   */
   ready(options?: CallOptions): Promise<void>;
   /**
-   * Where `watch` begins. The last `entries` has shown everything before it; if there was none, it
-   * is the end of the log at the first `ready`.
+   * The offset at which `watch` begins. The last call of `entries` covered everything before it. If
+   * there was no such call, it is the end of the log at the first call of `ready`.
    */
   readonly position: number | undefined;
   /** Ends all loops, and flushes the appends. */
   close(): Promise<void>;
 }
 
-/** A node takes all calls that have arrived in one turn of its event loop. Further gets wait. */
+/**
+ * The most concurrent gets; further ones wait. A node handles all calls that have arrived in a
+ * single iteration of its event loop.
+ */
 const MAX_GETS = 64;
 
 export class KeyValueView<V> implements View<V> {
@@ -134,7 +139,7 @@ export class KeyValueView<V> implements View<V> {
   readonly #newProducer: () => Producer<V>;
   readonly #closing = new AbortController();
   readonly #gets = new Semaphore(MAX_GETS);
-  /** Made when it is needed: reading needs no right to append. */
+  /** The producer is created on first use, so that reading does not need the right to append. */
   #producer: Producer<V> | undefined;
   #position: number | undefined;
 
@@ -197,16 +202,16 @@ export class KeyValueView<V> implements View<V> {
       from: { offset: logStartOffset },
       to: highWatermark,
       newestOnly: true,
-      // Keys that retention deletes meanwhile are not among the entries.
+      // Keys that retention deletes during the scan are left out.
       onTrimmed: "skip-to-start",
     });
     try {
       for await (const { key, value, offset } of tail)
         if (typeof key === "string" && value !== null) yield [key, value, offset];
-      // A tail that is stopped ends without an error, but these would not be all entries.
+      // A stopped tail ends without an error, but the list of entries would be incomplete.
       if (stop.error !== undefined) throw stop.error;
     } catch (thrown) {
-      // A watch must not begin after changes that no list has shown.
+      // Move the position back, so that a watch does not skip changes that the scan never showed.
       if (this.#position === highWatermark) this.#position = before ?? logStartOffset;
       throw thrown;
     }
@@ -239,7 +244,7 @@ export class KeyValueView<V> implements View<V> {
 
   async ready(options: CallOptions = {}): Promise<void> {
     this.#context.mistakes?.checkOptions("ready()", options, GET_OPTIONS);
-    // Any key will do: its answer waits until the node has read all keys.
+    // Any key works, because the node answers only when it has read all keys.
     const { highWatermark } = await this.#ask(this.#prefix, options);
     this.#position ??= highWatermark;
   }
@@ -257,13 +262,13 @@ export class KeyValueView<V> implements View<V> {
   async #ask(key: string, options: GetOptions): Promise<GetResponse> {
     refuseOtherLog(options, this.#context.binding.name);
     if (this.#gets.tryAcquire()) return this.#askNow(key, options);
-    // The wait counts towards the call's time.
+    // The wait for a permit counts towards the call's timeout.
     using scope = openScope(this.#context, options);
     await this.#gets.acquire(scope.signal);
     return await this.#askNow(key, { ...options, signal: scope.signal });
   }
 
-  /** Releases a permit of `#gets`. */
+  /** Performs the get, and then releases the permit that the caller took from `#gets`. */
   async #askNow(key: string, { consistency, ...options }: GetOptions): Promise<GetResponse> {
     const request = {
       key: Buffer.from(key),
@@ -293,7 +298,7 @@ export class KeyValueView<V> implements View<V> {
     return new TailIterator<V>(this.#context, { ...options, codec, keyPrefix, textKeysOnly: true });
   }
 
-  /** @throws LogError INVALID_ARGUMENT for a key that the view is not about */
+  /** Returns `key`. @throws LogError INVALID_ARGUMENT if it is outside the view's prefix */
   #own(key: string): string {
     if (typeof key !== "string")
       throw invalid(`the key is ${kindOf(key)}, not a string`, "convert it with String()");
@@ -301,7 +306,7 @@ export class KeyValueView<V> implements View<V> {
     throw new LogError(
       "INVALID_ARGUMENT",
       `${JSON.stringify(key)} does not begin with ${JSON.stringify(this.#prefix)}`,
-      { hint: "a view with a prefix is about the keys that begin with it" },
+      { hint: "a view with a prefix has only the keys that begin with it" },
     );
   }
 }
@@ -311,8 +316,9 @@ const LIST_AGAIN =
   "and watch from there";
 
 /**
- * Ends a watch that is behind a tombstone that compaction has dropped. A watch from the first
- * offset needs no tombstone that was gone when it began: the older values of its key were gone too.
+ * Returns a check that ends a watch if compaction has dropped a tombstone that the watch has not
+ * reached. A watch from the first offset does not need tombstones that were already gone when it
+ * began, because the older values of their keys were gone too.
  */
 function deletionCheck(isFromFirst: boolean): (message: TailResponse, position: number) => void {
   let neverNeededTo = isFromFirst ? Number.POSITIVE_INFINITY : 0;

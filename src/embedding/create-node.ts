@@ -26,25 +26,25 @@ export interface NodeOptions<Result> {
   /** The YAML file of the node, as for `balsa start --config`. */
   readonly config?: string | undefined;
   /**
-   * Settings that win over the file, by the flags of `balsa start` without dashes:
-   * `{ "data-dir": "data/n1" }`.
+   * Settings that override the file. Their names are the flags of `balsa start` without the leading
+   * dashes: `{ "data-dir": "data/n1" }`.
    */
   readonly settings?: Readonly<Record<string, string>> | undefined;
   /**
-   * Who appends: needed where the cluster uses TLS. The certificate or the token of a client with
-   * the rights `read` and `append`.
+   * The identity with which the node appends, which is required if the cluster uses TLS. Give the
+   * certificate or token of a client that has the rights `read` and `append`.
    */
   readonly client?: Pick<ClientOptions, "tls" | "token"> | undefined;
-  /** Writes the log of the node to stdout. Absent: only warnings are written, to stderr. */
+  /** The format in which the node logs to stdout. If omitted, it logs only warnings, to stderr. */
   readonly log?: LogFormat | undefined;
   /**
-   * Bytes of records after which the leader saves the state in the log. More are read at a start,
-   * fewer are written twice. Default 64 MiB.
+   * The leader saves the state in the log after this many bytes of records. A higher value means
+   * more to read at a start, and a lower one means more to write. Default 64 MiB.
    */
   readonly snapshotEveryBytes?: number | undefined;
   /**
-   * The node, or its state machine, cannot go on. The process should end and be started again.
-   * Default: the error is thrown where nothing catches it, which ends the process.
+   * Called when the node or its state machine cannot continue. The process should then exit and be
+   * restarted. By default, the error is thrown as an uncaught exception, which ends the process.
    */
   readonly onFatal?: ((error: Error) => void) | undefined;
 }
@@ -53,7 +53,7 @@ const NODE_OPTIONS: Names<NodeOptions<unknown>> = {
   stateMachine: "opaque",
   config: true,
   settings: "opaque",
-  // It becomes part of the options of `connect`, which checks them.
+  // These options are passed to `connect`, which checks them.
   client: "opaque",
   log: true,
   snapshotEveryBytes: true,
@@ -62,20 +62,22 @@ const NODE_OPTIONS: Names<NodeOptions<unknown>> = {
 
 /** A node that runs in this process. */
 export interface EmbeddedNode<Result> extends StateNode<Result>, AsyncDisposable {
-  /** Where clients of the log reach it. */
+  /** The address at which clients of the log reach this node. */
   readonly endpoint: string;
-  /** Hands over the leadership, ends all calls, and closes ports and files. */
+  /** Transfers the leadership, ends all calls, and closes ports and files. */
   close(): Promise<void>;
 }
 
 const SNAPSHOT_EVERY_BYTES = 64 << 20;
-/** Half of the largest record: other appends do not wait long behind it. */
+/**
+ * A piece is half the size of the largest record, so that other appends do not wait long for it.
+ */
 const PIECE_BYTES = 512 << 10;
 
 /**
- * Runs a node of a cluster in this process, with a state machine. Resolves when the node listens;
- * the others need not run yet.
- * @throws LogError, or an error that names the setting
+ * Runs a node of a cluster in this process, with a state machine. Resolves when the node is
+ * listening. The other nodes need not be running yet.
+ * @throws LogError, or an error that names an invalid setting
  */
 export async function createNode<Result>(
   options: NodeOptions<Result>,

@@ -13,8 +13,9 @@ export interface StateSnapshot {
 }
 
 /**
- * Finds complete snapshots in the log: all pieces in order, and no first piece of another snapshot
- * between them. So all nodes find the same, wherever they begin to read.
+ * Finds complete snapshots in the log. A snapshot is complete if all its pieces appear in order,
+ * without the first piece of another snapshot between them. This rule makes all nodes find the same
+ * snapshots, wherever they begin to read.
  */
 export class SnapshotReader {
   #id: string | undefined;
@@ -22,7 +23,7 @@ export class SnapshotReader {
   #bytes = 0;
   #content: Uint8Array[] = [];
 
-  /** The snapshot that the record is a piece of; absent: it is a record to apply. */
+  /** Returns the snapshot that the record is a piece of, or undefined for an ordinary record. */
   read(record: LogRecord, keepsContent: boolean): StateSnapshot | undefined {
     const place = SNAPSHOT_PLACE.exec(record.headers.get(SNAPSHOT_HEADER) ?? "");
     if (place === null) return undefined;
@@ -45,7 +46,7 @@ export class SnapshotReader {
   }
 }
 
-/** The header that makes a record piece number `piece` of the snapshot `id`. */
+/** Returns the header that marks a record as piece number `piece` of the snapshot `id`. */
 export function snapshotHeader(
   covered: number,
   id: string,

@@ -1,12 +1,14 @@
 import type { TestTime } from "./test-time.ts";
 
-/** Methods that clean up. After the end of a run they do nothing, so that they hide no error. */
+/**
+ * The cleanup methods. They do nothing after a run has ended, so that they cannot hide its error.
+ */
 const CLOSING: ReadonlySet<PropertyKey> = new Set(["close", "return", Symbol.asyncDispose]);
 
 /**
- * The same object, but `time` learns of every promise that it gives out. So does it for the objects
- * that come from this one: for a client its producers, groups, tails, views and their iterators.
- * @param path how the test got the object, as in `client.tail()`
+ * Wraps an object so that `time` learns of every promise that the object returns. Objects obtained
+ * from it are wrapped too, such as a client's producers, groups, tails, views and their iterators.
+ * @param path how the test obtained the object, such as `client.tail()`
  */
 export function withTime<T extends object>(time: TestTime, path: string, object: T): T {
   const follow = (value: unknown, what: string): unknown => {
@@ -15,7 +17,7 @@ export function withTime<T extends object>(time: TestTime, path: string, object:
     const isData = typeof value !== "object" || value === null || Array.isArray(value);
     return isData ? value : withTime(time, what, value);
   };
-  // Only `create` resolves with an object whose calls wait.
+  // Only `create` resolves with an object that needs wrapping itself.
   const followHandle = (promise: Promise<unknown>, what: string): Promise<unknown> =>
     what.endsWith(".logs.create()") ? promise.then((log) => follow(log, what)) : promise;
   const proxy: T = new Proxy(object, {

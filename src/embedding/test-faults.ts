@@ -23,12 +23,12 @@ const FAULT_NAMES = [
   "program-cut",
 ] as const;
 
-/** A kind of random faults. A cluster survives them all, and a program has to. */
+/** A kind of random fault. A cluster survives all of them, and a program must too. */
 export type TestFault = (typeof FAULT_NAMES)[number];
 
 /**
- * The simulator's faults for these names; all if there are none.
- * @param programs is read at each fault, so it may grow
+ * Returns the simulator's faults for these names, or all faults if `names` is omitted.
+ * @param programs the list of programs, which is read at each fault and so may grow
  * @throws LogError INVALID_ARGUMENT
  */
 export function faultKinds(
@@ -43,7 +43,7 @@ export function faultKinds(
     kill: ofNodes("kill", "kill-of-all"),
     "power-loss": ofNodes("power-loss", "power-loss-of-all"),
     pause: ofNodes("pause", "stall"),
-    // A lasting fault would be the only one of its run.
+    // Leave out lasting faults, each of which would be the only fault of its run.
     network: NETWORK_FAULTS.filter(({ lasting }) => lasting !== true),
     "program-crash": [ofProgram("program-crash", 15, programs, crash)],
     "program-pause": [ofProgram("program-pause", 5, programs, pause)],
@@ -53,12 +53,16 @@ export function faultKinds(
 }
 
 const ROUND_MS = 8000;
-/** Enough for an election, and for clients to notice their dead connections. */
+/**
+ * The pause between rounds is long enough for an election, and for clients to notice dead
+ * connections.
+ */
 const CALM_MS = 5000;
 
 /**
- * Injects faults until the result is called. Between rounds everything heals: unbroken faults can
- * keep a cluster down for longer than a client waits, and would fail programs that are right.
+ * Injects faults until the returned function is called. All faults end between rounds, because
+ * continuous faults can keep a cluster down for longer than a client waits, which would fail
+ * correct programs.
  */
 export function injectInRounds(simulation: Simulation, kinds: readonly FaultKind[]): Cancel {
   const random = simulation.fork();
@@ -106,7 +110,7 @@ function crash(program: Program): () => void {
   const crashed = program.current;
   program.crash();
   return () => {
-    // The test may have started it meanwhile.
+    // The test may have restarted the program meanwhile.
     if (program.current === crashed) program.restart();
   };
 }
@@ -116,7 +120,7 @@ function pause({ current: { process } }: Program): () => void {
   return () => process.resume();
 }
 
-/** Of cuts that overlap, the first to end restores the link. */
+/** Cuts the program's link. If cuts overlap, the first one to end restores the link. */
 function cut({ current: { link } }: Program): () => void {
   link.isCut = () => true;
   return () => {

@@ -10,13 +10,13 @@ import type { TestTime } from "./test-time.ts";
 /** The code of a program. It is called at each start, with a new client. */
 export type ProgramCode<Result> = (client: Client) => Result | Promise<Result>;
 
-/** A program of the user, in a simulated process. */
+/** A user's program that runs in a simulated process. */
 export interface TestProgram<Result = unknown> {
-  /** What its code returns, at whichever start it gets to its end. */
+  /** Resolves with the result of the program's code, when any of its starts runs to the end. */
   readonly done: Promise<Result>;
   /**
-   * Ends the process as SIGKILL does. What its code waits for never comes, so no `finally` block
-   * runs, and nothing is flushed or committed.
+   * Ends the process like SIGKILL. The promises that its code awaits never settle, so no `finally`
+   * block runs, and nothing is flushed or committed.
    */
   crash(): void;
   /** Runs the code again from its beginning, after a crash. */
@@ -42,7 +42,7 @@ export async function connectWhenUp(
 
 export class Program<Result = unknown> implements TestProgram<Result> {
   readonly name: string;
-  /** That of the latest start. */
+  /** The process of the program's latest start. */
   current: ClientProcess;
   readonly #simulation: Simulation;
   readonly #time: TestTime;

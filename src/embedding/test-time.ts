@@ -2,34 +2,34 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { ClientProcess } from "../sim/calls/client-process.ts";
 import { letMachineTurn, stepByStep, type VirtualTime } from "../sim/virtual-time.ts";
 
-/** The program whose code runs; absent: the test's. It follows the code across every `await`. */
+/** Tracks across every `await` which program is running. It is empty while the test's code runs. */
 const running = new AsyncLocalStorage<{
   readonly time: TestTime;
   readonly process: ClientProcess;
 }>();
 
-/** After so many steps the event loop gets a turn, so that the test runner can time out. */
+/** The event loop runs after this many steps, so that the test runner can time out. */
 const STEPS_PER_TURN = 5000;
-/** A test that makes so many calls after a failure catches the error and tries again for ever. */
+/** A test that makes this many calls after a failure is assumed to be retrying forever. */
 const MAX_REFUSALS = 1000;
 
 interface Wait {
-  /** The call, as an error names it. */
+  /** The name of the call, for error messages. */
   readonly what: string;
   readonly reject: (error: Error) => void;
 }
 
 interface TestTimeOptions {
   readonly time: VirtualTime;
-  /** Is called after each step, and throws if the run cannot go on. */
+  /** Called after each step. It throws if the run cannot continue. */
   readonly check: () => void;
-  /** The seed and the state of the run, for the messages of errors. */
+  /** Describes the seed and the state of the run, for error messages. */
   readonly describe: () => string;
 }
 
 /**
- * Lets simulated time pass while the test waits for a call, and only then. So real work between the
- * calls changes nothing, and nothing runs after the test's end.
+ * Lets simulated time pass only while the test awaits a call. Real work between calls therefore
+ * does not affect the run, and nothing runs after the test has ended.
  */
 export class TestTime {
   readonly #options: TestTimeOptions;
@@ -37,7 +37,7 @@ export class TestTime {
   #isRunning = false;
   #steps = 0;
   #hasLimit = false;
-  /** Why time stands still for good. */
+  /** The reason why time has stopped permanently. */
   #ended: Error | undefined;
   #refusals = 0;
 
@@ -49,18 +49,20 @@ export class TestTime {
     return this.#ended !== undefined;
   }
 
-  /** The process of the program that calls; undefined if the test does. */
+  /** The process of the calling program, or undefined if the test is the caller. */
   get program(): ClientProcess | undefined {
     const caller = running.getStore();
     return caller?.time === this ? caller.process : undefined;
   }
 
-  /** Runs code as a program: its calls let no time pass, and never end after its process has. */
+  /**
+   * Runs code as a program. Its calls do not advance time, and never settle once its process ends.
+   */
   runIn<T>(process: ClientProcess, code: () => T): T {
     return running.run({ time: this, process }, code);
   }
 
-  /** Returns the result of a call, for which time passes if it is the test's. */
+  /** Returns the result of a call. If the test made the call, time passes until it settles. */
   wait<T>(what: string, call: Promise<T>): Promise<T> {
     const { program } = this;
     return new Promise((resolve, reject) => {
@@ -77,7 +79,7 @@ export class TestTime {
     });
   }
 
-  /** Fails the run when `ms` more have passed. Only the first limit counts. */
+  /** Fails the run after `ms` more milliseconds. Only the first limit takes effect. */
   limit(ms: number): void {
     if (this.#hasLimit) return;
     this.#hasLimit = true;
@@ -90,7 +92,7 @@ export class TestTime {
     });
   }
 
-  /** Ends the run: the calls of the test fail, now and later, with the cause and the seed. */
+  /** Ends the run. All pending and later calls of the test fail with the cause and the seed. */
   fail(thrown: unknown, context = ""): void {
     const message = thrown instanceof Error ? thrown.message : String(thrown);
     const described = `${context}${message}; ${this.#options.describe()}`;
@@ -99,7 +101,7 @@ export class TestTime {
     this.#waits.clear();
   }
 
-  /** Ends the run: calls under way never end, and later ones fail. */
+  /** Ends the run. Pending calls never settle, and later calls fail. */
   stop(error: Error): void {
     this.#ended ??= error;
     this.#waits.clear();

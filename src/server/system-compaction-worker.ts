@@ -1,4 +1,5 @@
 import { parentPort, workerData } from "node:worker_threads";
+import { sleep } from "../common/scope.ts";
 import { systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { compressFile, type CompressionResult } from "../storage/compaction/compress.ts";
 import { type CompactionResult, runCompaction } from "../storage/compaction/run.ts";
@@ -21,7 +22,7 @@ const ports = {
   codec: batchCodec,
   encryption: { cipher: aesCipher(keys), random: systemRandom },
   pause: (delayMs: number): Promise<void> =>
-    new Promise((resolve) => systemScheduler.after(delayMs, resolve)),
+    sleep(systemScheduler, delayMs),
 };
 
 let stopping = new AbortController();

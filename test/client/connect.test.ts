@@ -78,9 +78,9 @@ describe("connect", () => {
 
   it.each([
     ["", "no endpoint was given"],
-    ["http://127.0.0.1:7101", '"http://127.0.0.1:7101" is no endpoint'],
-    ["127.0.0.1", '"127.0.0.1" is no endpoint'],
-    ["127.0.0.1:99999", '"127.0.0.1:99999" is no endpoint'],
+    ["http://127.0.0.1:7101", '"http://127.0.0.1:7101" is not a valid endpoint'],
+    ["127.0.0.1", '"127.0.0.1" is not a valid endpoint'],
+    ["127.0.0.1:99999", '"127.0.0.1:99999" is not a valid endpoint'],
   ])("refuses %j", async (endpoints, message) => {
     await expect(connect(endpoints)).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message });
   });

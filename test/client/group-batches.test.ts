@@ -160,8 +160,8 @@ describe("A group's loop over arrays", () => {
       ["options of batches are 100", () => loose.batches(100)],
       ["maxRecords is 0", () => loose.batches({ maxRecords: 0 })],
       ["maxRecords is a string", () => loose.batches({ maxRecords: "5" })],
-      ["is undefined, which is no record", () => loose.append(results)],
-      ["is undefined, which is no record", () => loose.append(results, records)],
+      ["is undefined, not a record", () => loose.append(results)],
+      ["is undefined, not a record", () => loose.append(results, records)],
       ["an empty array", () => loose.append(results, { commit: [] })],
       ["an array with an Object", () => loose.append(results, { commit: results })],
       [

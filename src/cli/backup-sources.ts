@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, Log } from "../client/index.ts";
-import { Scope } from "../client/scope.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME, type LogId, type NamedLog } from "../common/log-id.ts";
+import { Scope } from "../common/scope.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { BackupSource, BackupSources } from "../storage/backup/copy-log.ts";
 import { isFaultOfLog, type LogToCopy } from "../storage/backup/create-backup.ts";

@@ -102,9 +102,13 @@ function readEndpoints(given: string | readonly string[] | undefined): readonly 
   for (const endpoint of endpoints) {
     const port = Number(ADDRESS.exec(endpoint)?.[2]);
     if (!(port >= 1 && port <= 65_535))
-      throw new LogError("INVALID_ARGUMENT", `${JSON.stringify(endpoint)} is not a valid endpoint`, {
-        hint: "write host:port, as in 127.0.0.1:7101",
-      });
+      throw new LogError(
+        "INVALID_ARGUMENT",
+        `${JSON.stringify(endpoint)} is not a valid endpoint`,
+        {
+          hint: "write host:port, as in 127.0.0.1:7101",
+        },
+      );
   }
   return [...new Set(endpoints)];
 }

@@ -19,21 +19,21 @@ import { encodeRecordBatch } from "../wire/records/record-batch.ts";
 import { snapshotHeader, SnapshotReader, type StateSnapshot } from "./state-snapshots.ts";
 
 /**
- * A state that follows from the records of the log. Each node has one of its own, and all are
- * equal, so `apply` may depend on nothing but the state and the record: no clock, no random number.
- * An error that a method throws ends the node.
+ * A state that is computed from the records of the log. Each node has its own copy, and all copies
+ * must be equal, so `apply` may depend only on the state and the record, never on a clock or a
+ * random number. If a method throws, the node stops.
  */
 export interface StateMachine<Result = unknown> {
-  /** Gets every committed record, in order. `append` returns what this returns. */
+  /** Receives every committed record, in order. Its result becomes the result of `append`. */
   apply(record: LogRecord): Result | Promise<Result>;
-  /** The state as bytes, which are copied. No other method is called until it has returned. */
+  /** Returns the state as bytes, which the node copies. No other method is called meanwhile. */
   snapshot(): Uint8Array | Promise<Uint8Array>;
-  /** Replaces the state by that of a snapshot. It may keep and change the bytes. */
+  /** Replaces the state with a snapshot. The state machine may keep and change the bytes. */
   restore(snapshot: Uint8Array): void | Promise<void>;
 }
 
 export interface StateCallOptions {
-  /** Default 30 000. */
+  /** The call fails with `TIMEOUT` after this time. Default 30 000. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -42,18 +42,18 @@ export interface StateAppendOptions extends StateCallOptions, ConditionOptions {
 export const STATE_CALL_OPTIONS: Names<StateCallOptions> = { timeoutMs: true };
 const APPEND_OPTIONS: Names<StateAppendOptions> = { ...CONDITION_OPTIONS, ...STATE_CALL_OPTIONS };
 
-/** A node as the program sees it that has its state machine. */
+/** The interface of a node for the program that provides its state machine. */
 export interface StateNode<Result = unknown> {
   readonly nodeId: NodeId;
   /**
-   * Appends a record, also if another node leads. Resolves with what `apply` returned for it on
-   * this node. The record is written at most once, whatever happens to the leader.
+   * Appends a record, even if another node is the leader. Resolves with what `apply` returned for
+   * the record on this node. The record is written at most once, whatever happens to the leader.
    * @throws LogError whose `outcome` says whether the record may have been written
    */
   append(input: AppendInput, options?: StateAppendOptions): Promise<Result>;
   /**
-   * Resolves when the state on this node has everything that was appended, on any node, before the
-   * call: a read of the state is linearizable then.
+   * Resolves when this node's state includes everything that was appended on any node before the
+   * call. A read of the state is then linearizable.
    */
   readable(options?: StateCallOptions): Promise<void>;
 }
@@ -67,68 +67,78 @@ interface Appender {
 
 export interface ReplicatedStateOptions<Result> {
   readonly node: NodeApi;
-  /** What the node was started with, to protect the state. Absent: it does not. */
+  /**
+   * The object through which the node learns about the state, so that it can protect the state. If
+   * omitted, the node does not protect it.
+   */
   readonly embedded?: EmbeddedState | undefined;
   readonly machine: StateMachine<Result>;
-  /** Appends each record once, through any leader. */
+  /** Appends each record at most once, whichever node is the leader. */
   readonly producer: Appender;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
-  /** Bytes of records after which the leader saves the state in the log. */
+  /** The leader saves the state in the log after this many bytes of records. */
   readonly snapshotEveryBytes: number;
-  /** The largest part of a snapshot that is one record. */
+  /** The most bytes of a snapshot that go into one record. */
   readonly pieceBytes: number;
-  /** The state machine has thrown: the node cannot go on. */
+  /** Called when the state machine has thrown, so that the node cannot continue. */
   readonly fail: (error: Error) => void;
 }
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 const READ_BYTES = 512 << 10;
 const PAUSE_MS = 20;
-/** After a snapshot that could not be written, because of a full disk for example. */
+/** The pause after a snapshot could not be written, for example because the disk is full. */
 const SAVE_AGAIN_MS = 2000;
 
 /**
- * The state machine of one node. It reads the log of its node; nothing else is stored.
+ * Runs the state machine of one node. It reads the node's log, and stores nothing else.
  *
- * The leader's node now and then appends a snapshot of the state to the log, as records, and then
- * trims the log below the offset up to which the snapshot reaches. A state that is older than the
- * start of the log continues from the first complete snapshot in it. Why that is always right:
- * docs/guide/embedding.md.
+ * From time to time the leader appends a snapshot of the state to the log, as records, and then
+ * trims the records that the snapshot covers. A state that is older than the start of the log is
+ * restored from the first complete snapshot in the log. docs/guide/embedding.md explains why this
+ * is always correct.
  */
 export class ReplicatedState<Result> implements StateNode<Result> {
   readonly #options: ReplicatedStateOptions<Result>;
   readonly #stopping = newController();
-  /** Ends the calls that wait for the state: the node has stopped, or the state is lost. */
+  /** Aborts the calls that wait for the state, when the node stops or the state is lost. */
   #serving = newController();
-  /** Ends the wait for records when the leader changes: a new one may have to save the state. */
+  /**
+   * Aborts the wait for records when the leader changes, because a new leader may have to save the
+   * state.
+   */
   #leadership = new AbortController();
   readonly #stopWatching: () => void;
   readonly #embedded: EmbeddedState;
   readonly #slice: TimeSlice;
-  /** Why the log cannot be read at present. */
+  /** The reason why the log currently cannot be read. */
   #readError: LogError | undefined;
-  /** A snapshot that covers this start of the log ends before `end`, or there is none. */
+  /** The range to search for a snapshot. If one covers `logStart`, it ends before `end`. */
   #search: { readonly logStart: number; readonly end: number } | undefined;
-  /** Offset of the next record to apply. */
+  /** The offset of the next record to apply. */
   #next = Offset(0);
-  /** Offset of the next record to read; after `next` while a snapshot is looked for. */
+  /**
+   * The offset of the next record to read. It is ahead of `#next` during the search for a snapshot.
+   */
   #position = Offset(0);
   readonly #applied = new HighWatermarkWaiters(Offset(0));
   #snapshots = new SnapshotReader();
-  /** Start of the log, as far as this node knows. */
+  /** The start of the log, as far as this node knows. */
   #logStart = 0;
-  /** Up to where the newest complete snapshot reaches, and its size. */
+  /**
+   * The offset up to which the newest complete snapshot covers the log, and the snapshot's size.
+   */
   #newest: Pick<StateSnapshot, "covered" | "bytes"> = { covered: 0, bytes: 0 };
   #bytesSinceSnapshot = 0;
-  /** The end of the leader's log when a snapshot became due. */
+  /** The end of the leader's log at the time when a snapshot became due. */
   #dueAt: number | undefined;
-  /** A snapshot is being written, or the log trimmed. */
+  /** True while a snapshot is being written or the log is being trimmed. */
   #isSaving = false;
-  /** For each append under way, the offset before which its record cannot be. */
+  /** For each pending append, the lowest offset that its record can have. */
   readonly #appends = new Set<{ readonly from: number }>();
-  /** What `apply` returned for records that may be those of appends under way. */
+  /** The results of `apply`, by offset, for records that may belong to pending appends. */
   readonly #results = new Map<number, Result>();
 
   constructor(options: ReplicatedStateOptions<Result>) {
@@ -185,14 +195,14 @@ export class ReplicatedState<Result> implements StateNode<Result> {
           if (highWatermark === 0) return;
           return await this.#applied.wait(Offset(highWatermark - 1), { signal });
         } catch (thrown) {
-          // There is no leader for a moment.
+          // Retry while there is briefly no leader.
           if (!LogError.from(thrown).retryable) throw thrown;
           await pause(scheduler, PAUSE_MS);
         }
     });
   }
 
-  /** Ends all calls that wait. */
+  /** Stops applying records, and ends all waiting calls. */
   stop(): void {
     const closed = new LogError("CLOSED", `${this.nodeId} is closed`);
     this.#stopping.abort(closed);
@@ -201,7 +211,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     this.#applied.close();
   }
 
-  /** Reads and applies until the node stops. */
+  /** Reads and applies records until the node stops. */
   async #follow(): Promise<void> {
     const { fail, node, scheduler } = this.#options;
     while (!this.#isStopped)
@@ -241,19 +251,19 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     return this.#stopping.signal.aborted;
   }
 
-  /** The state is older than the log: from now on only a snapshot helps. */
+  /** Whether the state is older than the start of the log, so that it needs a snapshot. */
   get #isOlder(): boolean {
     return this.#next < this.#position;
   }
 
-  /** Looks for a snapshot from the new start of the log on. */
+  /** Begins to search for a snapshot at the new start of the log. */
   #seekSnapshotFrom(logStart: number): void {
     this.#logStart = logStart;
     this.#position = Offset(logStart);
     this.#snapshots = new SnapshotReader();
   }
 
-  /** Ends all calls if the committed log has no snapshot to continue from. */
+  /** Ends all calls if the committed log has no snapshot from which to restore the state. */
   async #checkLost(): Promise<void> {
     const logStart = this.#logStart;
     // A snapshot is committed before the trim that needs it, but this node may not have it yet.
@@ -268,7 +278,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     this.#serving.abort(stateLost(this.nodeId, logStart));
   }
 
-  /** Applies the records that were read, or looks for a snapshot among them. */
+  /** Applies the records that were read, or searches them for a snapshot. */
   async #take({ run }: ReadAnswer): Promise<void> {
     this.#bytesSinceSnapshot += run.byteLength;
     const records: LogRecord[] = [];
@@ -284,7 +294,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
       if (found === undefined && !isOlder) await this.#apply(record);
       if (found?.isComplete === true) {
         this.#noteSnapshot(found);
-        // One that reaches less far would need records that are trimmed.
+        // A snapshot that covers less than the trimmed part is useless: it needs trimmed records.
         if (isOlder && found.covered >= this.#logStart) return this.#restore(found);
       }
       this.#position = Offset(record.offset + 1);
@@ -292,7 +302,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     }
   }
 
-  /** Readers that wait for what is applied so far go on, and the node answers its peers. */
+  /** Wakes the readers of the records applied so far, and lets the node answer its peers. */
   async #giveTurn(): Promise<void> {
     this.#applied.advance(this.#next);
     await this.#slice.next();
@@ -313,11 +323,11 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     if (this.#appends.size > 0) this.#results.set(record.offset, result);
   }
 
-  /** The records after those that the snapshot covers are read next. */
+  /** Restores a snapshot, and continues reading after the records that it covers. */
   async #restore({ bytes, content, covered }: StateSnapshot): Promise<void> {
     const { machine } = this.#options;
     const what = `restore the snapshot up to offset ${covered}`;
-    // Not from the pool of small buffers: the state machine may use all of `snapshot.buffer`.
+    // Avoid the shared pool of small buffers: the state machine may use all of `snapshot.buffer`.
     const snapshot = Buffer.alloc(bytes);
     let at = 0;
     for (const piece of content) {
@@ -332,7 +342,10 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     this.#serving = newController();
   }
 
-  /** On the leader: appends a snapshot if one is due, and trims what the newest one covers. */
+  /**
+   * If this node is the leader, appends a snapshot when one is due, and trims the records that the
+   * newest snapshot covers.
+   */
   async #save(): Promise<void> {
     const { machine, node, snapshotEveryBytes } = this.#options;
     const { bytes, covered } = this.#newest;
@@ -346,7 +359,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const next = this.#next;
     let content: Uint8Array | undefined;
     if (isMissing || isDue) {
-      // The part of the log that is not read yet may have a snapshot, after a start for example.
+      // Catch up first: the unread part of the log may have a snapshot, for example after a start.
       this.#dueAt ??= nextOffset;
       if (next < this.#dueAt) return;
       content = await called("make a snapshot", async () => copyOf(await machine.snapshot()));
@@ -355,11 +368,13 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     void this.#write(next, content).finally(() => (this.#isSaving = false));
   }
 
-  /** Never rejects: the next leader does what this one could not. */
+  /**
+   * Writes the snapshot, if any, and trims the log. Never rejects, because a leader retries later.
+   */
   async #write(covered: number, content: Uint8Array | undefined): Promise<void> {
     const { node, scheduler } = this.#options;
     try {
-      // Only what this node has read again is certain to be complete for all others.
+      // Trim only after reading the snapshot back, which proves that it is complete for all nodes.
       if (content !== undefined) await this.#applied.wait(await this.#append(covered, content));
       await node.defaultLog.replica().maintenance.trim(Offset(this.#newest.covered));
     } catch {
@@ -367,7 +382,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     }
   }
 
-  /** Appends a snapshot in pieces, one after the other; returns the offset of the last one. */
+  /** Appends a snapshot piece by piece, and returns the offset of the last piece. */
   async #append(covered: number, content: Uint8Array): Promise<Offset> {
     const { node, pieceBytes, random } = this.#options;
     const id = randomHex(random, 8);
@@ -386,7 +401,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     }
   }
 
-  /** Forgets the results that no append under way can need. */
+  /** Forgets the results that no pending append can need. */
   #forgetResults(): void {
     const [oldest] = this.#appends;
     for (const offset of this.#results.keys()) {
@@ -395,7 +410,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     }
   }
 
-  /** Waits for `call`, but neither longer than `timeoutMs` nor for a state that cannot come. */
+  /** Waits for `call`. Fails after `timeoutMs`, or when the node stops or the state is lost. */
   async #within<T>(timeoutMs: number, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { scheduler } = this.#options;
     const ending = new AbortController();
@@ -428,19 +443,23 @@ export class ReplicatedState<Result> implements StateNode<Result> {
 
 function newController(): AbortController {
   const controller = new AbortController();
-  // Every call that waits adds a listener: many are no leak.
+  // Every waiting call adds a listener, so a large number of them is not a leak.
   setMaxListeners(0, controller.signal);
   return controller;
 }
 
-/** What was read are views of frames that the node also sends to its peers and readers. */
+/**
+ * Copies a record's bytes, which are views of frames that the node also sends to peers and readers.
+ */
 function withOwnBytes(record: LogRecord): LogRecord {
   const { key, value } = record;
   const ownKey = key instanceof Uint8Array ? Buffer.from(key) : key;
   return { ...record, key: ownKey, value: value && Buffer.from(value) };
 }
 
-/** The bytes of a snapshot, which may be the live state: it changes while they are written. */
+/**
+ * Copies a snapshot, because its bytes may be the live state, which changes while it is written.
+ */
 function copyOf(snapshot: unknown): Uint8Array {
   if (!ArrayBuffer.isView(snapshot))
     throw new Error("it returned no bytes: return a Uint8Array, for a text Buffer.from(text)");
@@ -456,7 +475,7 @@ function stateLost(nodeId: NodeId, logStart: number): LogError {
   );
 }
 
-/** An error of the user's code. */
+/** An error that the user's state machine threw. */
 class MachineError extends Error {}
 
 async function called<T>(what: string, call: () => T | Promise<T>): Promise<T> {

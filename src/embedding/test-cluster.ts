@@ -34,29 +34,32 @@ export type { StateMachine, StateNode } from "./replicated-state.ts";
 export type { TestFault } from "./test-faults.ts";
 export type { TestProgram } from "./test-program.ts";
 
-/** On disk, synced, on a majority. */
+/** The acknowledgement that a record is synced to disk on a majority of the nodes. */
 export interface AppendAck {
   readonly offset: number;
   readonly term: number;
 }
 
 export interface TestClusterOptions<Machine extends StateMachine = StateMachine> {
-  /** Decides all that is random. The same seed and the same calls always give the same run. */
+  /** The seed of all randomness. The same seed and the same calls always produce the same run. */
   readonly seed: number;
-  /** Makes the state machine of a node, at every start of its process. Absent: there are none. */
+  /**
+   * Creates the state machine of a node whenever its process starts. If omitted, nodes have none.
+   */
   readonly stateMachine?: ((nodeId: string) => Machine) | undefined;
-  /** Bytes of records after which the state is saved in the log. Default 16 KiB. */
+  /** The state is saved in the log after this many bytes of records. Default 16 KiB. */
   readonly snapshotEveryBytes?: number | undefined;
-  /** As for `admin.changeSettings`. A view needs `cleanupPolicy: "compact"`. */
+  /** The log's settings, as for `admin.changeSettings`. A view needs `cleanupPolicy: "compact"`. */
   readonly settings?: Partial<LogSettings> | undefined;
   /**
-   * The test fails so long after its first `connect`, `start` or `startFaults`, or after its start
-   * if it has `settings`: it probably waits for something that never comes. Default 300 000.
+   * The test fails after this much simulated time, because it probably waits for something that
+   * never happens. The time counts from the first `connect`, `start` or `startFaults`, or from the
+   * beginning if the test has `settings`. Default 300 000.
    */
   readonly maxSimulatedMs?: number | undefined;
 }
 
-/** A running node of the cluster, with the state machine that it has since its last start. */
+/** A running node of the cluster, with the state machine that was created at its last start. */
 export interface TestNode<Machine extends StateMachine> extends StateNode<ResultOf<Machine>> {
   readonly stateMachine: Machine;
 }
@@ -64,18 +67,18 @@ export interface TestNode<Machine extends StateMachine> extends StateNode<Result
 type ResultOf<Machine extends StateMachine> = Awaited<ReturnType<Machine["apply"]>>;
 
 export interface TestLogOptions extends StateCallOptions {
-  /** Name of a log that a client has created. Default: the default log. */
+  /** The name of a log that a client has created. By default, the call uses the default log. */
   readonly log?: string | undefined;
 }
 
 export interface TestReadOptions extends TestLogOptions, Pick<ReadOptions, "key" | "keyPrefix"> {
-  /** Default: the start of the log. */
+  /** The first offset to read. The default is the start of the log. */
   readonly from?: number | undefined;
-  /** The node that is asked; default: any that answers. */
+  /** The node to ask. By default, any node that answers is used. */
   readonly node?: string | undefined;
   /**
-   * `linearizable` (default): with all records acknowledged before the call, whichever node is
-   * asked. `local`: with those that the node has.
+   * With `linearizable` (the default), the result has all records that were acknowledged before the
+   * call, whichever node is asked. With `local`, it has the records that the node has.
    */
   readonly consistency?: "linearizable" | "local" | undefined;
 }
@@ -104,12 +107,12 @@ const MAX_SIMULATED_MS = 300_000;
 const ONE_ATTEMPT = { timeoutMs: 1500 };
 const PAUSE_MS = 20;
 const SNAPSHOT_EVERY_BYTES = 16 << 10;
-/** So small that most snapshots have several pieces. */
+/** Pieces are small, so that most snapshots have several. */
 const PIECE_BYTES = 1024;
-/** More than production clusters have. */
+/** The limit is above the size of production clusters. */
 const MAX_NODES = 9;
 
-/** So small that segments fill in a test of a few hundred records. */
+/** The sizes are small, so that a test with a few hundred records fills segments. */
 const SIZES = {
   segmentBytes: 32_768,
   maxInflightMessages: 16,
@@ -148,23 +151,23 @@ export async function createTestCluster<Machine extends StateMachine>(
 }
 
 /**
- * A simulated cluster. Time passes only while the test waits for a call of this object, or of a
- * client from `connect`; between the calls the cluster and its programs stand still.
+ * A simulated cluster. Time passes only while the test awaits a call of this object, or of a client
+ * from `connect`. Between such calls, the cluster and its programs do not run.
  */
 export class TestCluster<Machine extends StateMachine = StateMachine> implements AsyncDisposable {
   readonly #simulation: Simulation;
   readonly #time: TestTime;
-  /** The process of the test. */
+  /** The simulated process of the test itself. */
   readonly #own: ClientProcess;
   readonly #random: Random;
   readonly #options: TestClusterOptions<Machine>;
   readonly #states = new Map<SimHost, TestNode<Machine>>();
-  /** What the present process of each node knows of its state machine. */
+  /** What the current process of each node knows about its state machine. */
   readonly #embedded = new Map<NodeId, EmbeddedState>();
   readonly #programs: Program[] = [];
-  /** Nodes that have not started since their disk was empty. */
+  /** The nodes that have not started since their disk was empty. */
   readonly #empty: Set<SimHost>;
-  /** For `append`, with a producer for each log by its name. */
+  /** The client that `append` uses. `#producers` has its producer for each log. */
   #client: Client | undefined;
   readonly #producers = new Map<string, Producer>();
   #stopFaults: Cancel | undefined;
@@ -190,17 +193,17 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     });
   }
 
-  /** `n1`, `n2` … */
+  /** The names of the nodes: `n1`, `n2` … */
   get nodes(): readonly string[] {
     return this.#simulation.hosts.map(({ nodeId }) => nodeId);
   }
 
-  /** Simulated milliseconds since the start. */
+  /** The simulated milliseconds since the start. */
   get nowMs(): number {
     return this.#simulation.time.nowMs;
   }
 
-  /** What happened, a line for each event: two runs with the same seed have the same lines. */
+  /** The events of the run, one on each line. Two runs with the same seed have the same lines. */
   get trace(): readonly string[] {
     return this.#simulation.events.map((event) => {
       const { time, node = "-", facts = {} } = event;
@@ -209,12 +212,12 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     });
   }
 
-  /** As `Math.random`, but the seed decides. */
+  /** Works like `Math.random`, but the seed determines the results. */
   random(): number {
     return this.#random.next();
   }
 
-  /** The client that `connect` of `balsa` returns, for this cluster. Waits until a node answers. */
+  /** Connects to this cluster like `connect` of `balsa` does. Waits until a node answers. */
   async connect(settings?: ClientSettings): Promise<Client> {
     this.#limitTime();
     refuseOtherLog(settings);
@@ -225,8 +228,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /**
-   * Starts a program in a process of its own, which can crash. It runs while the test waits. An
-   * error that it throws fails the test's calls.
+   * Starts a program in its own simulated process, which can crash. The program runs while the test
+   * waits. If it throws, the test's calls fail.
    */
   start<Result>(name: string, code: ProgramCode<Result>): TestProgram<Result> {
     if (typeof name !== "string" || typeof code !== "function")
@@ -239,7 +242,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return program;
   }
 
-  /** From now on, faults of these kinds begin and end at random. Default: all kinds. */
+  /** Starts injecting random faults of the given kinds, by default of all kinds. */
   startFaults(faults?: readonly TestFault[]): void {
     const kinds = faultKinds(faults, this.#programs);
     if (this.#stopFaults !== undefined)
@@ -251,8 +254,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /**
-   * Ends the random faults: restores all links, and starts all nodes and the programs that a fault
-   * has crashed. Resolves when the nodes have a leader.
+   * Stops the random faults. It restores all links, and restarts the nodes and programs that a
+   * fault has crashed. Resolves when the nodes have a leader.
    */
   async stopFaults(): Promise<void> {
     this.#stopFaults?.();
@@ -275,14 +278,14 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     } catch (thrown) {
       const { code, outcome } = LogError.from(thrown);
       if (code !== "LOG_NOT_FOUND") throw thrown;
-      // The name may mean a later log by now.
+      // The name may belong to a newer log by now, which needs a new producer.
       if (this.#producers.get(log) === producer) this.#producers.delete(log);
       if (isKnown && outcome === "failed") return await this.append(input, options);
       throw thrown;
     }
   }
 
-  /** The committed records, with their values as text. */
+  /** Returns the committed records, with their values as text. */
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
     const { node, timeoutMs } = withLog(options);
     processMistakes.checkOptions("cluster.read()", options, READ_OPTIONS);
@@ -295,7 +298,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     );
   }
 
-  /** The node that leads, confirmed by a majority. Waits for it. */
+  /** Waits until a majority confirms a leader, and returns its name. */
   leader(options?: TestLogOptions): Promise<string> {
     const { log, timeoutMs } = withLog(options);
     processMistakes.checkOptions("cluster.leader()", options, LOG_OPTIONS);
@@ -308,7 +311,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return this.#time.wait(
       "cluster.leader()",
       this.#askAny(hosts, timeoutMs, async (host) => {
-        // Any node finds out that there is no such log.
+        // For a named log, ask followers too: any node can report that the log does not exist.
         if (leads(host) || log !== DEFAULT_LOG_NAME)
           await this.#at(host, (client) => client.log(log).offsets(ONE_ATTEMPT));
         if (leads(host)) return host.nodeId;
@@ -317,7 +320,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     );
   }
 
-  /** A running node with its state machine. */
+  /** Returns a running node with its state machine. */
   node(node: string): TestNode<Machine> {
     const found = this.#states.get(this.#host(node));
     if (found !== undefined) return found;
@@ -329,7 +332,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     });
   }
 
-  /** Lets time pass. A program uses it in place of a real timer. */
+  /** Lets simulated time pass. A program must use this instead of a real timer. */
   async sleep(ms: number): Promise<void> {
     checkDuration("the time to sleep", ms);
     await this.#time.wait("cluster.sleep()", this.#caller.sleep(ms));
@@ -352,7 +355,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     }
   }
 
-  /** Ends the node's process as a power failure does: its disk loses what was not synced. */
+  /** Ends the node's process like a power failure, so its disk loses all unsynced writes. */
   kill(node: string): void {
     const host = this.#host(node);
     if (!host.process.alive)
@@ -363,8 +366,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /**
-   * Gives a node that is down an empty disk. Later it receives everything again, and does not vote:
-   * it cannot know any more what it has promised.
+   * Empties the disk of a node that is down. After a restart the node receives the log again, but
+   * does not vote, because it has forgotten its earlier votes and acknowledgements.
    */
   wipe(node: string): void {
     const host = this.#host(node);
@@ -376,7 +379,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#empty.add(host);
   }
 
-  /** Starts a node that is down. Resolves when it listens to the others. */
+  /** Starts a node that is down. Resolves when it is listening for the other nodes. */
   async restart(node: string): Promise<void> {
     const host = this.#host(node);
     if (host.process.alive)
@@ -387,13 +390,13 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#empty.delete(host);
     this.#simulation.start(host);
     await this.#started(host);
-    // A client stays with the cluster that it has met.
+    // A client is bound to the first cluster that it reached, so a new cluster needs a new client.
     if (isNewCluster) await this.#openClient();
   }
 
   /**
-   * Cuts all links between nodes of different groups. Nodes that are in no group are another one:
-   * `partition(["n1"])` isolates n1. The test itself still reaches all nodes.
+   * Cuts all links between nodes of different groups. The nodes that are not listed form one more
+   * group, so `partition(["n1"])` isolates n1. The test itself can still reach all nodes.
    */
   partition(...groups: readonly (readonly string[])[]): void {
     const groupOf = new Map<NodeId, number>();
@@ -415,7 +418,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#simulation.network.restoreAll();
   }
 
-  /** Stops time for good. A test needs it only if it leaves a loop over a tail or group behind. */
+  /** Stops time permanently. A test needs this only if it leaves a tail or group loop running. */
   async close(): Promise<void> {
     this.#time.stop(new LogError("CLOSED", "the cluster is closed"));
   }
@@ -424,7 +427,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return this.close();
   }
 
-  /** The process of the program that calls, or that of the test. */
+  /** The process of the calling program, or of the test if no program is calling. */
   get #caller(): ClientProcess {
     return this.#time.program ?? this.#own;
   }
@@ -436,7 +439,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   #producerOf(log: string): Producer {
-    // With a name, the log recognises a repetition also where it is trimmed or compacted.
+    // A name lets the leader recognize duplicates even after the log is trimmed or compacted.
     const options = { name: "test-cluster", maxInFlight: 1 };
     const producer =
       this.#producers.get(log) ?? (this.#client as Client).log(log).producer(options);
@@ -456,7 +459,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     });
   }
 
-  /** Resolves when the node listens and has its state machine, or when its process has ended. */
+  /**
+   * Resolves when the node is listening and has its state machine, or when its process has ended.
+   */
   async #started(host: SimHost): Promise<void> {
     const { process } = host;
     const isPlain = this.#options.stateMachine === undefined;
@@ -464,7 +469,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
       await this.#time.wait(`the start of ${host.nodeId}`, this.#own.sleep(1));
   }
 
-  /** Gives a process that has just begun its state machine, as `createNode` does. */
+  /** Creates the state machine for a process that has just started, as `createNode` does. */
   async #addState(host: SimHost): Promise<void> {
     const { nodeId, process } = host;
     const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES, stateMachine } = this.#options;
@@ -527,21 +532,21 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     }
   }
 
-  /** Uses a client that asks no other node. */
+  /** Runs `use` with a client that has only this node as its endpoint and does not retry. */
   async #at<T>({ nodeId }: SimHost, use: (client: Client) => Promise<T>): Promise<T> {
     const caller = new ClientProcess(this.#simulation, this.#simulation.fork(), this.#own.process);
     await using client = await caller.connect({ endpoints: [nodeId], retry: false }, ONE_ATTEMPT);
     return await use(client);
   }
 
-  /** Only a bug ends a node here, unless the test has removed it. */
+  /** Throws if a node has halted. Unless the test removed the node, only a bug can cause that. */
   #checkNodes(): void {
     for (const { nodeId, halted } of this.#simulation.hosts)
       if (halted !== undefined && halted.kind !== "removed")
         throw new Error(`${nodeId} ended: ${halted.message}`);
   }
 
-  /** The run and its state, for the messages of errors. */
+  /** Describes the run and its state, for error messages. */
   #describe(): string {
     const { seed, hosts } = this.#simulation;
     const states = hosts.map(({ nodeId, node, process }) => {
@@ -576,7 +581,10 @@ async function readAll(
   return records;
 }
 
-/** A name in the place of the options would mean the default log. @throws LogError */
+/**
+ * Fills in the name of the log. Refuses a bare string, which would select the default log.
+ * @throws LogError INVALID_ARGUMENT
+ */
 function withLog<Options extends TestLogOptions>(
   options: Options | undefined,
 ): Partial<Options> & { readonly log: string } {

@@ -3,6 +3,7 @@ import { FatalError, LogError } from "../common/errors.ts";
 import { type Frame, frameLength } from "../common/frame.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { deferred, type Deferred } from "../common/promises.ts";
+import { sleep } from "../common/scope.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { frameRecords, iterateFrames } from "../wire/records/frame-records.ts";
 import { type CommandResult, decodeCommand, StateMachines } from "./state-machines.ts";
@@ -98,7 +99,7 @@ export class CommandApplier {
       } catch (thrown) {
         // The node has not joined yet, knows no commit index yet, or repairs an entry.
         if (!(thrown instanceof LogError) || !thrown.retryable) throw thrown;
-        await new Promise<void>((resolve) => this.#scheduler.after(RETRY_MS, resolve));
+        await sleep(this.#scheduler, RETRY_MS);
       }
     }
   }

@@ -1,3 +1,4 @@
+import { DoublingDelay } from "../common/doubling-delay.ts";
 import { LogError } from "../common/errors.ts";
 import { deletedLog, unconfirmedLog, unknownLog } from "../common/log-errors.ts";
 import {
@@ -9,6 +10,7 @@ import {
   sequenceOf,
 } from "../common/log-id.ts";
 import { nearest } from "../common/nearest.ts";
+import { sleep } from "../common/scope.ts";
 import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";
 import type { CatalogueConsistency, NodeApi, LogApi } from "../runtime/node-api.ts";
 import type {
@@ -176,12 +178,11 @@ async function untilLed(
   id: string,
   signal: AbortSignal,
 ): Promise<void> {
-  let pauseMs = FIRST_PAUSE_MS;
+  const delay = new DoublingDelay(FIRST_PAUSE_MS, LAST_PAUSE_MS);
   while (openHere(node, id)?.healthy !== true) {
     signal.throwIfAborted();
     if (!(await node.catalogue.list("local")).some((log) => log.id === id)) return;
-    await new Promise<void>((resolve) => scheduler.after(pauseMs, resolve));
-    pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
+    await sleep(scheduler, delay.next());
   }
 }
 

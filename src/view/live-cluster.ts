@@ -33,7 +33,12 @@ export interface LiveNode {
    * Returns what the supervisor knows of the node's process. Undefined if it has no supervisor
    * here.
    */
-  readonly process?: () => { readonly state: ProcessState; readonly reason?: string | undefined };
+  readonly process?: () => {
+    readonly state: ProcessState;
+    readonly reason?: string | undefined;
+    /** Whether a signal ended the process. */
+    readonly wasKilled?: boolean;
+  };
 }
 
 /**
@@ -300,7 +305,7 @@ class WatchedNode {
     const { process: before } = this.#scene.pictures.of(nodeId);
     if (before === process) return;
     this.#enteredMs = timeMs;
-    const event = eventOf(before, process, reason);
+    const event = eventOf(before, process, this.#known?.wasKilled === true);
     const facts = { reason };
     if (event !== undefined) this.#emit({ kind: "event", timeMs, node: nodeId, event, facts });
     const isRunning = process === "up" || process === "paused";
@@ -323,14 +328,14 @@ class WatchedNode {
 function eventOf(
   before: ProcessState | undefined,
   now: ProcessState,
-  reason: string | undefined,
+  wasKilled: boolean,
 ): string | undefined {
   // What happened before the page began to watch is in the node's own trace.
   if (before === undefined) return undefined;
   if (now === "paused") return "world.paused";
   if (now === "unreachable") return "world.unreachable";
   if (now === "halted") return "world.process halted";
-  if (now === "down") return reason?.startsWith("killed") ? "world.kill" : "world.stopped";
+  if (now === "down") return wasKilled ? "world.kill" : "world.stopped";
   if (before === "paused") return "world.resumed";
   if (before === "unreachable") return "world.reconnected";
   return before === "down" || before === "halted" ? "world.process started" : undefined;

@@ -81,7 +81,7 @@ describe("the scene of running nodes", () => {
     await using cluster = await startFakeCluster(1);
     let state: ProcessState = "up";
     let reason: string | undefined;
-    const process = () => ({ state, reason });
+    const process = () => ({ state, reason, wasKilled: state === "down" });
     const { now, history } = watch([{ nodeId: "n1", address: cluster.addressOf("n1"), process }]);
     const becomes = async (next: ProcessState, why?: string) => {
       [state, reason] = [next, why];

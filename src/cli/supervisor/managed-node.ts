@@ -20,6 +20,9 @@ interface NodeObserver {
   ended(node: ManagedNode): void;
 }
 
+/** How a process ended: by a signal, by an orderly stop, or by itself. */
+type Ending = "killed" | "stopped" | "exited";
+
 /** One node as a child process: its process group, its log, its state. */
 export class ManagedNode {
   readonly spec: NodeProcess;
@@ -33,6 +36,7 @@ export class ManagedNode {
   #sinceMs = Date.now();
   #starts = 0;
   #reason: string | undefined;
+  #ending: Ending | undefined;
   #expected = false;
   /** First line on stderr that is no log line. */
   #firstError = "";
@@ -89,6 +93,7 @@ export class ManagedNode {
     this.#starts++;
     this.#expected = false;
     this.#reason = undefined;
+    this.#ending = undefined;
     this.#firstError = "";
     this.exitCode = undefined;
     this.#enter("running");
@@ -117,6 +122,7 @@ export class ManagedNode {
     if (pid === undefined) return;
     this.#expected = true;
     this.#reason = `killed by ${signal}`;
+    this.#ending = "killed";
     signalGroup(pid, signal);
     if (signal !== "SIGKILL") signalGroup(pid, "SIGCONT");
     await this.#ended;
@@ -132,6 +138,11 @@ export class ManagedNode {
     if (this.#child?.pid === undefined || this.#state !== "paused") return;
     signalGroup(this.#child.pid, "SIGCONT");
     this.#enter("running");
+  }
+
+  /** How the last process ended. Undefined before the first start, and while it runs. */
+  get ending(): Ending | undefined {
+    return this.#ending;
   }
 
   closeLog(): Promise<void> {
@@ -194,6 +205,7 @@ export class ManagedNode {
     // "close" comes after the last line of output, "exit" may come before it.
     await once(child, "close").catch((error: Error) => {
       this.#reason = error.message;
+      this.#ending = "exited";
     });
     // Somebody may delete the data directory now. The next start makes a new file.
     await this.#log.close();
@@ -202,7 +214,11 @@ export class ManagedNode {
     this.#child = undefined;
     this.#identity = undefined;
     this.#role = "unknown";
-    if (this.#state === "stopping") this.#reason = "stopped";
+    if (this.#state === "stopping") {
+      this.#reason = "stopped";
+      this.#ending = "stopped";
+    }
+    this.#ending ??= signalCode === null ? "exited" : "killed";
     const how = signalCode === null ? `exit code ${exitCode}` : `killed by ${signalCode}`;
     // SIGKILL comes from outside: what the node has printed, such as a warning, is not its cause.
     const error = signalCode === "SIGKILL" ? "" : this.#firstError.replace(/^balsa: /, "");

@@ -323,8 +323,12 @@ function liveNodeOf(node: ManagedNode): LiveNode {
     const { state, reason } = node.report();
     if (state === "running") return { state: "up" };
     if (state === "paused") return { state };
-    const hasEndedItself = reason !== undefined && !/^(killed|stopped)/.test(reason);
-    return { state: hasEndedItself ? "halted" : "down", reason };
+    const { ending } = node;
+    return {
+      state: ending === "exited" ? "halted" : "down",
+      reason,
+      wasKilled: ending === "killed",
+    };
   };
   return { nodeId, address, process };
 }

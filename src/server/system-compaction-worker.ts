@@ -21,8 +21,7 @@ const ports = {
   fileSystem: nodeFileSystem,
   codec: batchCodec,
   encryption: { cipher: aesCipher(keys), random: systemRandom },
-  pause: (delayMs: number): Promise<void> =>
-    sleep(systemScheduler, delayMs),
+  pause: (delayMs: number): Promise<void> => sleep(systemScheduler, delayMs),
 };
 
 let stopping = new AbortController();

@@ -110,7 +110,7 @@ export const append = defineCommand({
     );
     if (repeated !== undefined)
       say(`warning: the header "${repeated[0]}" is given twice: only the last value is stored`);
-    // Before any input is taken.
+    // Check that the log exists before any input is consumed.
     await logIdOf(args);
     const run = new AppendRun(args);
     try {
@@ -124,7 +124,7 @@ export const append = defineCommand({
 const PROGRESS_INTERVAL_MS = 250;
 const EXIT_OF_SIGNAL = { SIGINT: EXIT.interrupted, SIGTERM: EXIT.terminated } as const;
 
-/** Connects an import with the process: its input, output and signals. */
+/** Connects an import to the input, output and signals of the process. */
 class AppendRun {
   readonly #args: Arguments;
   readonly #json = new JsonRecords();
@@ -166,7 +166,7 @@ class AppendRun {
     if (result.end === "interrupted") throw signal.reason;
   }
 
-  /** The error, with the place to continue at. */
+  /** Returns the error, extended by the place at which the user can continue the import. */
   explained(thrown: unknown): unknown {
     if (this.#result === undefined) return thrown;
     return importFailure(thrown, this.#result, this.#args, this.#progress.summary().lastOffset);
@@ -197,7 +197,8 @@ class AppendRun {
         ignoredFields: ignoredFields.length === 0 ? undefined : ignoredFields,
         warning: warnings.join("; ") || undefined,
       });
-      // Acknowledgements on stdout are the data; the summary would be one object too many.
+      // If acknowledgements go to stdout, the summary goes to stderr so that it is not taken for
+      // one.
       if (this.#args.printAcks) say(line);
       else process.stdout.write(`${line}\n`);
       return;
@@ -237,7 +238,10 @@ class AppendRun {
   }
 }
 
-/** Aborted with a Failure by the first Ctrl-C or SIGTERM; the second one ends the process. */
+/**
+ * Returns a signal that the first Ctrl-C or SIGTERM aborts with a Failure. The second one ends the
+ * process.
+ */
 function interruption(): AbortSignal {
   const controller = new AbortController();
   for (const [name, exitCode] of Object.entries(EXIT_OF_SIGNAL))
@@ -248,7 +252,7 @@ function interruption(): AbortSignal {
   return controller.signal;
 }
 
-/** What has been acknowledged so far. */
+/** Counts the records that have been acknowledged so far. */
 class AppendProgress {
   readonly #startedAtMs = performance.now();
   records = 0;
@@ -277,7 +281,10 @@ class AppendProgress {
     };
   }
 
-  /** One line: `1 000 000 records, 98.0 MB in 3.2 s (312 500 records/s), offsets 0 to 999 999`. */
+  /**
+   * Returns a line such as `1 000 000 records, 98.0 MB in 3.2 s (312 500 records/s), offsets 0 to
+   * 999 999`.
+   */
   line(): string {
     const { records, bytes, seconds, recordsPerSecond, firstOffset, lastOffset } = this.summary();
     const what =

@@ -36,7 +36,7 @@ export const folderFlag = {
   describe: "The folder with the backups of this cluster: /mnt/backup/orders",
 } as const;
 
-/** @throws Failure for a URL */
+/** @throws Failure if the text is a URL instead of a local folder */
 function parseFolder(text: string): string {
   const problem = urlProblem(text);
   if (problem === undefined) return text;
@@ -114,17 +114,17 @@ async function backUp(
   }
 }
 
-/** `up to offset 40 000, copied from n2` */
+/** Returns a text such as `up to offset 40 000, copied from n2`. */
 function rangeText({ end, nodeId }: BackupLog): string {
   return `up to offset ${grouped(end.offset)}, copied from ${nodeId}`;
 }
 
-/** Without the list of files, which may be long. */
+/** Replaces the list of a log's files, which may be long, with their count and total size. */
 function countsOf({ files, ...rest }: BackupLog & Partial<NamedLog>) {
   return { ...rest, files: files.length, bytes: files.reduce((sum, one) => sum + one.bytes, 0) };
 }
 
-/** Files and bytes are those of all logs, positions those of the default log. */
+/** Summarizes a backup. The counts cover all logs, but the positions refer to the default log. */
 function summaryOf(backup: Backup) {
   const all = logsOf(backup).map(countsOf);
   const sum = (of: "bytes" | "files" | "newBytes") => all.reduce((s, log) => s + log[of], 0);
@@ -143,7 +143,7 @@ export const list = defineCommand({
   async run({ folder, writeOut }) {
     const { backups, corrupt } = await listBackups(nodeFileSystem, folder);
     const summaries = backups.map(summaryOf);
-    // JSON has one object for each backup, a table one row for each of its logs.
+    // JSON has one object for each backup, whereas a table has one row for each log of a backup.
     const isJson = writeOut === "json" || writeOut === "ndjson";
     const rows: readonly Row[] = isJson
       ? summaries
@@ -212,7 +212,10 @@ async function whyCorrupt(
   return faults.length === 0 ? undefined : faults.join("; ");
 }
 
-/** The folder exists and has no backup: probably a mistyped path, or a disk that is not mounted. */
+/**
+ * Returns the error for a folder that exists but has no backup. Probably the path is mistyped, or a
+ * disk is not mounted.
+ */
 export function noBackup(folder: string): Failure {
   return new Failure(
     EXIT.error,

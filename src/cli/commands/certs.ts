@@ -15,7 +15,7 @@ import { say } from "../output/terminal.ts";
 
 const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
-/** Every certificate of a node also works on its own machine. */
+/** Every node certificate includes these hosts, so that it also works on the node's own machine. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
 const flags = {

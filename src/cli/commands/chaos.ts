@@ -13,7 +13,7 @@ import { printObject, printRows } from "../output/output.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
 import { say } from "../output/terminal.ts";
 
-/** Small, so that a run seals many. */
+/** Segments are small, so that a run seals many of them. */
 const SEGMENT_BYTES = "256KiB";
 const MAX_SEED = 0x7fff_ffff;
 
@@ -148,7 +148,7 @@ async function runOnLocalCluster(
   const left: string[] = scenario.faults.flatMap((plan) =>
     possible.includes(plan) ? [] : plan.do,
   );
-  // A cluster that is not the driver's own keeps the logs that it has.
+  // The run creates and deletes logs only in a cluster that it has started itself.
   if (scenario.logs > 0) left.push("named logs");
   if (left.length > 0) log(`left out without --own: ${[...new Set(left)].join(", ")}`);
   const { dataDirectories } = cluster;
@@ -163,7 +163,7 @@ async function runOnLocalCluster(
     return { ...result, kept: keeping ? directory : undefined };
   } finally {
     if (!keeping) rmSync(directory, { recursive: true, force: true });
-    // Leaves the cluster as it was found: every node runs.
+    // Leave the cluster as it was found, with every node running.
     for (const { nodeId } of cluster.nodes) {
       await cluster.resume(nodeId);
       await cluster.start(nodeId);
@@ -172,8 +172,8 @@ async function runOnLocalCluster(
 }
 
 /**
- * Records the run beside its history, for `balsa view`. The verdict does not depend on the
- * recording.
+ * Runs the scenario and writes a recording for `balsa view` next to its history. The verdict does
+ * not depend on the recording.
  */
 async function recorded(
   directory: string,
@@ -209,7 +209,7 @@ function keptDirectory(keep: string | undefined): string {
   return keep;
 }
 
-/** @throws Failure when a promise was broken, or could not be checked */
+/** @throws Failure if the run violated a guarantee, or could not be checked */
 function requireKept(report: ChaosReport): void {
   const [first] = report.violations;
   if (report.verdict === "unknown") throw unknownVerdict(report.unchecked);

@@ -165,7 +165,10 @@ export const restart = defineCommand({
   },
 });
 
-/** Prints the progress. The first Ctrl-C asks the supervisor to stop; the second one exits. */
+/**
+ * Returns a requester that prints the progress. The first Ctrl-C asks the supervisor to stop the
+ * restart, and the second one ends the process.
+ */
 function terminalRequester(): Requester {
   const interruption = new AbortController();
   let hasProgress = false;
@@ -186,7 +189,7 @@ function terminalRequester(): Requester {
   };
 }
 
-/** Prints what the supervisor did. */
+/** Sends a request to the supervisor and prints what it did. */
 async function control(
   procfile: string,
   format: OutputFormat,

@@ -76,7 +76,8 @@ export const up = defineCommand({
     process.on("SIGINT", () => supervisor.stop(EXIT.interrupted));
     process.on("SIGTERM", () => supervisor.stop(EXIT.terminated));
     process.on("SIGHUP", () => supervisor.stop(EXIT.terminated));
-    // Also after an unexpected end; the nodes notice that their stdin closes.
+    // Remove the file after an unexpected exit too. The nodes notice the exit when their stdin
+    // closes.
     process.on("exit", () => removeClusterFile(clusterFilePath(cluster.directory)));
     process.exitCode = await supervisor.run();
   },
@@ -96,7 +97,7 @@ async function requireNoOther(procfile: string): Promise<void> {
   await cleanUpAfter(found.file, found.path);
 }
 
-/** Stops what a killed supervisor has left, and removes its file. */
+/** Stops the nodes that a killed supervisor has left running, and removes its cluster file. */
 async function cleanUpAfter({ nodes }: ClusterFile, path: string): Promise<void> {
   for (const { pid } of await stopOrphans(nodes.flatMap(({ process }) => process ?? [])))
     say(
@@ -106,7 +107,7 @@ async function cleanUpAfter({ nodes }: ClusterFile, path: string): Promise<void>
   removeClusterFile(path);
 }
 
-/** Runs the same command in a session of its own, with its output in data/supervisor.log. */
+/** Runs `cluster up` again in the background, with its output in data/supervisor.log. */
 async function startDetached(
   { processes }: LocalCluster,
   procfile: string,
@@ -115,7 +116,7 @@ async function startDetached(
   const directory = dirname(resolve(procfile));
   const path = join(directory, "data", "supervisor.log");
   mkdirSync(dirname(path), { recursive: true });
-  // It has the address of the page, which is a secret.
+  // The log contains the secret address of the page, so it is created again with a private mode.
   rmSync(path, { force: true });
   const log = openSync(path, "w", 0o600);
   const child = spawn(process.execPath, [PROGRAM, "cluster", "up", "--procfile", procfile], {
@@ -148,7 +149,7 @@ async function startDetached(
   await printObject(format, { leader, endpoints, page, supervisor: file?.supervisor.pid }, text);
 }
 
-/** The error messages of the supervisor and its nodes, without the rest of their log. */
+/** Extracts the error messages of the supervisor and its nodes from the supervisor's log. */
 function reasonIn(log: string): string {
   const lines = log.trimEnd().split("\n");
   const errors = lines.filter((line) => line.includes("balsa: "));
@@ -158,7 +159,7 @@ function reasonIn(log: string): string {
 
 const LEADER_PATIENCE_MS = 60_000;
 
-/** @throws Failure when there is no leader for a minute; the cluster keeps running */
+/** @throws Failure if no leader is elected within a minute. The cluster keeps running. */
 async function awaitLeader(directory: string, signal: AbortSignal): Promise<string | null> {
   const endMs = performance.now() + LEADER_PATIENCE_MS;
   while (!signal.aborted) {
@@ -167,7 +168,7 @@ async function awaitLeader(directory: string, signal: AbortSignal): Promise<stri
       const answer = file && (await askSupervisor(file, { verb: "awaitLeader", nodes: [] }));
       if (answer?.lines[0] !== undefined) return answer.lines[0];
     } catch (thrown) {
-      // The supervisor waits only for a moment. On a busy machine nodes take longer to start.
+      // The supervisor waits only briefly for a leader, and nodes start slowly on a busy machine.
       if (performance.now() > endMs) throw thrown;
     }
     if (performance.now() > endMs)

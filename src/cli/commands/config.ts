@@ -46,13 +46,16 @@ export const print = defineCommand({
   },
 });
 
-/** One map for each section, as in the files below `cluster/`; the rest of a key keeps its dots. */
+/**
+ * Groups the settings by section, as the files in `cluster/` do. The rest of each key keeps its
+ * dots.
+ */
 function sectionsOf(settings: readonly ResolvedSetting[]): object {
   const sections: Record<string, Record<string, unknown>> = {};
   for (const { key, value } of settings) {
     const dot = key.indexOf(".");
     const section = (sections[key.slice(0, dot)] ??= {});
-    // YAML writes these without quotes.
+    // Convert booleans and integers, so that YAML prints them without quotes.
     const isPlain = typeof value === "string" && /^(true|false|0|-?[1-9]\d*)$/.test(value);
     section[key.slice(dot + 1)] = isPlain ? JSON.parse(value) : value;
   }
@@ -105,7 +108,7 @@ export const set = defineCommand({
     const wanted = Object.fromEntries(changes) as Partial<LogSettings>;
     const { before, after } = await withLog(args, async (log) => {
       const current = await log.admin.settings();
-      // A script goes on without a question, also if it only redirects the messages.
+      // Ask only on a terminal. A script is not asked, even if it redirects only stderr.
       if (!args.yes && process.stdin.isTTY && process.stderr.isTTY)
         await confirmDeletions(log, deletionsBy(current, { ...current, ...wanted }));
       return { before: current, after: await log.admin.changeSettings(wanted) };
@@ -115,7 +118,7 @@ export const set = defineCommand({
   },
 });
 
-/** @throws Failure when the log has records, and the user does not agree to lose them */
+/** @throws Failure if the log has records and the user does not agree to lose them */
 async function confirmDeletions(log: Log, deletions: readonly string[]): Promise<void> {
   if (deletions.length === 0) return;
   const { highWatermark, logStartOffset } = await log.offsets();
@@ -141,7 +144,7 @@ function rowsOf(names: Iterable<SettingName>, settings: LogSettings): readonly R
   }));
 }
 
-/** JSON is one object by key, for scripts. */
+/** Prints the settings as a table, or for scripts as one JSON object that maps keys to values. */
 async function printSettings(
   format: OutputFormat,
   rows: readonly Row[],

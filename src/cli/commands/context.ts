@@ -46,7 +46,7 @@ export const add = defineCommand({
   async run({ name, writeOut, ...args }) {
     if (name === LOCAL || !/^[A-Za-z0-9][\w.-]*$/.test(name))
       throw invalidValue("<name>", `"${name}" cannot name a context`, "such as prod or test-2");
-    // Reports at once what no command could use.
+    // Reject unusable credentials before they are stored.
     args.connection.identity(args);
     const given: ReadonlyMap<string, unknown> = new Map(Object.entries(args));
     const context: Record<string, string> = { endpoints: resolveEndpoints(args.endpoints).join() };

@@ -64,11 +64,11 @@ export const bundle = defineCommand({
   },
 });
 
-/** Only the owner may read the file, also when it was there before with another mode. */
+/** Writes a file that only its owner may read, even if it existed before with another mode. */
 async function writePrivately(path: string, bytes: Uint8Array): Promise<void> {
   const file = await open(path, "w", 0o600);
   try {
-    // It may be a pipe or a device.
+    // The path may name a pipe or a device, whose mode must not be changed.
     if ((await file.stat()).isFile()) await file.chmod(0o600);
     await file.writeFile(bytes);
   } finally {
@@ -76,7 +76,7 @@ async function writePrivately(path: string, bytes: Uint8Array): Promise<void> {
   }
 }
 
-/** The files of a bundle, and what could not be collected. */
+/** Holds the files of a debug bundle, and a list of what could not be collected. */
 class BundleFiles {
   readonly folder: string;
   readonly missing: string[] = [];
@@ -95,7 +95,10 @@ class BundleFiles {
     this.#files.set(name, text.endsWith("\n") ? text : `${text}\n`);
   }
 
-  /** Notes a failure instead of throwing: the rest of the bundle matters all the more then. */
+  /**
+   * Runs `add`. A failure is recorded and returned instead of thrown, because the rest of the
+   * bundle is still needed.
+   */
   async collect(what: string, add: () => void | Promise<void>): Promise<Error | undefined> {
     try {
       await add();
@@ -117,7 +120,7 @@ class BundleFiles {
   }
 }
 
-/** Adds what the nodes answer. Returns the reason when none does. */
+/** Adds the answers of the nodes to the bundle. Returns the error if no node answers. */
 function addCluster(files: BundleFiles, args: ClusterArguments): Promise<Error | undefined> {
   return files.collect("the cluster", async () => {
     await requireReachable(resolveEndpoints(args.endpoints));
@@ -139,7 +142,7 @@ async function addLog(
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   const { Diagnostics, GetSettings, Members, Segments, Snapshots } = adminService();
-  // A name may be too long for a path in the archive; `log.json` has it.
+  // The name of a log may be too long for a path in the archive, so it is stored in `log.json`.
   const folder = named === undefined ? "" : `logs/${sequenceOf(named.id)}/`;
   if (named !== undefined) files.add(`${folder}log.json`, { id: named.id, name: named.name });
   const nodes = await connection.askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
@@ -171,7 +174,9 @@ async function addLog(
   files.add(`${folder}trace.ndjson`, traceFile(await askTraces(addresses, timeout, access)));
 }
 
-/** The data directories of the cluster that was started here, if it is the one to look at. */
+/**
+ * Returns the data directories of the local cluster, or none if the endpoints name another cluster.
+ */
 function localDirectories(endpoints: string | undefined): readonly string[] {
   const file = readClusterFile(clusterFilePath("."));
   const isMeant = file?.endpoints.join() === resolveEndpoints(endpoints).join();
@@ -180,12 +185,15 @@ function localDirectories(endpoints: string | undefined): readonly string[] {
 
 const MAX_LOG_BYTES = 1 << 20;
 
-/** Names and sizes of all files, and the end of the log that `cluster up` writes. */
+/**
+ * Adds the names and sizes of all files in a directory, and the end of the node's output that
+ * `cluster up` saves there.
+ */
 function addDirectory(files: BundleFiles, folder: string, directory: string): void {
   const names = readdirSync(directory, { recursive: true, encoding: "utf8" }).toSorted();
   const sizes = names.flatMap((name) => {
     const { size, mtime } = statSync(join(directory, name), { throwIfNoEntry: false }) ?? {};
-    // A running node deletes files.
+    // A running node may have deleted the file since it was listed.
     return mtime === undefined ? [] : `${mtime.toISOString()} ${size} ${name}`;
   });
   files.add(`${folder}/files.txt`, [resolve(directory), ...sizes].join("\n"));
@@ -193,7 +201,7 @@ function addDirectory(files: BundleFiles, folder: string, directory: string): vo
   if (names.includes(basename(log))) files.add(`${folder}/log.ndjson`, endOf(log));
 }
 
-/** Whole lines. */
+/** Returns the complete lines within the last {@link MAX_LOG_BYTES} of a file. */
 function endOf(path: string): string {
   const file = openSync(path, "r");
   try {
@@ -209,7 +217,7 @@ function endOf(path: string): string {
 
 const TAR_BLOCK = 512;
 
-/** The header of a file in the format ustar, which every `tar` reads. */
+/** Returns the header of a file in the ustar format, which every `tar` reads. */
 function tarHeader(name: string, bytes: number, nowMs: number): Buffer {
   const header = Buffer.alloc(TAR_BLOCK);
   const octal = (value: number, digits: number) => value.toString(8).padStart(digits, "0");
@@ -219,7 +227,7 @@ function tarHeader(name: string, bytes: number, nowMs: number): Buffer {
   header.write(octal(0, 7), 116);
   header.write(octal(bytes, 11), 124);
   header.write(octal(Math.floor(nowMs / 1000), 11), 136);
-  // The checksum is computed with spaces in its own place.
+  // The format requires spaces in the checksum field while the checksum is computed.
   header.write(" ".repeat(8), 148);
   header.write("0", 156);
   header.write("ustar\u000000", 257);

@@ -81,12 +81,12 @@ export const dump = defineCommand({
     const output = new GatheredOutput();
     let heading = "";
     let corrupt: string | undefined;
-    // Prints while it reads: a log may be larger than memory.
+    // Print while reading, because a log may be larger than memory.
     for (const path of paths)
       for await (const item of itemsOf(path)) {
         const { index, fault } = item;
         if (fault !== undefined) corrupt ??= `${item.place}: ${fault}`;
-        // Corrupt items belong to every range.
+        // Only intact items are filtered by range. Corrupt items are always shown.
         else if (index === undefined ? !isWholeLog : index < from || index > to) continue;
         if (writeOut === "json") {
           output.beginElement();
@@ -111,7 +111,10 @@ export const dump = defineCommand({
   },
 });
 
-/** Checkpoints, manifests, compacted frames, then those of the log; or those of the one file. */
+/**
+ * Yields the checkpoints, manifests, compacted frames and log frames of a directory, in that order.
+ * If `path` is a file, yields only its items.
+ */
 async function* itemsIn(
   path: string,
   format: OutputFormat,
@@ -128,7 +131,10 @@ async function* itemsIn(
     yield ofFrame(frame, format, recordsOf);
 }
 
-/** A checkpoint or a manifest. Of no entry in a range: it covers all entries before it. */
+/**
+ * Returns the item for a checkpoint or manifest. It has no index for --from and --to to match,
+ * because the file covers all earlier entries.
+ */
 function wholeFile(found: SnapshotFile): DumpItem {
   const { kind, path: file, bytes, damage: fault, checkpoint, manifest } = found;
   const state = checkpoint && Buffer.from(checkpoint.state).toString();
@@ -249,7 +255,7 @@ interface DumpedRecord {
   readonly value: ReturnType<typeof bytesJson> | null;
 }
 
-/** The records of a frame; absent if their key is not there. */
+/** Returns the records of a frame, or undefined if the key to decrypt them is missing. */
 type RecordReader = (frame: DumpedFrame) => readonly DumpedRecord[] | undefined;
 
 async function cipherIn(keyFile: string | undefined): Promise<PayloadCipher | undefined> {

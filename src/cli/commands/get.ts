@@ -42,7 +42,7 @@ export const get = defineCommand({
     const { offset: target, explain, writeOut } = args;
     if (explain && writeOut === "simple")
       throw invalidValue("--explain", "-w simple prints the value alone", "leave out one of them");
-    // Before the record is read: that would fill the caches, and hide the reads.
+    // Explain the lookup first. Reading the record would fill the caches and hide the disk reads.
     const explained = explain ? await explainLookup(args, target) : undefined;
     const from = explained === undefined || "offset" in target ? target : explained;
     const record = await withLog(args, (log) => readOne(log, from));
@@ -65,7 +65,7 @@ function offsetOrTime(text: string): Target {
   throw new InvalidValue(`"${text}" is no time: write @2026-01-31T12:00:00Z, or @ and a Unix time`);
 }
 
-/** Asks the leader where it keeps a record. */
+/** Asks the leader where it stores a record. */
 async function locate(args: LogCommandArguments, request: LocateRequest): Promise<LocateResponse> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
@@ -83,7 +83,8 @@ async function explainLookup(
   const wanted = "offset" in target ? target : { offset: 0, atTimestamp: target.timestamp };
   const location = await locate(args, { ...wanted, explain: true }).catch(async (thrown) => {
     if (LogError.from(thrown).code !== "OFFSET_BEYOND_END") throw thrown;
-    // That node may be behind, so a majority has to confirm that there is no such record.
+    // The node that answered may be behind, so a majority must confirm that the record does not
+    // exist.
     await withLog(args, (log) => readOne(log, target));
     return locate(args, { ...wanted, explain: true });
   });
@@ -99,7 +100,7 @@ function lookupText({ nodeId, steps }: LocateResponse): string {
   return [`${nodeId} found it ${readsText(steps)}`, ...lines, "", WHY_ONE_INDEX_ENTRY].join("\n");
 }
 
-/** @throws LogError OFFSET_BEYOND_END, instead of waiting for a future record */
+/** @throws LogError OFFSET_BEYOND_END if the record does not exist; it does not wait for it */
 async function readOne(log: Log, from: Target): Promise<LogRecord> {
   const { highWatermark } = await log.offsets();
   if ("timestamp" in from) {
@@ -121,7 +122,9 @@ async function readOne(log: Log, from: Target): Promise<LogRecord> {
   });
 }
 
-/** One long name of a header must not widen the lines of all others. */
+/**
+ * Labels are padded to at most this width, so that one long header name does not widen all lines.
+ */
 const MAX_LABEL_WIDTH = 40;
 
 function asText(record: LogRecord, location: LocateResponse): string {

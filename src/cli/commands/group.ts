@@ -23,7 +23,7 @@ const COLUMNS: readonly Column<ConsumerGroup>[] = [
 const LOST =
   "were deleted before the group read them; `balsa group seek GROUP --to start` accepts the loss";
 
-/** Only in a log that has such groups. */
+/** This column is shown only if a group reads another log than the one that stores it. */
 const SOURCE: Column<ConsumerGroup> = { header: "SOURCE", value: sourceText };
 
 export const list = defineCommand({
@@ -91,7 +91,7 @@ export const seek = defineCommand({
   async run(args) {
     const from = parseFrom("--to", args.to);
     await withLog(args, async (log, client) => {
-      // Asked first, so that a failure does not hide a seek that has happened.
+      // Ask before the seek, so that a failure of this call cannot hide a successful seek.
       const isOffset = typeof from === "object" && "offset" in from;
       const highWatermark = isOffset ? await endOfSource(client, log, args) : Infinity;
       const nextOffset = await log.admin.seekGroup(args.group, from, { source: args.source });
@@ -106,16 +106,16 @@ export const seek = defineCommand({
   },
 });
 
-/** The high watermark of the log that the group reads. */
+/** Returns the high watermark of the log that the group reads. */
 async function endOfSource(
   client: Client,
   log: Log,
   { group, source }: { readonly group: string; readonly source?: string | undefined },
 ): Promise<number> {
-  // It waits for a leader, which the next call does not.
+  // This call waits for a leader, which `admin.names()` does not.
   const own = await log.offsets();
   const name = source ?? (await log.admin.names()).groups.find((one) => one.name === group)?.source;
-  // The seek itself refuses a source that is deleted or hidden.
+  // If the source is deleted or hidden, the seek itself reports the error.
   return (typeof name === "string" && name !== "" ? await client.log(name).offsets() : own)
     .highWatermark;
 }

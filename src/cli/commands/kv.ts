@@ -169,7 +169,7 @@ function warnOfTextMarks(value: Buffer): void {
   if (marks.warning !== undefined) say(`warning: ${marks.warning}`);
 }
 
-/** Prints many small objects, each as a line or as JSON. */
+/** Prints many small objects, each as a line of text or as JSON. */
 class Printer {
   readonly #format: OutputFormat;
   readonly #output = new GatheredOutput();
@@ -178,7 +178,7 @@ class Printer {
     this.#format = format;
   }
 
-  /** `cells` are what a person reads. */
+  /** Prints `object` if the format is JSON, and otherwise `cells` separated by tabs. */
   async line(object: object, cells: readonly (string | Uint8Array)[]): Promise<void> {
     const output = this.#output;
     if (this.#format === "json") output.beginElement();

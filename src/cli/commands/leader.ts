@@ -119,14 +119,14 @@ export const history = defineCommand({
   },
 });
 
-/** One term with a leader. Times are milliseconds since 1970. */
+/** A term that had a leader. Times are in milliseconds since 1970. */
 export interface Leadership {
   readonly term: number;
   readonly leader: string;
   readonly sinceMs: number;
-  /** Absent: it still leads. */
+  /** The time at which the next leader took over. Undefined for the latest leader. */
   readonly untilMs: number | undefined;
-  /** Why there was an election, in words. */
+  /** The reason for the election, as text for the user. */
   readonly why: string;
 }
 
@@ -143,7 +143,7 @@ async function historyOf(args: LogCommandArguments): Promise<readonly Leadership
 }
 
 /**
- * The leaders in the events of all nodes, oldest first. A leader that has restarted does not
+ * Finds the leaders in the events of all nodes, oldest first. A leader that has restarted does not
  * remember its election, but its followers do.
  */
 export function leadershipsOf(events: readonly TraceEvent[]): readonly Leadership[] {
@@ -171,7 +171,7 @@ function reasonOf(
   const of = (name: TraceEvent["event"], node: string) =>
     events.filter((event) => event.event === name && event.node === node);
   const previous = before?.leader;
-  // The candidate and its voters know that the leader asked for the election.
+  // After a leadership transfer, the events of the candidate and its voters carry this fact.
   if (events.some((event) => event.facts["transfer"] === true && event.term === term))
     return `${previous ?? "the leader before"} handed over`;
   if (before === undefined || previous === undefined) return "the first that is remembered";
@@ -179,7 +179,7 @@ function reasonOf(
   if (election === undefined) return `unknown: ${leader} has restarted since`;
   const during = ({ time }: TraceEvent) => time >= before.sinceMs && time <= election.time;
   if (of("disk.stalled", previous).some(during)) return `the disk of ${previous} did not answer`;
-  // Its own term ended without a newer one: no majority answered it.
+  // A leader that steps down without seeing a newer term has lost contact with the majority.
   const gaveUp = of("leader.steppedDown", previous).some(
     (event) => during(event) && event.term === before.term,
   );

@@ -72,20 +72,23 @@ export const lesson = defineCommand({
   },
 });
 
-/** The nodes of a lesson, and what is known of them. */
+/** The real or simulated nodes of a lesson, and their recorded history. */
 interface LessonNodes {
   readonly areReal: boolean;
   readonly history: SceneHistory;
-  /** Time of the scene: what happened until then is known. */
+  /** The current time of the scene. The history is complete up to this time. */
   readonly nowMs: number;
   /** Waits until something may have happened. */
   goOn(): Promise<void>;
-  /** Helps with a step, or says how the learner does it. */
+  /** Performs a step on simulated nodes, or tells the learner how to perform it on real ones. */
   begin(step: LessonStep, run: LessonRun): Promise<void>;
   close(): void;
 }
 
-/** Events of this time belong together: the election on all nodes is one sentence. */
+/**
+ * Events are printed with this delay, so that related ones can be merged. For example, the events
+ * of one election on all nodes become one sentence.
+ */
 const TOGETHER_MS = 700;
 
 async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
@@ -126,10 +129,12 @@ async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
   await print("", `The next lesson: balsa lesson ${next.id}${flag}`);
 }
 
-/** A log under load deletes a segment many times a second. */
+/**
+ * Similar events are printed at most this often. A log under load deletes many segments a second.
+ */
 const REPEATED_MAX = 3;
 
-/** Returns what prints the events up to a time that it has not printed yet. */
+/** Returns a function that prints all events up to a given time that it has not printed yet. */
 function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number) => Promise<void> {
   let toldMs = beganMs;
   const timesTold = new Map<string, number>();
@@ -149,7 +154,7 @@ function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number
   };
 }
 
-/** The nodes of `balsa cluster up`, as its page sees them. */
+/** Follows the nodes of `balsa cluster up` through the scene that its page serves. */
 async function realNodes(procfile: string): Promise<LessonNodes> {
   const { page } = await requireAnswer(procfile, { verb: "page", nodes: [] });
   if (page === undefined)
@@ -185,7 +190,7 @@ async function realNodes(procfile: string): Promise<LessonNodes> {
     },
     close: () => void input.destroy(),
   };
-  // The scene begins with the last minute.
+  // The scene starts with past events. Wait until it has reached the present.
   while (Date.now() - originMs - history.endMs > SHORT_MS) await nodes.goOn();
   await untilLevel(nodes);
   return nodes;
@@ -195,7 +200,7 @@ const LOOK_EVERY_MS = 50;
 const SHORT_MS = 500;
 const PATIENCE_MS = 3000;
 
-/** A lesson begins with all nodes. */
+/** Waits until all nodes run and are up to date, because every lesson starts from that state. */
 async function untilLevel(nodes: LessonNodes): Promise<void> {
   const hintMs = performance.now() + PATIENCE_MS;
   let isTold = false;
@@ -209,7 +214,7 @@ async function untilLevel(nodes: LessonNodes): Promise<void> {
 
 const APPEND_AGAIN_MS = 700;
 
-/** Nodes in a simulation: its time passes as fast as it can be computed. */
+/** Starts simulated nodes. Their time passes as fast as it can be computed. */
 async function simulatedNodes({ scenario, startMs }: Lesson): Promise<LessonNodes> {
   const { Sandbox } = await import("../../sim/sandbox/sandbox.ts");
   const history = new SceneHistory();
@@ -243,7 +248,7 @@ async function simulatedNodes({ scenario, startMs }: Lesson): Promise<LessonNode
 
 const WIDTH = 80;
 
-/** Prints paragraphs. A line that is indented stays as it is. */
+/** Prints paragraphs and wraps them, except for indented lines. */
 async function print(...paragraphs: readonly string[]): Promise<void> {
   for (const paragraph of paragraphs) {
     const lines = [""];

@@ -63,7 +63,7 @@ const COLUMNS: readonly Column<LogInfo>[] = [
   { header: "BYTES", align: "right", value: ({ bytes }) => bytes },
 ];
 
-/** Only if a log has one. */
+/** This column is shown only if at least one log has a note. */
 const NOTE: Column<LogInfo> = { header: "NOTE", value: noteOn };
 
 function noteOn({ corruption, unconfirmed }: LogInfo): string {
@@ -94,7 +94,9 @@ export const list = defineCommand({
   },
 });
 
-/** Nodes from before named logs cannot list their one log. */
+/**
+ * Returns the status of the default log from nodes that predate named logs, and cannot list logs.
+ */
 async function statusOfOnlyLog({
   connection,
   endpoints,
@@ -113,7 +115,7 @@ export const describe = defineCommand({
   async run(args) {
     const { log, values } = await withClient(args, async (client) => {
       const found = await client.logs.describe(args.name);
-      // Its settings may lie behind the corrupt entry.
+      // The settings may be stored after the corrupt entry, so they cannot be shown.
       if (found.corruption !== undefined && found.leader === null)
         throw new LogError("CORRUPT", `log ${args.name}: ${found.corruption}`, {
           hint: "`balsa check` says what to do",

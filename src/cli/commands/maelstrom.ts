@@ -13,7 +13,9 @@ import { exitBecause, exitOnUnexpected } from "../node-exit.ts";
 import { LineSplitter } from "../../wire/records/line-splitter.ts";
 import { logFormatFlag } from "./start.ts";
 
-/** The largest message between nodes, in base64, and more than any client needs. */
+/**
+ * A line can hold the largest message between nodes in base64, which is more than a client needs.
+ */
 const MAX_LINE_BYTES = 16 << 20;
 const MAX_UNREAD_BYTES = 64 << 20;
 
@@ -53,7 +55,7 @@ export const maelstrom = defineCommand({
       trace: (event) => logger.trace(event),
       halt: exitBecause,
       write: (line) => {
-        // A workbench that does not read loses messages, as on any network.
+        // If the workbench does not read its input, messages are dropped, as on a real network.
         if (process.stdout.writableLength < MAX_UNREAD_BYTES) process.stdout.write(`${line}\n`);
       },
       complain,
@@ -73,7 +75,7 @@ export const maelstrom = defineCommand({
   },
 });
 
-/** Resolves to the exit code at the end of the input, or at a signal. */
+/** Passes stdin to `take`. Resolves to the exit code when the input ends or a signal arrives. */
 function inputEnds(take: (chunk: Buffer) => void): Promise<number> {
   const ended = deferred<number>();
   process.stdin.on("data", take);
@@ -84,16 +86,20 @@ function inputEnds(take: (chunk: Buffer) => void): Promise<number> {
   return ended.promise;
 }
 
-/** A directory that is deleted at exit; after a SIGKILL, by a shell that waits for the end. */
+/**
+ * Creates a directory that is deleted at exit. After a SIGKILL, a shell that waits for the end of
+ * this process deletes it.
+ */
 function temporaryDirectory(): string {
   const directory = join(tmpdir(), `balsa-maelstrom-${randomUUID()}`);
   const script = 'cat; exec rm -rf "$0"';
   const shell = spawn("sh", ["-c", script, directory], {
-    // In a group of its own, so that killing the group of this process does not kill the shell.
+    // The shell gets its own process group, so that it survives when this process's group is
+    // killed.
     detached: true,
     stdio: ["pipe", "ignore", "ignore"],
   });
-  // Without a shell the directory is left only after a SIGKILL.
+  // If the shell cannot start, the only loss is that a SIGKILL leaves the directory behind.
   shell.on("error", () => undefined);
   shell.unref();
   (shell.stdin as Socket).on("error", () => undefined).unref();

@@ -46,7 +46,10 @@ async function printMembers(
   ]);
 }
 
-/** How far a learner is, and what it becomes; whether a voter should lead. */
+/**
+ * Returns the note on a member: the progress and future role of a learner, or the rank of a
+ * preferred leader.
+ */
 export function noteOn(member: ClusterMember): string {
   const { awaitedBy, becomesVoter, catchUp, preference, replaces } = member;
   const instead = replaces === "" ? "" : ` instead of ${replaces}`;
@@ -69,8 +72,8 @@ function catchUpText(catchUp: NonNullable<ClusterMember["catchUp"]>): string {
 }
 
 /**
- * Makes a change that is about `nodeId`, or shows what it would do.
- * @param promotes wait until the node votes
+ * Makes a membership change that concerns `nodeId`. With --dry-run, only shows its effect.
+ * @param promotes whether to wait until the node is a voter
  */
 async function change(
   args: ChangeArguments,
@@ -92,13 +95,16 @@ async function change(
   });
 }
 
-/** The change is in the hands of the leader, so Ctrl-C ends only the waiting. */
+/** Exits after Ctrl-C. This ends only the waiting, because the leader carries out the change. */
 function leaveChange(nodeId: string): never {
   say(`\ninterrupted; the change of ${nodeId} may go on: \`balsa members list\` shows it`);
   process.exit(EXIT.interrupted);
 }
 
-/** The change is made: an election that follows it must not fail the command. */
+/**
+ * Lists the members, and retries during an election. The change is already made, so an election
+ * that follows it must not fail the command.
+ */
 async function membersAfterElection(
   admin: Admin,
   timeoutMs: number,
@@ -132,12 +138,14 @@ function effectText({ after, before }: MemberChange): string {
 }
 
 const LOOK_EVERY_MS = 250;
-/** Where the output is no terminal, each line stays. */
+/**
+ * If stderr is not a terminal, progress lines cannot be overwritten and are printed this rarely.
+ */
 const SAY_EVERY_MS = 5_000;
 
 /**
- * Waits until a learner votes, and shows how far it is.
- * @throws Failure when it makes no progress for `timeoutMs`. The leader still promotes it later.
+ * Waits until a learner becomes a voter, and shows its progress.
+ * @throws Failure if it makes no progress for `timeoutMs`. The leader still promotes it later.
  */
 async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Promise<void> {
   const isTerminal = process.stderr.isTTY;
@@ -150,7 +158,7 @@ async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Pr
     const found = await memberNow(client.admin, nodeId);
     if (found?.role === "voter") break;
     address = found?.peerAddress || address;
-    // It votes in the default log first, and then copies the others.
+    // The node becomes a voter in the default log first, and then copies the other logs.
     const [log, ...more] = found?.awaitedBy ?? [];
     const copying = log === undefined ? found : await memberNow(client.log(log).admin, nodeId);
     const catchUp = copying?.catchUp;
@@ -180,7 +188,9 @@ async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Pr
   );
 }
 
-/** Absent while no leader answers: the next one continues. */
+/**
+ * Returns the member, or undefined while no leader answers. The next leader continues the change.
+ */
 async function memberNow(admin: Admin, nodeId: string): Promise<ClusterMember | undefined> {
   try {
     return (await admin.members()).find((one) => one.nodeId === nodeId);

@@ -38,7 +38,7 @@ export const repair = defineCommand({
     const findings = apply
       ? await repairDataDirectory(nodeFileSystem, dir, { apply, only })
       : await findOnly(dir, only);
-    // The next start finishes an interrupted write: that is no corruption.
+    // An interrupted write does not count as corruption, because the next start repairs it.
     const remaining = findings.filter(
       ({ kind }) => kind !== "start" && kind !== "unused" && !(apply && kind === "mend"),
     );
@@ -64,7 +64,7 @@ export const repair = defineCommand({
   },
 });
 
-/** The repair of a finding: without `--apply`, and with it. */
+/** The text for each kind of repair, without `--apply` and with it. */
 const STEPS: Readonly<Record<RepairKind, readonly [planned: string, done: string]>> = {
   mend: ["would be repaired", "repaired"],
   start: ["the next start repairs it", "the next start repairs it"],
@@ -75,11 +75,14 @@ const STEPS: Readonly<Record<RepairKind, readonly [planned: string, done: string
 
 const OWN_NAMES = /^(?:identity\.[01]|hard-state\.[01]|log)$/;
 
-/** Without this check a mistyped path would look like a directory that has lost everything. */
+/**
+ * Checks that `path` is a data directory. Otherwise a mistyped path would look like a data
+ * directory that has lost all its files.
+ */
 export async function requireDataDirectory(path: string): Promise<void> {
   const names = await nodeFileSystem.list(path);
   const { log } = (await storedIdentity(nodeFileSystem, path)) ?? {};
-  // The lock of a node is in its data directory.
+  // The folder of a named log is refused, because the node's lock is in the data directory.
   if (log !== undefined)
     throw invalidValue(
       "<dir>",
@@ -94,10 +97,13 @@ export async function requireDataDirectory(path: string): Promise<void> {
   );
 }
 
-/** Holds the lock: half-written groups of a running node would look like corruption. */
+/**
+ * Finds corruption without repairing it. It takes the lock, because the unfinished writes of a
+ * running node would look like corruption.
+ */
 async function findOnly(path: string, only: string | undefined): Promise<readonly RepairFinding[]> {
   const names = await nodeFileSystem.list(path);
-  // A missing directory is reported by the repair.
+  // `repairDataDirectory` reports a missing directory.
   const lock = names === undefined ? undefined : await nodeFileSystem.lock(path);
   try {
     return await repairDataDirectory(nodeFileSystem, path, { apply: false, only });

@@ -15,7 +15,7 @@ import { asTable, printObject, writeText } from "../output/output.ts";
 import { ask, say } from "../output/terminal.ts";
 import { requireDataDirectory } from "./repair.ts";
 
-/** So much of a cluster's id is enough to confirm it. */
+/** The user confirms a rescue by typing at least this many characters of the cluster id. */
 const SHORT_ID_LENGTH = 8;
 
 export const rescue = defineCommand({
@@ -48,10 +48,10 @@ export const rescue = defineCommand({
     ["rescue data/n1 data/n2 --cluster 5f3a90c1", "the same from a script"],
   ],
   async run({ dir, dryRun, cluster, writeOut }) {
-    // The shell completes names of directories with a slash.
+    // Shell completion adds a slash to directory names.
     const paths = [...new Set(dir.map((path) => path.replace(/(?<=.)\/+$/, "")))];
     for (const path of paths) await requireDataDirectory(path);
-    // This takes seconds for each GB.
+    // Reading the directories takes seconds for each GB.
     if (process.stderr.isTTY) say(`reading ${paths.join(", ")}`);
     const found = await Rescue.open({ fileSystem: nodeFileSystem, random: systemRandom }, paths);
     try {
@@ -117,7 +117,7 @@ function tableOf(survivors: readonly Survivor[]): string {
   ]);
 }
 
-/** What would be done, and what would be lost. */
+/** Describes what the rescue would do, and what would be lost. */
 function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
   const { best, log, logs, majority, why } = plan;
   const all = [plan, ...logs];
@@ -208,7 +208,7 @@ function corruptionLines({ best, log }: LogChoice, logText: string): readonly st
   return lines;
 }
 
-/** @throws Failure unless the user names the cluster */
+/** @throws Failure unless the user confirms with the id of the cluster */
 async function confirmCluster(
   clusterId: string,
   given: string | undefined,

@@ -89,7 +89,7 @@ export const restore = defineCommand({
     await printObject(writeOut, made, [...planLines(restored), ...outcome].join("\n"));
     for (const note of notes) say(note);
     if (to !== undefined && "offset" in to) warnOfBatch(restored, to.offset, log);
-    // The name of a backup's file is its time.
+    // Backup files are named after their time, so newer ones sort later.
     const newest = backupPath(folder, (all.at(-1) as Backup).id);
     const unread = corrupt.map(({ path }) => path).filter((path) => path > newest);
     const wantsNewest = to === undefined || log !== undefined || logs.some(endsEarly);
@@ -97,14 +97,18 @@ export const restore = defineCommand({
   },
 });
 
-/** @throws InvalidValue */
+/** @throws InvalidValue if a name is invalid or repeated */
 function parseNodes(text: string): readonly string[] {
   const nodes = text.split(",").map(parseName);
   if (new Set(nodes).size === nodes.length) return nodes;
   throw new InvalidValue(`"${text}" names a node twice`);
 }
 
-/** @throws Failure when there is no such backup */
+/**
+ * Returns the backup with this id. Without an id, returns all backups of the same cluster as the
+ * newest one.
+ * @throws Failure if no backup has the id
+ */
 function usable(backups: readonly Backup[], id: string | undefined): readonly Backup[] {
   const newest = backups.at(-1) as Backup;
   if (id === undefined) return backups.filter(({ clusterId }) => clusterId === newest.clusterId);
@@ -113,7 +117,7 @@ function usable(backups: readonly Backup[], id: string | undefined): readonly Ba
   throw invalidValue("--backup", `there is no backup ${id}`, `the newest one is ${newest.id}`);
 }
 
-/** @throws Failure unless it is clear which log ends at `to` */
+/** @throws Failure unless it is clear which log should end at `to` */
 function checkLog(
   backups: readonly Backup[],
   to: RestorePoint | undefined,
@@ -145,7 +149,7 @@ function summaryOf(log: PlannedLog) {
   };
 }
 
-/** For each log: where it ends, where it comes from, and what is missing. */
+/** Describes for each log where it ends, which backups it comes from, and what is missing. */
 function planLines({ clusterId, leftOut, logs }: Restored): readonly string[] {
   const verb = clusterId === undefined ? "would restore" : "restored";
   const which = logs.length + leftOut.length === 1 ? "log" : "default log";
@@ -158,7 +162,7 @@ function planLines({ clusterId, leftOut, logs }: Restored): readonly string[] {
   ];
 }
 
-/** `up to offset 20 from backup 20260131T120000Z` */
+/** Returns a text such as `up to offset 20 from backup 20260131T120000Z`. */
 function extentOf(log: PlannedLog): string {
   const { backups, firstOffset, nextOffset } = summaryOf(log);
   if (log.isYounger) return "empty: it was created after that time";
@@ -179,9 +183,10 @@ function warnOfBatch({ logs }: Restored, offset: number, name = DEFAULT_LOG_NAME
 }
 
 /**
- * Records that no backup could have get a warning. Corruption is an error, and so are records from
- * after the point: a script must not start such a cluster unasked.
- * @param unread the corrupt lists of backups that may have more of what was asked for
+ * Reports how the restored logs differ from what the user asked for. Records that no backup could
+ * contain cause only a warning. Corruption and records from after the restore point are errors, so
+ * that a script does not start such a cluster unnoticed.
+ * @param unread the corrupt backup files that may list more of the wanted records
  * @throws Failure
  */
 function reportShortfall({ clusterId, leftOut, logs }: Restored, unread: readonly string[]): void {

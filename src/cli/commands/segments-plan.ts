@@ -59,7 +59,7 @@ export const plan = defineCommand({
   },
 });
 
-/** Bytes a second: `5MB/s`. */
+/** Parses a rate such as `5MB/s` into bytes per second. */
 function parseRate(text: string): number {
   const [, size] = /^(.+)\/s$/.exec(text.trim()) ?? [];
   const value = size === undefined ? 0 : parseSizeBytes(size);
@@ -130,33 +130,36 @@ function amount(bytes: number): string {
   return `${Number(size.toPrecision(3))} ${units[unit]}`;
 }
 
-/** How much of an unsealed segment a restart checks a second, as measured on two cores. */
+/** The speed at which a restart checks an unsealed segment, as measured on two cores. */
 export const SCAN_BYTES_PER_SECOND = 250e6;
-/** A crash may leave the active segment and one that is closed and not sealed yet. */
+/** A crash may leave two unsealed segments: the active one, and one that was just closed. */
 const UNSEALED_SEGMENTS = 2;
-/** A segment is deleted as a whole, so the log may exceed its retention by this fraction of it. */
+/**
+ * A segment is deleted as a whole, so the log may exceed its retention by one segment. The plan
+ * limits a segment to the retention divided by this number.
+ */
 const OVERSHOOT_SHARE = 10;
-/** More frequent rolls only cost time: a seal is three syncs and a checkpoint. */
+/** More frequent rolls only cost time, because each seal takes three syncs and a checkpoint. */
 const MIN_ROLL_SECONDS = 10;
 const INDEX_ENTRY_BYTES = 48;
 const FOOTER_BYTES = 4096;
-/** `.log` and `.index`. */
+/** Each segment has a `.log` file and an `.index` file. */
 const FILES_PER_SEGMENT = 2;
 
 export interface PlanInput {
-  /** Bytes of records a second, as they are appended. */
+  /** The bytes of records that are appended per second. */
   readonly writeBytesPerSecond: number;
   readonly retention: Retention;
-  /** How long a restart may read unsealed segments. */
+  /** The time that a restart may spend reading unsealed segments. */
   readonly recoveryMs: number;
   readonly nodes: number;
-  /** Mean size of an entry: one batch of records. */
+  /** The mean size of an entry, which holds one batch of records. */
   readonly entryBytes: number;
 }
 
 type SegmentPlan = ReturnType<typeof planSegments>;
 
-/** Computes the plan. `conflicts` names the wishes that exclude one another. */
+/** Computes the plan. Its `conflicts` name the requirements that cannot be met together. */
 export function planSegments(input: PlanInput) {
   const { writeBytesPerSecond: rate, retention, recoveryMs, nodes, entryBytes } = input;
   const retentionMs = "ms" in retention ? retention.ms : (retention.bytes / rate) * 1000;

@@ -81,7 +81,10 @@ function rowOf(segment: SegmentView) {
   return { baseOffset, nextOffset, bytes, state, reason, explanation, goesAt };
 }
 
-/** The segments that the policy's own function would delete with these settings. */
+/**
+ * Returns the segments that would be deleted with these settings. It uses the same function as the
+ * nodes.
+ */
 function expiredNow(segments: readonly SegmentView[], settings: LogSettings): readonly Row[] {
   const compacted = segments.filter(({ state }) => state === "compacted");
   const remote = segments.filter(({ state }) => state === "remote");

@@ -84,7 +84,7 @@ const REMOTE_COLUMN: Column<SegmentView> = {
 };
 const FILE_COLUMN: Column<SegmentView> = { header: "FILE", value: ({ file }) => file };
 
-/** The size of the log, and the reason why its oldest segment is kept. */
+/** Describes the size of the log, and the reason why its oldest segment is kept. */
 function summaryOf({ where, segments, live }: FoundSegments): readonly string[] {
   const ends = live && `, offsets ${live.logStartOffset} to ${live.highWatermark}`;
   const count = ({ length }: readonly unknown[]) => counted(length, "segment");
@@ -113,7 +113,7 @@ function sizeOf(
   return segments.reduce((sum, segment) => sum + (segment[which] ?? 0), 0);
 }
 
-/** `6.1 MB (3.9 : 1)` */
+/** Returns the stored size and the compression ratio, such as `6.1 MB (3.9 : 1)`. */
 function ratioText(bytes: number, storedBytes: number): string {
   return `${megabytes(storedBytes)} (${(bytes / storedBytes).toFixed(1)} : 1)`;
 }
@@ -144,7 +144,8 @@ export const info = defineCommand({
     const { base } = args;
     const { where, segments, live } = await findSegments(args);
     const found = segments.filter(({ baseOffset }) => baseOffset === base);
-    // A segment without records has the base offset of the next one; JSON has the larger of both.
+    // A segment without records shares its base offset with the next one. JSON shows the larger of
+    // them.
     const [largest] = found.toSorted((a, b) => entriesIn(b) - entriesIn(a));
     if (largest === undefined) {
       const start = live?.logStartOffset ?? 0;

@@ -11,7 +11,7 @@ import { checked, printResult, progressReporter, violated } from "./sim-verdict.
 
 const VARIANTS = ["active", "last", "sealed", "across"] as const;
 const IMAGES = ["plain", "trimmed", "compacted", "compressed"] as const;
-/** Cells per message to a worker. */
+/** The number of cells in one message to a worker. */
 const BATCH = 16;
 
 export const matrix = defineCommand({
@@ -68,7 +68,7 @@ export const matrix = defineCommand({
     if (total === 0) throw invalidValue("--only", "there is no such cell");
     const reportProgress = progressReporter();
     let done = 0;
-    // An exception that nothing catches ends its worker, and with it the command.
+    // An uncaught exception ends its worker, which also ends the command.
     const next = batches.values();
     const cpuSeconds = await withWorkers<CellBatch, BatchResult>(
       packagePath("dist/cli/workers/matrix-worker.js"),
@@ -108,7 +108,9 @@ export const matrix = defineCommand({
   },
 });
 
-/** The kinds of cells that the flags choose, each with the flags that choose it alone. */
+/**
+ * Returns the kinds of cells that the flags select, each with the flags that select only that kind.
+ */
 function partsOf(args: {
   readonly variant: (typeof VARIANTS)[number] | "all";
   readonly image: (typeof IMAGES)[number] | "all";

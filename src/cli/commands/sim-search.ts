@@ -14,7 +14,10 @@ import {
   violated,
 } from "./sim-verdict.ts";
 
-/** Simulations per message to a worker: the message costs little, and the search stops soon. */
+/**
+ * The number of simulations in one message to a worker. It is large enough to make messages cheap,
+ * and small enough for the search to stop quickly.
+ */
 const BATCH = 4;
 
 export const search = defineCommand({
@@ -76,7 +79,10 @@ export const search = defineCommand({
   },
 });
 
-/** A long search need not end before its latest finding can be looked at. */
+/**
+ * Describes the progress. It includes the command that replays the latest violation, so that the
+ * user need not wait for the end of a long search.
+ */
 function progressText({ failures, seeds, violations }: Summary, total: number): string {
   const replay = failures.at(-1)?.replay;
   const text = `${seeds} of ${total} seeds, ${violations} violations`;

@@ -10,7 +10,7 @@ import { EXIT, Failure, invalidValue, unknownVerdict } from "../failure.ts";
 import { type OutputFormat, write } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
-/** The flags of commands that begin simulations. */
+/** The flags of all commands that start simulations. */
 export const simulationFlags = {
   nodes: { read: integer(), default: "3", describe: "Voters: 1 to 7" },
   duration: {
@@ -24,7 +24,7 @@ export const simulationFlags = {
   },
 } as const satisfies Flags;
 
-/** Checks the flags, and makes the options of a run. */
+/** Checks the flags and converts them into the options of a run. */
 export async function runOptions(
   flags: ArgumentsOf<typeof simulationFlags>,
   seed: number,
@@ -46,7 +46,10 @@ export function checked<T>(flag: string, read: () => T): T {
   }
 }
 
-/** Prints JSON as one line, so that a script can take the last one; otherwise the text. */
+/**
+ * Prints the text, or the object as JSON. The JSON is one line, so that a script can take the last
+ * line of the output.
+ */
 export async function printResult(
   format: OutputFormat,
   object: object,
@@ -58,7 +61,7 @@ export async function printResult(
 
 const PROGRESS_INTERVAL_MS = 5_000;
 
-/** Returns a function that prints its message to stderr, but only every five seconds. */
+/** Returns a function that prints its message to stderr, at most once every five seconds. */
 export function progressReporter(): (message: string) => void {
   let lastMs = performance.now();
   return (message) => {
@@ -68,7 +71,10 @@ export function progressReporter(): (message: string) => void {
   };
 }
 
-/** The error of a command that found a broken promise, with the command that shows it again. */
+/**
+ * Returns the error for a violated guarantee. Its hint is the command that reproduces the
+ * violation.
+ */
 export function violated({ name, message, replay }: Omit<Found, "seed">): Failure {
   return new Failure(
     EXIT.invariant,
@@ -78,19 +84,19 @@ export function violated({ name, message, replay }: Omit<Found, "seed">): Failur
   );
 }
 
-/** @throws Failure when the run broke a promise, or when there was nothing to check */
+/** @throws Failure if the run violated a guarantee, or if there was nothing to check */
 export function requireKept({ violations, unchecked, options }: RunResult): void {
   const [first] = violations;
   if (first !== undefined) throw violated({ ...first, replay: replayLine(options) });
   if (unchecked.length > 0) throw unknownVerdict(unchecked);
 }
 
-/** Node's strings end just below 512 MiB. */
+/** A string in Node.js can hold slightly less than 512 MiB. */
 const MAX_TRACE_BYTES = 500 << 20;
 
-/** @throws Failure when the file is no trace */
+/** @throws Failure if the file is not a trace */
 export async function loadTrace(file: string): Promise<TraceFile> {
-  // A trace that is not there is an error of I/O, with that exit code.
+  // Report a missing file as an I/O error, with the exit code for such errors.
   await access(file);
   const text = await readTextFile(file, { maxBytes: MAX_TRACE_BYTES });
   const { readTrace } = await import("../../sim/campaign/trace-file.ts");

@@ -70,7 +70,7 @@ const traceFile = {
   trace: { required: true, read: parsePath, describe: "A trace that `sim run --trace` wrote" },
 } as const;
 
-/** @throws Failure when the trace is that of running nodes, which has no seed */
+/** @throws Failure if the trace comes from real nodes, and therefore has no seed */
 async function loadSimulation(file: string): Promise<TraceFile> {
   const found = await loadTrace(file);
   if ((found.options as unknown) !== undefined) return found;

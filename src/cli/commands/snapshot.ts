@@ -64,16 +64,16 @@ export const list = defineCommand({
 interface Row {
   readonly kind: string;
   readonly file: string;
-  /** Last entry that it covers. */
+  /** The index of the last entry that the file covers. */
   readonly index: number | null;
   readonly bytes: number;
-  /** Known corruption, or empty. */
+  /** A description of the known corruption, or an empty string if there is none. */
   readonly damage: string;
 }
 
 interface Listing {
   readonly rows: readonly Row[];
-  /** Printed below the table. */
+  /** The lines that are printed below the table. */
   readonly lines: readonly string[];
 }
 
@@ -96,7 +96,7 @@ function filesOf(member: string | undefined, args: LogCommandArguments): Promise
         const damage = corruptionOf(damaged.find((one) => one.file === file));
         rows.push({ kind: "compacted", file, index: lastIndex, bytes, damage });
       }
-    // Only corrupt manifests are listed: a node cannot list the files that such a manifest names.
+    // A manifest is listed only if it is corrupt, because the node then cannot list its files.
     for (const found of damaged)
       if (found.file.endsWith(".manifest")) {
         const damage = corruptionOf(found);

@@ -26,7 +26,7 @@ export const start = defineCommand({
   ],
   async run(args) {
     setV8Flags();
-    // Loaded first: the modules of the node open about a hundred files.
+    // This module is loaded first, because loading the node's modules opens about a hundred files.
     const { portLimits } = await import("../../wire/ports/port-limits.ts");
     const limits = portLimits(openFileLimit());
     const { runNode } = await import("../../server/node-process.ts");

@@ -60,7 +60,7 @@ export const status = defineCommand({
   },
 });
 
-/** `log` is absent for the default log. */
+/** Returns the status of all nodes, and the name of the log unless it is the default log. */
 async function askStatusOfLog(
   args: LogCommandArguments,
 ): Promise<{ readonly nodes: Nodes; readonly log: string | undefined }> {
@@ -73,7 +73,10 @@ async function askStatusOfLog(
   return { nodes, log: logId === undefined ? undefined : chosenLog(args) };
 }
 
-/** A line for those who named no log, if the cluster has more than one. */
+/**
+ * Returns a line that mentions the other logs, if the user named no log and the cluster has more
+ * than one.
+ */
 async function otherLogs(args: LogCommandArguments, nodes: Nodes): Promise<string> {
   const mayHaveLogs = nodes.some(({ clusterVersion }) => clusterVersion >= SINCE_VERSION.logs);
   if (chosenLog(args) !== undefined || !mayHaveLogs) return "";
@@ -92,8 +95,8 @@ const MIN_INTERVAL_MS = 100;
 const MAX_ANSWER_MS = 2_000;
 
 /**
- * Asks again and again until Ctrl-C, also while no node answers. Redraws one table on a terminal;
- * elsewhere tables or JSON lines follow each other.
+ * Asks for the status repeatedly until Ctrl-C, even while no node answers. On a terminal it redraws
+ * one table. Otherwise it prints one table or JSON line after another.
  */
 async function watchStatus(
   args: LogCommandArguments,
@@ -126,7 +129,7 @@ async function watchStatus(
 
 type Nodes = readonly WireNodeStatus[];
 
-/** The line about the cluster, and the table of its nodes. */
+/** Returns a summary line for the cluster, followed by the table of its nodes. */
 export function statusText(nodes: Nodes, log?: string): string {
   const up = nodes.filter(({ role }) => role !== "down");
   const { clusterId, term, leader } = statusSummary(nodes);
@@ -145,7 +148,7 @@ export function statusText(nodes: Nodes, log?: string): string {
   return `${wrapped(parts)}${asTable(nodes, columnsFor(leaderOf(nodes)))}`;
 }
 
-/** The object that `--json` prints. */
+/** Returns the object that `--json` prints. */
 function statusSummary(nodes: Nodes) {
   const clusterId = nodes.find((node) => node.clusterId !== "")?.clusterId ?? null;
   const term = Math.max(...nodes.map((node) => node.term));
@@ -197,13 +200,16 @@ function segmentsText(segments: WireNodeStatus["segments"]): string {
   return `${segments.length} (${sealed} sealed)`;
 }
 
-/** Why the node does not serve, what is corrupt, its problems, and its transfers. */
+/**
+ * Returns the note on a node: why it does not serve, what is corrupt, its problems and its
+ * transfers.
+ */
 function noteOn(node: WireNodeStatus): string {
   const { corruption, waiting, error, problems = [], transfers } = node;
-  // gRPC's message about a refused connection is long; `--json` has all of it.
+  // Shorten gRPC's long message about a refused connection. `--json` shows all of it.
   if (error !== "") return /ECONNREFUSED/.test(error) ? "connection refused" : error;
   const running = transfers.map((transfer) => transferText(transfer.nodeId, transfer));
-  // Where the corruption stops the log, it is the reason for `waiting`.
+  // If the corruption stops the log, `waiting` already mentions it.
   const corrupt = corruption?.stopsLog === false ? `CORRUPT: ${corruption.what}` : "";
   return [waiting, corrupt, ...problems.map(({ what }) => what), ...running]
     .filter((note) => note !== "")

@@ -109,7 +109,7 @@ export const tail = defineCommand({
           }
         });
     } catch (thrown) {
-      // The output before the error stays valid JSON.
+      // Close the array, so that the output before the error is valid JSON.
       if (isArray && output.hasElements) output.endArray();
       await output.flush();
       throw thrown;
@@ -119,16 +119,19 @@ export const tail = defineCommand({
   },
 });
 
-/** @throws Failure for flags that a member of a group cannot follow */
+/** @throws Failure if --group is combined with a flag that a group member cannot obey */
 function checkGroup({ exitAtEnd, fromNode, group, until }: Arguments): void {
   if (group === undefined || !(exitAtEnd || (fromNode ?? until) !== undefined)) return;
   throw invalidValue("--group", "a group has no end and no node of its own", "use -n, or no group");
 }
 
-/** How long a record that is being written may take after a signal. */
+/** After a signal, the write of the current record gets this much time to finish. */
 const LAST_WRITE_MS = 1000;
 
-/** A signal or a failed output ends the process only after it has committed what it printed. */
+/**
+ * Prints records as a member of a consumer group. After a signal or an output error, the process
+ * commits what it has printed before it exits.
+ */
 async function printAsMember(
   log: Log,
   name: string,
@@ -145,7 +148,7 @@ async function printAsMember(
     setTimeout(() => abandon.abort(), LAST_WRITE_MS).unref();
   };
   process.on("SIGINT", stopWith(EXIT.interrupted)).on("SIGTERM", stopWith(EXIT.terminated));
-  // The write that fails gets the error too.
+  // Ignore the error event, because the failing write reports the same error.
   process.stdout.on("error", () => {}).off("error", leaveForOutput);
   let isWriting = false;
   const write = async (record: LogRecord): Promise<void> => {
@@ -161,7 +164,7 @@ async function printAsMember(
     await printGroup(log, name, { write }, { ...reading, ...signals });
   } catch (thrown) {
     if (thrown instanceof Error && "syscall" in thrown) leaveForOutput(thrown as Error);
-    // The write would keep the process alive.
+    // Exit explicitly, because the unfinished write would keep the process alive.
     if (isWriting) process.exit(printFailure(thrown, process.argv, commandLogOf(args)));
     throw thrown;
   }
@@ -169,7 +172,7 @@ async function printAsMember(
   process.stdout.on("error", leaveForOutput);
 }
 
-/** The wanted records, as they arrive. */
+/** Yields the wanted records as they arrive. */
 async function* recordsFrom(
   log: Log,
   from: ReadFrom,
@@ -180,13 +183,15 @@ async function* recordsFrom(
   const keys = keyFilter({ key, keyPrefix });
   let left = count;
   const { offset: endOffset, timestamp: endMs = Number.POSITIVE_INFINITY } = until ?? {};
-  // After a time that has passed, no record of an earlier one can be appended.
+  // If the end time has passed, no more records can be appended before it, so the tail need not
+  // wait.
   const exits = exitAtEnd || endMs <= Date.now();
   const records = log.tail({
     from,
     to: exits ? "end" : endOffset,
     consistency: fromNode === undefined ? "linearizable" : "local",
-    // The nodes must not leave out the record whose time ends the tail.
+    // With an end time, the nodes must not filter by key, or they might omit the record that ends
+    // the tail.
     ...(until?.timestamp === undefined ? { key, keyPrefix } : {}),
     onTrimmed,
     onSkipped: reportSkipped,
@@ -217,7 +222,7 @@ async function reportIfBeyond(log: Log, offset: number): Promise<void> {
     if (offset > highWatermark)
       say(`offset ${offset} is beyond the end: the next record gets offset ${highWatermark}`);
   } catch {
-    // The tail itself reports what is wrong with the cluster.
+    // The tail itself reports problems with the cluster.
   }
 }
 

@@ -82,7 +82,10 @@ export const trace = defineCommand({
 
 const LOOK_EVERY_MS = 50;
 
-/** The name of a node has no dot and no slash; `host:port` is a node too. */
+/**
+ * Returns whether `source` names a file. A node name has no dot or slash, and `host:port` also
+ * means a node.
+ */
 function isFile(source: string): boolean {
   return existsSync(source) || (!source.includes(":") && /[./]/.test(source));
 }
@@ -102,7 +105,7 @@ async function printFile(file: string, args: Arguments): Promise<void> {
   ]);
 }
 
-/** Records the scene of the nodes: what they remember, and how they are now. */
+/** Writes a scene file with the events that the nodes remember and with their current state. */
 async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): Promise<void> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
@@ -151,8 +154,9 @@ async function printLive(args: Arguments): Promise<void> {
 }
 
 /**
- * What the nodes at these addresses remember.
- * @throws LogError when none answers
+ * Fetches and merges the trace events that the nodes at these addresses remember.
+ * @param logName the log that is added as `--log` to the commands in a warning
+ * @throws LogError if no node answers
  */
 export async function askTraces(
   endpoints: readonly string[],
@@ -177,7 +181,9 @@ export async function askTraces(
   return mergeTraces(answers);
 }
 
-/** Refuses a mistyped name, which would look like a node without such events. */
+/**
+ * Refuses a mistyped event name. Otherwise the output would suggest that no such events occurred.
+ */
 function requireEvent(name: string): void {
   const kinds = [...new Set(TRACE_EVENT_NAMES.map((known) => known.replace(/\..*$/, "")))];
   const known: readonly string[] = [...TRACE_EVENT_NAMES, ...kinds];
@@ -187,7 +193,7 @@ function requireEvent(name: string): void {
   throw invalidValue("--event", `there is no event "${name}"`, hint);
 }
 
-/** `14:03:07.123`, local. */
+/** Formats a local time such as `14:03:07.123`. */
 function clockText(timeMs: number): string {
   const date = new Date(timeMs);
   const ms = String(date.getMilliseconds()).padStart(3, "0");
@@ -195,13 +201,15 @@ function clockText(timeMs: number): string {
 }
 
 export interface MergedTrace {
-  /** Milliseconds since 1970 at time zero of the events. */
+  /** The time zero of the events, in milliseconds since 1970. */
   readonly originMs: number;
-  /** By time, in milliseconds from `originMs`, by the wall clocks of the nodes. */
+  /**
+   * The events, sorted by time. Times are milliseconds since `originMs` on the nodes' wall clocks.
+   */
   readonly events: readonly TraceEvent[];
 }
 
-/** Merges events by time. The events of one node stay in order: its clock is monotonic. */
+/** Merges events by time. The events of one node stay in order, because its clock is monotonic. */
 export function mergeTraces(answers: readonly TraceResponse[]): MergedTrace {
   const all = answers.flatMap(eventsOf);
   if (all.length === 0) return { originMs: 0, events: [] };
@@ -212,7 +220,7 @@ export function mergeTraces(answers: readonly TraceResponse[]): MergedTrace {
   return { originMs, events };
 }
 
-/** A trace file like those of the simulator. Its head has a time instead of a seed. */
+/** Returns a trace file in the simulator's format. Its first line has a time instead of a seed. */
 export function traceFile({ originMs, events }: MergedTrace): string {
   const head = { balsaTrace: 1, origin: new Date(originMs).toISOString() };
   return [head, ...events].map((line) => `${JSON.stringify(line)}\n`).join("");
@@ -245,7 +253,7 @@ function nameOf(event: SimulationEvent): string {
   return "event" in event ? event.event : event.world;
 }
 
-/** `index=3 from=n2` */
+/** Formats facts as in `index=3 from=n2`. */
 function factsText(facts: TraceFacts = {}): string {
   return Object.entries(facts)
     .map(([name, value]) => `${name}=${String(value)}`)

@@ -78,22 +78,25 @@ export const verify = defineCommand({
 interface RemotePart {
   readonly segments: number;
   readonly bytes: number;
-  /** Objects that were read, those of segments included that the directory has, too. */
+  /** The number of objects that were read, including those of segments that also exist locally. */
   readonly objectsRead: number;
 }
 
 interface Verdict {
   readonly path: string;
-  /** The name of a log other than the default one. */
+  /** The name of the log. Undefined for the default log. */
   readonly log?: string;
   readonly ok: boolean;
   readonly counts: VerifyCounts;
   readonly findings: readonly VerifyFinding[];
-  /** Absent where nothing sure is known of it. */
+  /** Undefined if the log is corrupt or refers to no remote storage. */
   readonly remote?: RemotePart;
 }
 
-/** A log of a data directory. A running node may delete it meanwhile: that is no corruption. */
+/**
+ * Verifies one log of a data directory. If a running node deletes the log meanwhile, that does not
+ * count as corruption.
+ */
 async function verifyLog(
   { name, path }: LogPlace,
   dataDirectory: string,
@@ -121,7 +124,7 @@ async function verdictOn(path: string, scan: RemoteScan | undefined): Promise<Ve
   const counts = noCounts();
   const findings: VerifyFinding[] = [];
   for await (const finding of verifyPath(nodeFileSystem, path, counts)) findings.push(finding);
-  // A corrupt log may name objects that later entries gave up.
+  // A corrupt log may refer to remote objects that later entries have released.
   const found = findings.some(isCorruption) ? undefined : await remoteReferences(path);
   if (found === undefined) return { path, ok: !findings.some(isCorruption), counts, findings };
   findings.push(...findGap(path, found));
@@ -136,10 +139,14 @@ async function verdictOn(path: string, scan: RemoteScan | undefined): Promise<Ve
   return { path, ok: !findings.some(isCorruption), counts, findings, remote };
 }
 
-/** Absent where `path` is no data directory, or its log has never used a remote store. */
+/**
+ * Returns the log's references to remote storage. Returns undefined if `path` is not a data
+ * directory, or if its log has never used remote storage.
+ */
 async function remoteReferences(path: string): Promise<RemoteReferences | undefined> {
   if (!(await holdsSnapshots(nodeFileSystem, path))) return undefined;
-  // Before the state: a running node deletes segments only after it knows that they are remote.
+  // List the segments before reading the state. A running node deletes a segment only after it
+  // knows that the segment is in remote storage.
   const [first] = await summarizeSegments(nodeFileSystem, path);
   const state = await stateIn(path).catch((thrown: unknown) => {
     if (thrown instanceof LogError) return undefined; // A newer program has written it.
@@ -159,7 +166,7 @@ async function readObjects(
   const findings: VerifyFinding[] = [];
   for await (const finding of scan.run(found)) findings.push(finding);
   if (findings.length === 0) return findings;
-  // The cluster may have deleted objects meanwhile.
+  // Ignore findings about objects that the cluster has deleted meanwhile.
   const { segments = [] } = (await remoteReferences(path)) ?? {};
   return findings.filter(({ file }) => segments.some(({ object }) => file.endsWith(object)));
 }
@@ -187,7 +194,10 @@ function textOf({ path, log, ok, counts, findings }: Verdict): string {
   return `${[...lines, verdict].join("\n")}\n`;
 }
 
-/** `isRead`: the command was given the location. */
+/**
+ * Describes the remote part of a log.
+ * @param isRead whether the user gave the location of the remote storage
+ */
 function remoteText({ ok, remote }: Verdict, isRead: boolean): string {
   const why = `the log names no objects${ok ? "" : ", or is corrupt"}`;
   if (remote === undefined) return isRead ? `  remote storage: not read: ${why}\n` : "";

@@ -85,7 +85,10 @@ async function startServer(
   }
 }
 
-/** The port of a loopback address. Other machines cannot reach the page: nothing is encrypted. */
+/**
+ * Returns the port of a loopback address. Other addresses are refused, because the page is served
+ * without encryption.
+ */
 function loopbackPort(text: string): number {
   const address = parseAddress(text);
   if (isLoopback(address)) return portOf(address);

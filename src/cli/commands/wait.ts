@@ -53,7 +53,8 @@ export const wait = defineCommand({
     );
     do {
       const leftMs = Math.max(1, deadlineMs - Date.now());
-      // Each time: a cluster that starts meanwhile writes its addresses to data/cluster.json.
+      // Resolve the endpoints each time, because a starting cluster writes them to
+      // data/cluster.json.
       const endpoints = resolveEndpoints(args.endpoints);
       const seen = await look(endpoints, condition, {
         ...args,
@@ -64,7 +65,7 @@ export const wait = defineCommand({
         const end = name.startsWith("offset") ? `, high watermark ${highWatermark}` : "";
         return printObject(writeOut, seen, `${name}: ${leader} leads term ${term}${end}`);
       }
-      // The deadline may cut off the last answer; the one before it says more.
+      // The deadline may have cut off the last answer, so the one before it is more useful.
       if (missing === undefined || Date.now() < deadlineMs) missing = seen;
       await sleep(Math.min(POLL_MS, leftMs));
     } while (Date.now() < deadlineMs);
@@ -73,7 +74,7 @@ export const wait = defineCommand({
 });
 
 const POLL_MS = 100;
-/** Limit for one answer, so that a paused node does not use up all the time. */
+/** The time limit for one answer, so that a paused node does not use up the whole timeout. */
 const QUESTION_MS = 2_000;
 
 type Condition =
@@ -105,7 +106,7 @@ interface Leading {
   readonly highWatermark: number;
 }
 
-/** The leader if the condition holds, else the reason why it does not. */
+/** Returns the leader if the condition holds, or else the reason why it does not. */
 async function look(
   endpoints: readonly string[],
   condition: Condition,
@@ -131,9 +132,9 @@ async function look(
       ...args.connection.identity(),
     });
     const log = client.log(chosenLog(args) ?? DEFAULT_LOG_NAME, { id });
-    // A linearizable read: only a leader that is ready and that a majority follows answers it.
+    // This is a linearizable read, which only a ready leader with a majority can answer.
     const { highWatermark } = await log.offsets().catch((thrown: unknown) => {
-      // Any right allows asking for health, and every node follows this leader.
+      // A health check needs no right to read, and every node is known to follow this leader.
       if (condition === "healthy" && LogError.from(thrown).code === "PERMISSION_DENIED")
         return leader;
       throw thrown;
@@ -154,7 +155,7 @@ async function look(
   }
 }
 
-/** Why a node is not the member that it should become. */
+/** Returns why a node does not have the wanted role yet, or undefined if it has. */
 function whyNot(
   { nodeId, role }: { readonly nodeId: string; readonly role: string },
   members: readonly ClusterMember[],
@@ -175,7 +176,10 @@ function whyStopped(nodes: readonly WireNodeStatus[]): string | undefined {
   return stopped && `${stopped.nodeId}: ${stopped.waiting}`;
 }
 
-/** A node that starts serves the default log before it has opened the others. */
+/**
+ * Returns why a named log is unhealthy, if one is. A starting node serves the default log before it
+ * has opened the others.
+ */
 async function whyNamedUnhealthy(
   ofDefault: readonly WireNodeStatus[],
   { connection, timeout }: LogCommandArguments,

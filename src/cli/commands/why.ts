@@ -15,7 +15,7 @@ import { say } from "../output/terminal.ts";
 
 const QUESTIONS = ["leader", "entry", "segment", "read"] as const;
 
-/** Whether the word after the question is a node. */
+/** Returns whether the word after the question names a node. */
 function isAboutNode(question: string): question is "leader" | "read" {
   return question === "leader" || question === "read";
 }
@@ -63,13 +63,13 @@ export const why = defineCommand({
   },
 });
 
-/** Votes of the last hour are still worth telling. */
+/** The history covers the last hour, because votes of that age may still explain the present. */
 const BEFORE_MS = 3_600_000;
-/** Nodes send their status ten times a second. */
+/** The command listens this long for status updates, which nodes send ten times a second. */
 const LISTENS_MS = 300;
 const LOOK_EVERY_MS = 20;
 
-/** What all nodes tell of themselves. */
+/** Collects the recent events and the current status of all nodes. */
 async function historyOf(
   endpoints: readonly string[],
   { connection, timeout: timeoutMs }: ClusterArguments,
@@ -95,7 +95,7 @@ async function historyOf(
   return history;
 }
 
-/** @throws Failure when the question is incomplete, or no node fits */
+/** @throws Failure if the question is incomplete, or if no node matches it */
 function questionOf(
   { question, what, node }: ArgumentsOf<typeof positionals & typeof flags>,
   history: SceneHistory,
@@ -113,7 +113,10 @@ function questionOf(
   return { kind, node: nodeNamed(node, history), index };
 }
 
-/** The node of that name; without one the leader, or any node that answers. */
+/**
+ * Returns the node with this name. Without a name, returns the leader, or else any node that
+ * answers.
+ */
 function nodeNamed(name: string | undefined, history: SceneHistory): string {
   const { nodes, endMs } = history;
   if (name !== undefined) {

@@ -39,7 +39,7 @@ export const clusterFlags = {
 /** The values of {@link clusterFlags}, with the timeout in milliseconds, and the connection. */
 export type ClusterArguments = ArgumentsOf<typeof clusterFlags>;
 
-/** How long a failed command looks for the reason. */
+/** The time that a failed command spends on finding the cause of its failure. */
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
 
 /** Runs `use` with a client, once at least one node of the cluster accepts connections. */
@@ -65,8 +65,9 @@ export async function withClient<T>(
 }
 
 /**
- * The error that names the reason. The client reports the last address that it tried, which may be
- * that of a node that is down; if the other nodes know no leader, that is the reason.
+ * Returns the error that best explains a failure. The client reports the last address that it
+ * tried, which may belong to a node that is down. If the other nodes know no leader, that is the
+ * real cause.
  */
 async function explained(
   connection: ClusterConnection,
@@ -87,21 +88,22 @@ async function explained(
       cause: thrown,
     });
   } catch (reason) {
-    // No node answers. The reason of this call is more precise than that of the client.
+    // No node answers. The error of this status call is more precise than the client's error.
     const isPrecise = reason instanceof LogError && reason.code === "UNAVAILABLE";
     return isPrecise && thrown.code === "UNAVAILABLE" ? reason : thrown;
   }
 }
 
-/** The node that leads. Of two that claim to, the one with the higher term is right. */
+/** Returns the leader. If several nodes claim to lead, the one with the highest term is right. */
 export function leaderOf(nodes: readonly WireNodeStatus[]): WireNodeStatus | undefined {
   const leading = nodes.filter(({ role }) => role === "leader");
   return leading.toSorted((a, b) => b.term - a.term)[0];
 }
 
 /**
- * Client address of the node that `flag` names; `host:port` stays as it is.
- * @throws Failure when the cluster has no such node
+ * Returns the client address of `node`. A `host:port` is returned as it is.
+ * @param flag the flag that gave the name, for the error message
+ * @throws Failure if the cluster has no such node
  */
 export async function addressOfNode(
   flag: string,

@@ -18,10 +18,10 @@ export const logFlags = { ...logFlag, ...clusterFlags } as const satisfies Flags
 
 export type LogCommandArguments = ClusterArguments & LogArguments;
 
-/** Where the nodes are, and how long to wait for them. */
+/** The arguments that say how to reach the nodes, and how long to wait for them. */
 type Reach = Pick<ClusterArguments, "connection" | "endpoints" | "timeout">;
 
-/** As {@link withClient}, with the log that the command line names. */
+/** Works like {@link withClient}, and also passes the log that the command line names. */
 export function withLog<T>(
   args: LogCommandArguments,
   use: (log: Log, client: Client) => Promise<T>,
@@ -39,7 +39,7 @@ export function withLog<T>(
 }
 
 /**
- * The id of the log that the command line names; absent for the default log.
+ * Returns the id of the log that the command line names, or undefined for the default log.
  * @throws LogError LOG_NOT_FOUND
  */
 export async function logIdOf(args: LogCommandArguments): Promise<LogId | undefined> {
@@ -51,13 +51,14 @@ export async function logIdOf(args: LogCommandArguments): Promise<LogId | undefi
   return id;
 }
 
-/** @throws LogError LOG_NOT_FOUND only if a majority confirms it */
+/** @throws LogError LOG_NOT_FOUND only if a majority confirms that the log does not exist */
 export async function askLogId(args: Reach, name: string): Promise<LogId> {
   const { logService } = await import("../../wire/protos.ts");
   const ask = (wanted?: CatalogueConsistency) =>
     askCatalogue(args, logService().ResolveLog, { name }, wanted);
   const { answer } = await ask().catch((thrown: unknown) => {
-    // A node of an earlier release denies every log that it does not know.
+    // A node of an earlier release reports any log that it does not know as missing, even if it is
+    // behind.
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") return ask("linearizable");
     throw thrown;
   });
@@ -70,8 +71,9 @@ export async function logAccess(args: LogCommandArguments): Promise<Access> {
 }
 
 /**
- * The logs as one node has them, the default log first. `local`: it asks no majority.
- * `linearizable`: it fails without one.
+ * Returns the logs that one node lists, with the default log first.
+ * @param consistency `local` does not consult a majority, and `linearizable` fails without one. If
+ *   omitted, the call tries a majority first.
  */
 export async function askLogs(
   args: ClusterArguments,
@@ -81,7 +83,7 @@ export async function askLogs(
   try {
     const method = logService().ListLogs;
     const { answer, isLocal } = await askCatalogue(args, method, { brief: false }, consistency);
-    // A node of an earlier release does not mark its answer.
+    // A node of an earlier release does not mark a local answer as unconfirmed.
     const marked = answer.logs.map((log) => ({ ...log, unconfirmed: true }));
     return isLocal ? { ...answer, logs: marked } : answer;
   } catch (thrown) {
@@ -91,8 +93,8 @@ export async function askLogs(
 }
 
 /**
- * For a command that may skip no log.
- * @throws LogError PERMISSION_DENIED when the caller does not see all
+ * Returns all logs, for a command that must not skip any.
+ * @throws LogError PERMISSION_DENIED if some logs are hidden from the caller
  */
 export async function askEveryLog(
   args: ClusterArguments,
@@ -105,10 +107,15 @@ export async function askEveryLog(
   });
 }
 
-/** Commands that show what is wrong must work without a majority, too. */
+/**
+ * A command waits only this long for a majority, because diagnostic commands must work without one.
+ */
 const MAJORITY_PATIENCE_MS = 1500;
 
-/** The first answer that a majority confirms; without one, the first of any node. */
+/**
+ * Returns the first answer that a majority confirms. Without a majority, returns the first answer
+ * of any node. `wanted` restricts the call to one of these two ways.
+ */
 async function askCatalogue<Request extends { readonly consistency: WireConsistency }, Response>(
   { connection, endpoints: flag, timeout }: Reach,
   method: Method<Request, Response>,
@@ -134,7 +141,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
   }
 }
 
-/** An error that every node would give. */
+/** Returns whether every node would give this error, so that asking another is pointless. */
 function isAnswer(thrown: unknown): boolean {
   const { code } = LogError.from(thrown);
   return code === "LOG_NOT_FOUND" || code === "INVALID_ARGUMENT" || code === "PERMISSION_DENIED";
@@ -145,8 +152,9 @@ function isOfOldNode(thrown: unknown): boolean {
 }
 
 /**
- * The first answer, which may be an error; without one, the reason of a node that is up. That a
- * node knows only one log counts when no other answers: it may not be a member of the cluster.
+ * Returns the first answer, or throws the first error that every node would give. If there is
+ * neither, it prefers the error of a node that is up. A node that is too old for named logs counts
+ * only if no other answers, because it may not be a member of the cluster.
  */
 async function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<Response> {
   const isFinal = (thrown: unknown) => isAnswer(thrown) && !isOfOldNode(thrown);

@@ -6,16 +6,16 @@ import type { Command } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { replaceFile } from "../replace-file.ts";
 
-/** A cluster under a name: flags of its commands, without dashes, and their values. */
+/** The stored flags for one cluster. The keys are flag names without the leading dashes. */
 export type Context = Readonly<Record<string, string>>;
 
 export interface Contexts {
-  /** The one that commands use; absent: the cluster on this machine. */
+  /** The name of the context that commands use. If undefined, they use the local cluster. */
   readonly current?: string | undefined;
   readonly contexts: Readonly<Record<string, Context>>;
 }
 
-/** The cluster on this machine, which needs no context. */
+/** The reserved name for the cluster on this machine, which needs no stored context. */
 export const LOCAL = "local";
 
 export function contextsPath(): string {
@@ -23,7 +23,7 @@ export function contextsPath(): string {
   return join(directory, "balsa", "contexts.json");
 }
 
-/** @throws Failure when the file is there and is no such file */
+/** @throws Failure if the file exists but is not a valid contexts file */
 export function readContexts(): Contexts {
   const path = contextsPath();
   if (!existsSync(path)) return { contexts: {} };
@@ -46,14 +46,16 @@ function isContext(value: unknown): boolean {
   return Object.values(value).every((text) => typeof text === "string");
 }
 
-/** Replaces the file as a whole. Only its owner may read it: it says where the keys are. */
+/** Replaces the whole file. Only its owner may read it, because it says where the keys are. */
 export function writeContexts(contexts: Contexts): void {
   const path = contextsPath();
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   replaceFile(path, `${JSON.stringify(contexts, undefined, 2)}\n`, 0o600);
 }
 
-/** The context that commands use: `BALSA_CONTEXT`, else that of `balsa context use`. */
+/**
+ * Returns the name of the context that commands use. `BALSA_CONTEXT` overrides `balsa context use`.
+ */
 export function currentContext(): string | undefined {
   const name = process.env["BALSA_CONTEXT"] || readContexts().current;
   return name === LOCAL ? undefined : name;
@@ -69,8 +71,9 @@ export function contextNamed(source: string, name: string): Context {
 }
 
 /**
- * The flags that the current context gives to a command line, whose own flags win. Other endpoints
- * are another cluster, which must not get this one's credentials.
+ * Returns the flags that the current context adds to a command line, whose own flags take
+ * precedence. Returns none if the user gives other endpoints, because another cluster must not get
+ * this cluster's credentials.
  */
 export function contextFlags(command: Command, words: readonly string[]): Context {
   const { endpoints } = command.flags;

@@ -2,12 +2,17 @@ import { readFileSync } from "node:fs";
 import { InvalidValue, parseAddress } from "../../runtime/config/quantity.ts";
 import { invalidValue } from "../failure.ts";
 
-/** Written by the supervisor of a local cluster, below the directory of its Procfile. */
+/**
+ * The supervisor of a local cluster writes this file, relative to the directory of its Procfile.
+ */
 const CLUSTER_FILE = "data/cluster.json";
 
 const DEFAULT_ENDPOINTS = ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"];
 
-/** Flag, else environment, else the file of the local cluster, else its default ports. */
+/**
+ * Returns the endpoints from the first source that has them: the flag, `BALSA_ENDPOINTS`, the file
+ * of the local cluster, or the default ports.
+ */
 export function resolveEndpoints(flag: string | undefined): readonly string[] {
   if (flag !== undefined) return parseEndpoints("--endpoints", flag);
   const variable = process.env["BALSA_ENDPOINTS"];
@@ -29,7 +34,7 @@ function endpointsOfLocalCluster(): readonly string[] | undefined {
   return endpoints.length > 0 ? endpoints : undefined;
 }
 
-/** Names of the nodes of the local cluster, for completion by the shell. */
+/** Returns the node names of the local cluster, for shell completion. */
 export function localNodeNames(): readonly string[] {
   return (localClusterFile().nodes ?? []).map(({ name }) => name);
 }

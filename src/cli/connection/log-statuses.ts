@@ -4,17 +4,17 @@ import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import type { ClusterConnection } from "./cluster-connection.ts";
 
-/** A named log, and what each node says of it. */
+/** A named log, with its status on each node. */
 export interface LogOnNodes extends NamedLog {
   readonly nodes: readonly WireNodeStatus[];
 }
 
 export interface LogsOnNodes {
-  /** Those that any node knows, in the order of their creation. */
+  /** The logs that at least one node knows, in the order of their creation. */
   readonly logs: readonly LogOnNodes[];
-  /** Why there may be more. */
+  /** The reason why the list may be incomplete, if there is one. */
   readonly unseen: string | undefined;
-  /** Set if a node has not answered, which another attempt may change. */
+  /** The error of a node that did not answer. Another attempt may succeed. */
   readonly failure: string | undefined;
 }
 

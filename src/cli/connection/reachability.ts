@@ -31,7 +31,7 @@ export async function requireReachable(endpoints: readonly string[]): Promise<vo
   }
 }
 
-/** Why nothing can be asked at an address; undefined: something listens there. */
+/** Returns why a connection to the address fails, or undefined if something listens there. */
 export function connectError(endpoint: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = createConnection({ host: hostOf(endpoint), port: portOf(endpoint) });
@@ -51,7 +51,7 @@ function reasonOf({ code, message }: NodeJS.ErrnoException): string {
   return code ?? message;
 }
 
-/** Names the address, and says in plain words what grpc-js reports about a connection. */
+/** Rewrites a connection error of grpc-js in plain words, and adds the address. */
 export async function inPlainWords(
   endpoint: string,
   error: LogError,
@@ -88,7 +88,8 @@ async function usesTls(endpoint: string): Promise<boolean> {
   const { connect: connectTls } = await import("node:tls");
   return new Promise((resolve) => {
     const [host, port] = [hostOf(endpoint), portOf(endpoint)];
-    // Nothing is sent: the answer only explains an error.
+    // The certificate need not be checked, because no data is sent and the result only explains an
+    // error.
     const socket = connectTls({ host, port, rejectUnauthorized: false, ALPNProtocols: ["h2"] });
     const settle = (answer: boolean) => {
       socket.destroy();

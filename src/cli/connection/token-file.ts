@@ -2,7 +2,7 @@ import { statSync } from "node:fs";
 import { readTextFileSync, withHome } from "../../common/system-text-file.ts";
 import { invalidValue } from "../failure.ts";
 
-/** A token is sent in a header, and headers are limited. */
+/** A token is sent in a header, and the size of headers is limited. */
 const MAX_TOKEN_LENGTH = 8192;
 const HINT = "it needs one line with the token; `balsa certs token` makes one";
 
@@ -31,13 +31,13 @@ export class TokenFiles {
 }
 
 /**
- * The one line that is neither empty nor a comment.
- * @throws Failure, without any of the text
+ * Returns the token, which is the only line that is neither empty nor a comment.
+ * @throws Failure whose message never quotes the text, because it is secret
  */
 export function parseToken(path: string, text: string): string {
   const refusal = (place: string, reason: string) =>
     invalidValue("--token-file", `${place}: ${reason}`, HINT);
-  // A token that somebody chose may begin with #.
+  // A token that a user chose may begin with #, so a file with a single word has no comments.
   const isAlone = !/\s/.test(text.trim());
   let token: string | undefined;
   for (const [at, line] of text.split("\n").entries()) {

@@ -74,6 +74,6 @@ describe("a context", () => {
     writeFileSync(file, "{");
     const { code, stderr } = await run(["status"]);
     expect(code).toBe(3);
-    expect(stderr).toContain(`${file}: is no JSON`);
+    expect(stderr).toContain(`${file}: is not valid JSON`);
   });
 });

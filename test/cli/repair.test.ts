@@ -89,7 +89,7 @@ describe("repair", () => {
     mkdirSync(other);
     const wrong = await balsa(["repair", other]);
     expect(wrong).toMatchObject({ code: 3 });
-    expect(wrong.stderr).toContain("is no data directory");
+    expect(wrong.stderr).toContain("is not a data directory");
     expect(readdirSync(other)).toEqual([]);
     expect(await balsa(["repair", join(other, "none")])).toMatchObject({ code: 6 });
   });

@@ -104,7 +104,7 @@ export const append = defineCommand({
     if (tombstone && key === undefined && keyDelimiter === undefined)
       throw invalidValue("--tombstone", "which key?", "`balsa append -Z -k KEY ''`");
     if (args.sequence !== undefined && args.producer === undefined)
-      throw invalidValue("--sequence", "whose numbers are they?", "add --producer NAME");
+      throw invalidValue("--sequence", "needs a named producer", "add --producer NAME");
     const repeated = header.find(
       ([name], at) => header.findLastIndex(([one]) => one === name) > at,
     );

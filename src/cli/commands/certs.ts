@@ -131,7 +131,7 @@ export const renew = defineCommand({
 });
 
 export const list = defineCommand({
-  details: "Expired and soon expiring certificates are the first.",
+  details: "Expired and soon expiring certificates are listed first.",
   flags: { dir: flags.dir },
   examples: [["certs list --dir /etc/balsa", "those of a node"]],
   async run({ dir, writeOut }) {
@@ -200,9 +200,7 @@ export const token = defineCommand({
 
 function logPattern(text: string): string {
   if (isRight(`read:${text}`)) return text;
-  throw new InvalidValue(
-    `"${text}" is no name of a log, and no beginning of one with a * after it`,
-  );
+  throw new InvalidValue(`"${text}" is not a log name, or the beginning of one followed by *`);
 }
 
 function authorityPath(dir: string): string {
@@ -258,7 +256,7 @@ function certificatesIn(dir: string): readonly Found[] {
 
 function subjectOf({ file, certificate }: Found): Node {
   const found = certificateName(certificate.subjectAltName);
-  if (found === undefined) throw invalidValue(`${file}.crt`, "is no certificate of Balsa");
+  if (found === undefined) throw invalidValue(`${file}.crt`, "is not a Balsa certificate");
   return { file, name: `balsa:${found.kind}:${found.name}`, hosts: hostsOf(certificate) };
 }
 

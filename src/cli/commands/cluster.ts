@@ -215,8 +215,9 @@ export const down = defineCommand({
 
 export const wipe = defineCommand({
   details:
-    "Of all nodes or of none: a single node without its data would come back as an unknown disk\n" +
-    "that may not vote. Refuses while the cluster runs. Asks on a terminal, otherwise needs --yes.",
+    "Deletes the data of all nodes, because a single node without its data would come back as an\n" +
+    "unknown disk that may not vote. Refuses while the cluster runs. Asks on a terminal,\n" +
+    "otherwise needs --yes.",
   flags: {
     ...procfileFlag,
     yes: { alias: "y", type: "boolean", describe: "Do not ask" },

@@ -62,7 +62,9 @@ function offsetOrTime(text: string): Target {
   if (!text.startsWith("@")) return { offset: integer()(text) };
   const from = readFromIn(text);
   if (typeof from === "object" && "timestamp" in from) return from;
-  throw new InvalidValue(`"${text}" is no time: write @2026-01-31T12:00:00Z, or @ and a Unix time`);
+  throw new InvalidValue(
+    `"${text}" is not a time: write @2026-01-31T12:00:00Z, or @ and a Unix time`,
+  );
 }
 
 /** Asks the leader where it stores a record. */

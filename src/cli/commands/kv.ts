@@ -67,7 +67,7 @@ export const put = defineCommand({
 });
 
 export const del = defineCommand({
-  details: "It is no error if there is no such key.",
+  details: "Deleting a key that does not exist is not an error.",
   positionals: { key },
   flags: changeFlags,
   examples: [["kv del svc/api", "the key is gone"]],

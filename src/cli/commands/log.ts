@@ -142,8 +142,8 @@ export const describe = defineCommand({
 
 export const remove = defineCommand({
   details:
-    "Its groups and named producers go with it. Programs that use it get LOG_NOT_FOUND, also\n" +
-    "if the name is used again. The default log cannot be deleted.",
+    "Its groups and named producers are deleted too. Programs that use it get LOG_NOT_FOUND,\n" +
+    "even if the name is used again. The default log cannot be deleted.",
   positionals: { name },
   flags: {
     yes: { alias: "y", type: "boolean", describe: "Do not ask" },

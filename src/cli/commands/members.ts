@@ -119,7 +119,7 @@ async function membersAfterElection(
 
 function standingOf({ before }: MemberChange, nodeId: string): string {
   if (before.voters.includes(nodeId)) return `${nodeId} is a voter`;
-  return before.learners.includes(nodeId) ? `${nodeId} is a learner` : `${nodeId} is no member`;
+  return before.learners.includes(nodeId) ? `${nodeId} is a learner` : `${nodeId} is not a member`;
 }
 
 function effectText({ after, before }: MemberChange): string {
@@ -280,7 +280,7 @@ export const remove = defineCommand({
   flags: changeFlags,
   examples: [
     ["members remove n2 --dry-run", "how many failures the cluster would survive"],
-    ["members remove n2", "n2 belongs to the cluster no more"],
+    ["members remove n2", "n2 leaves the cluster"],
   ],
   async run(args) {
     const { node } = args;

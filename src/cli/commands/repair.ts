@@ -92,8 +92,8 @@ export async function requireDataDirectory(path: string): Promise<void> {
   if (names === undefined || names.some((name) => OWN_NAMES.test(name))) return;
   throw invalidValue(
     "<dir>",
-    `${path} is no data directory`,
-    "name one of a node, such as data/n1",
+    `${path} is not a data directory`,
+    "name the data directory of a node, such as data/n1",
   );
 }
 

@@ -18,8 +18,8 @@ import { say } from "../output/terminal.ts";
 export const view = defineCommand({
   details:
     "Prints the address of a page that shows the log, the segments and the votes of all nodes.\n" +
-    "`balsa cluster up` serves it already: then this only prints its address. Of another\n" +
-    "cluster it serves the page until Ctrl-C, which can only look. A file is a recording: of\n" +
+    "`balsa cluster up` serves it already: then this only prints its address. For another\n" +
+    "cluster it serves a read-only page until Ctrl-C. A file is a recording: the output of\n" +
     "`balsa trace --out`, the trace of a simulation, or the scene.ndjson of a chaos run.\n" +
     "A menu on the page chooses among several logs.\n" +
     "Only this machine can reach the page, and only with the whole address.",

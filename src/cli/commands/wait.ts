@@ -162,7 +162,7 @@ function whyNot(
   nodes: readonly WireNodeStatus[],
 ): string | undefined {
   const found = members.find((one) => one.nodeId === nodeId);
-  if (found === undefined) return `${nodeId} is no member`;
+  if (found === undefined) return `${nodeId} is not a member`;
   if (found.role !== role) return `${nodeId}: ${[found.role, noteOn(found)].join(", ")}`;
   if (role === "voter" && nodes.some((one) => one.nodeId === nodeId && one.role === "nonVoter"))
     return `${nodeId} runs on another disk than the cluster knows`;

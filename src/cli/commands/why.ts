@@ -105,11 +105,11 @@ function questionOf(
     throw invalidValue("<question>", `"${question}" is none of ${QUESTIONS.join(", ")}`);
   if (isAboutNode(kind)) return { kind, node: nodeNamed(what ?? node, history) };
   if (what === undefined)
-    throw invalidValue("[what]", `"why ${kind}" needs one`, `balsa why ${kind} --help`);
+    throw invalidValue("[what]", `"why ${kind}" needs this argument`, `balsa why ${kind} --help`);
   if (kind === "segment") return { kind, node: nodeNamed(node, history), file: what };
   const index = Number(what);
   if (!Number.isSafeInteger(index) || index < 1)
-    throw invalidValue("[what]", `"${what}" is no index of an entry`, "they count from 1");
+    throw invalidValue("[what]", `"${what}" is not an entry index`, "indexes start at 1");
   return { kind, node: nodeNamed(node, history), index };
 }
 

@@ -34,10 +34,10 @@ export function readContexts(): Contexts {
     const { current, contexts } = JSON.parse(text) as Contexts;
     found = { current, contexts: { ...contexts } };
   } catch {
-    throw invalidValue(path, "is no JSON", hint);
+    throw invalidValue(path, "is not valid JSON", hint);
   }
   if (!Object.values(found.contexts).every(isContext))
-    throw invalidValue(path, "a context is no object of flags and texts", hint);
+    throw invalidValue(path, "a context must be an object that maps flags to strings", hint);
   return found;
 }
 

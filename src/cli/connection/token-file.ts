@@ -44,7 +44,7 @@ export function parseToken(path: string, text: string): string {
     const found = (isAlone ? line : line.replace(/(^|\s)#.*/s, "")).trim();
     if (found === "") continue;
     const place = `${path}:${at + 1}`;
-    if (token !== undefined) throw refusal(place, "a second line that is no comment");
+    if (token !== undefined) throw refusal(place, "a second line that is not a comment");
     if (/[^ -~]/.test(found)) throw refusal(place, "a token has only printable ASCII characters");
     if (found.length > MAX_TOKEN_LENGTH)
       throw refusal(place, `a token has at most ${MAX_TOKEN_LENGTH} characters`);

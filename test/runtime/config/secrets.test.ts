@@ -108,7 +108,7 @@ describe("a token file", () => {
   );
 
   it.each([
-    ["a\nb\n", "f:2: a second line that is no comment"],
+    ["a\nb\n", "f:2: a second line that is not a comment"],
     ["# only a comment\n", "f: there is no token in it"],
   ])("%j is refused", (text, message) => expect(() => parseToken("f", text)).toThrow(message));
 });

@@ -215,8 +215,8 @@ export const down = defineCommand({
 
 export const wipe = defineCommand({
   details:
-    "Deletes the data of all nodes, because a single node without its data would come back as an\n" +
-    "unknown disk that may not vote. Refuses while the cluster runs. Asks on a terminal,\n" +
+    "Deletes the data of all nodes, because a single node without its data would come back as\n" +
+    "an unknown disk that may not vote. Refuses while the cluster runs. Asks on a terminal,\n" +
     "otherwise needs --yes.",
   flags: {
     ...procfileFlag,

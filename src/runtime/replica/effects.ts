@@ -155,8 +155,7 @@ export class Effects implements Sender {
     for (const peer of before) if (!members.peers.includes(peer)) transport.closeStreams(peer);
     for (const peer of members.peers)
       core.post({ type: "peerAdmitted", peer, admitted: validation.marks.isAdmitted(peer) });
-    // This node may have been removed and added again, so the core must learn whether its disk
-    // counts as a voter.
+    // If this node was removed, no other disk has taken its place, so the core is told nothing.
     if (membersOf(membership).has(nodeId))
       core.post({ type: "peerAdmitted", peer: nodeId, admitted: validation.marks.ownDiskIsVoter });
     // The event is not traced if only an address has changed, which is common.

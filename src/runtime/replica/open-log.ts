@@ -38,7 +38,8 @@ export async function recoverLog(
   const log = await directory.openLog(listener);
   const notes: string[] = [];
   const { checkpoints, disks, identity } = directory;
-  // Those that were added later are in the log, which is not read yet; their disks are known.
+  // Members that were added later are named only in the log, which has not been read yet. Their
+  // disk marks show that they exist.
   const hasPeers = members.peers.length > 0 || disks.current.marks.size > 0;
   const offsetAfter = (index: LogIndex) =>
     index <= log.start.last.index ? log.start.nextOffset : log.offsetAfter(index);
@@ -53,7 +54,7 @@ export async function recoverLog(
     notes,
     // Only another node can repair the compacted log.
     peerRepair: hasPeers ? { offsetAfter } : undefined,
-    // Also without peers: they may come while the node runs.
+    // Corruption is reported even without peers, because peers may be added while the node runs.
     corruptionFound: corruptFileFound,
   });
   await fetchStartCheckpoint(context, log, checkpoints);
@@ -61,7 +62,7 @@ export async function recoverLog(
   return { log, compacted, restored, notes: [...directory.notes, ...notes] };
 }
 
-/** Reads through a cache on this node's disk. */
+/** Creates the reader of remote segments, with a cache on this node's disk. */
 export function remoteLogOf(
   { budgets, fileSystem, options, remoteStore, scheduler }: NodeContext,
   { space }: LogDirectory,

@@ -7,13 +7,14 @@ import type { ReplicaContext } from "./replica-context.ts";
 
 /** How long a peer may take to answer. */
 const ASK_TIMEOUT_MS = 1000;
-/** How often a peer is asked the same at most: anybody can cause a question. */
+/** The shortest interval between two equal questions to a peer. Anyone can trigger a question. */
 const ASK_EVERY_MS = 1000;
 
 /**
- * Whoever reaches this node's port can use a peer's name. What would do lasting harm if it were a
- * lie is confirmed by the peer itself, over a connection that this node opens to the configured
- * address: a term far above this node's, and an entry that differs from the same entry here.
+ * Confirms claims that would do lasting harm if they were false, because anyone who reaches this
+ * node's port can use a peer's name. There are two such claims: a term far above this node's, and
+ * an entry that differs from the same entry here. This node asks the peer itself, over a connection
+ * that it opens to the configured address.
  */
 export class PeerConfirmations {
   readonly #context: ReplicaContext;
@@ -24,7 +25,7 @@ export class PeerConfirmations {
     this.#context = context;
   }
 
-  /** The core wants to know whether `peer` is in `term`, or a later one. */
+  /** Asks `peer` whether it is in `term` or a later term, and tells the core if so. */
   confirmTerm(peer: NodeId, term: Term): void {
     const { core, transport, validation } = this.#context;
     this.#ask(`term of ${peer}`, async () => {
@@ -35,9 +36,9 @@ export class PeerConfirmations {
   }
 
   /**
-   * A message in the name of `peer` holds `entry`, and this log has another one of that index and
-   * term. If the peer confirms it, one of the two broke the rules, and nobody can tell which: both
-   * stop.
+   * Asks `peer` whether it really has `entry`, which differs from this log's entry with the same
+   * index and term. If the peer confirms it, one of the two nodes broke the rules. Nobody can tell
+   * which, so both stop.
    */
   confirmDivergence(peer: NodeId, entry: FetchRequest): void {
     const { log, transport, scheduler } = this.#context;
@@ -46,7 +47,8 @@ export class PeerConfirmations {
       const ours = log.endAt(entry.index);
       if (this.#stopped || answer.kind !== "have" || !isEntry(answer.frame, entry)) return;
       if (ours === undefined || !differs(ours, entry)) return;
-      // This makes the peer ask the same of this node, which stays long enough to answer.
+      // This request makes the peer ask the same of this node, which keeps running long enough to
+      // answer.
       const { index, term } = entry;
       await transport
         .fetch(peer, { index, term, chain: ours.chain }, ASK_TIMEOUT_MS)
@@ -55,7 +57,7 @@ export class PeerConfirmations {
     });
   }
 
-  /** `peer` asked for `entry`: it may have found the other half of a divergence. */
+  /** Checks for a divergence when `peer` requests `entry`, because the peer may have found one. */
   asked(peer: NodeId, entry: FetchRequest): void {
     const ours = this.#context.log.endAt(entry.index);
     if (ours !== undefined && differs(ours, entry)) this.confirmDivergence(peer, entry);
@@ -86,7 +88,7 @@ export class PeerConfirmations {
   }
 }
 
-/** Same index and term, another chain. */
+/** Whether two entries with the same index have the same term but different chains. */
 function differs({ last, chain }: { last: { term: Term }; chain: number }, entry: FetchRequest) {
   return last.term === entry.term && chain !== entry.chain;
 }

@@ -6,11 +6,11 @@ import { DEFAULT_SPACE_MARKS } from "../../../storage/index.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
-/** Segments that will soon be deleted or rewritten: compressing them is not worth the work. */
+/** The segments that will soon be deleted or rewritten, and so are not worth compressing. */
 export interface Leaving {
-  /** Segments up to this entry. */
+  /** The last entry of those segments. */
   readonly upTo: LogIndex;
-  /** Compactions rewrite all segments sooner or later. */
+  /** True if the log is compacted, because compactions rewrite all segments sooner or later. */
   readonly all: boolean;
 }
 
@@ -19,17 +19,17 @@ interface Candidate {
   readonly directory: string;
   readonly file: string;
   readonly bytes: number;
-  /** Puts the compressed file in its place. */
+  /** Replaces the file with its compressed version. */
   readonly take: (storedBytes: number) => Promise<boolean>;
 }
 
 /**
- * Compresses this node's cold files, a few at a time: compacted ones, and sealed segments except
- * the newest, whose footer a start writes again.
+ * Compresses this node's cold files, a few at a time. These are the compacted files and the sealed
+ * segments. The newest sealed segment is left out, because a start writes its footer again.
  */
 export class Compressor {
   readonly #context: ReplicaContext;
-  /** Files that get no smaller, or are corrupt: not tried again before the next start. */
+  /** The files that are corrupt or do not shrink. They are not tried again until the next start. */
   readonly #refused = new Set<string>();
 
   constructor(context: ReplicaContext) {
@@ -46,7 +46,7 @@ export class Compressor {
     const cold = [...this.#coldFiles(), ...this.#coldSegments(leaving)];
     const chosen = cold.filter(({ file }) => !this.#refused.has(file)).slice(0, cleanerThreads);
     const bytesPerSecond = Math.ceil(cleanerBytesPerSecond / Math.max(1, chosen.length));
-    // Waits for all, even if one fails.
+    // Every compression must end before this returns, even if one fails.
     const ended = await Promise.allSettled(
       chosen.map((one) => this.#compress(one, bytesPerSecond, signal)),
     );

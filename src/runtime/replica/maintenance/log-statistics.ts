@@ -6,7 +6,7 @@ import type { NodeMetrics, Series } from "../../metrics/metrics.ts";
 import type { SnapshotStatus } from "./maintenance-api.ts";
 import { bytesOf, retained, type RetentionInput } from "./retention.ts";
 
-/** What the gauges of the log are computed from, each time that they are read. */
+/** The values from which the gauges of the log are computed each time they are read. */
 export interface LogStatistics {
   readonly input: RetentionInput;
   readonly snapshots: SnapshotStatus;
@@ -15,7 +15,7 @@ export interface LogStatistics {
 
 type Segments = readonly SegmentStatus[];
 
-/** Adds the gauges of the log; `statistics` is absent before the log is recovered. */
+/** Adds the gauges of the log. `statistics` returns undefined until the log is recovered. */
 export function addLogGauges(
   metrics: NodeMetrics,
   statistics: () => LogStatistics | undefined,

@@ -16,9 +16,9 @@ import {
   uncovered,
 } from "./retention.ts";
 
-/** What can keep a segment. */
+/** Everything that can keep a segment from being deleted. */
 export interface RetentionStatusInput extends RetentionInput {
-  /** Transfers under way need the log from this index on. */
+  /** The first index that running transfers still need. */
   readonly pinnedFrom: LogIndex | undefined;
 }
 
@@ -38,13 +38,16 @@ export function retentionStatusOf(
   });
 }
 
-/** What is computed once for all segments: for each of them, it would take quadratic time. */
+/**
+ * Values that are computed once for all segments. Computing them for each segment would take
+ * quadratic time.
+ */
 interface Survey {
   readonly decision: RetentionDecision;
-  /** Positions in `decision.expired`. */
+  /** The position of each expired segment in `decision.expired`. */
   readonly expiredAt: ReadonlyMap<SegmentStatus, number>;
   readonly compacted: ReadonlySet<SegmentStatus>;
-  /** Bytes of the retained segments after each of them, and of all. */
+  /** For each retained segment, the total size of the newer ones. */
   readonly newerBytes: ReadonlyMap<SegmentStatus, number>;
   readonly retainedBytes: number;
   readonly uncoveredBytes: number;

@@ -5,35 +5,41 @@ import { compacts, deletes, type LogSettings } from "../../../statemachine/setti
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { countOverLimit, countReplicated } from "./truncation.ts";
 
-/** Segments that expired are kept for a live follower that lacks them, up to this many. */
+/** The maximum number of expired segments that are kept for a live follower that lacks them. */
 export const MAX_HELD_BACK_SEGMENTS = 8;
 
 /** One follower, as its leader sees it. */
 export interface FollowerPosition {
   readonly peer: NodeId;
   readonly matchIndex: LogIndex;
-  /** The leader heard from it lately, and keeps what it lacks, up to the limit. */
+  /**
+   * True if the leader heard from the follower recently. The leader then keeps the segments that
+   * the follower lacks, up to the limit.
+   */
   readonly live: boolean;
 }
 
-/** Everything that the decision depends on. */
+/** Everything that the retention decision depends on. */
 export interface RetentionInput {
   readonly settings: LogSettings;
-  /** Of the log, oldest first; the last one is active. */
+  /** The segments of the log, oldest first. The last one is active. */
   readonly segments: readonly SegmentStatus[];
-  /** Of the compacted log, oldest first. */
+  /** The segments of the compacted log, oldest first. */
   readonly compacted: readonly SegmentStatus[];
-  /** The compacted log reaches up to here. */
+  /** The last index that the compacted log covers. */
   readonly compactedTo: LogIndex;
-  /** Confirmed segments of the remote store, oldest first, whether a copy is here or not. */
+  /** The confirmed segments in the remote store, oldest first, with or without a local copy. */
   readonly remote: readonly SegmentStatus[];
-  /** From the newest `control: snapshot` that is applied. */
+  /** The snapshot that the newest applied `control: snapshot` entry describes. */
   readonly snapshot: SnapshotMark;
-  /** The newest time period; absent: the first. */
+  /** The newest time period. Undefined while the log is in its first period. */
   readonly period: TimePeriod | undefined;
   readonly logStartOffset: Offset;
   readonly appliedIndex: LogIndex;
-  /** The log's time; absent while clocks do not confirm it: then nothing expires by age. */
+  /**
+   * The log time. It is undefined while the clocks do not confirm it, and then nothing expires by
+   * age.
+   */
   readonly nowMs: number | undefined;
   readonly followers: readonly FollowerPosition[];
 }
@@ -43,21 +49,23 @@ type RollReason = "segment.ms" | "retention.ms" | "snapshot";
 /** Why a sealed segment expires. */
 type ExpiryReason = "trimmed" | "retention.bytes" | "retention.ms";
 
-/** The entries to append now; absent ones are not needed. */
+/** The entries that the leader should append now. An undefined field needs no entry. */
 export interface RetentionDecision {
   readonly roll: RollReason | undefined;
   readonly snapshot: LogIndex | undefined;
   readonly trim: Offset | undefined;
-  /** Segments that have expired, oldest first; some may be held back. */
+  /** The expired segments, oldest first. Some of them may be held back for a follower. */
   readonly expired: readonly { readonly segment: SegmentStatus; readonly why: ExpiryReason }[];
-  /** How many of `expired` may be deleted now: the rest is held back for `heldFor`. */
+  /**
+   * How many of `expired` may be deleted now. The rest are held back for the follower `heldFor`.
+   */
   readonly goes: number;
   readonly heldFor: NodeId | undefined;
 }
 
 /**
- * Decides which segments expire and what to compact. It has no state of its own, so that the
- * entries of the leader, the dry run and `segments info` follow from the same decision.
+ * Decides which segments expire and what to compact. It is a pure function, so the leader's
+ * entries, the dry run and `segments info` all follow from the same decision.
  */
 export function decideRetention(input: RetentionInput): RetentionDecision {
   const expired = expiredOf(input);
@@ -80,12 +88,12 @@ export function decideRetention(input: RetentionInput): RetentionDecision {
   };
 }
 
-/** Sealed and applied: only such segments may be deleted. */
+/** Whether the segment is sealed and applied. Only such segments may be deleted. */
 export function isSealed({ appliedIndex }: RetentionInput, segment: SegmentStatus): boolean {
   return segment.state === "sealed" && segment.lastIndex <= appliedIndex;
 }
 
-/** The segments that count for `retention.bytes`, oldest first. */
+/** Returns the segments that count for `retention.bytes`, oldest first. */
 export function retained(input: RetentionInput): readonly SegmentStatus[] {
   const { compacted, segments, compactedTo } = input;
   return [
@@ -95,7 +103,7 @@ export function retained(input: RetentionInput): readonly SegmentStatus[] {
   ];
 }
 
-/** The remote segments of which this node has no copy, compacted or not. */
+/** Returns the remote segments that this node has neither in its log nor in its compacted log. */
 export function onlyRemote({
   compactedTo,
   remote,
@@ -117,7 +125,7 @@ export function hasRecords({ baseOffset, nextOffset }: SegmentStatus): boolean {
   return nextOffset > baseOffset;
 }
 
-/** Segments after the last snapshot. */
+/** Returns the segments after the last snapshot. */
 export function uncovered({ segments, snapshot }: RetentionInput): readonly SegmentStatus[] {
   return segments.filter(({ firstIndex }) => firstIndex > snapshot.index);
 }
@@ -126,7 +134,7 @@ function isCompacted({ compacted }: RetentionInput, segment: SegmentStatus): boo
   return compacted.includes(segment);
 }
 
-/** The oldest segments, up to the first that has not expired. */
+/** Returns the oldest segments, stopping at the first that has not expired. */
 function expiredOf(input: RetentionInput): RetentionDecision["expired"] {
   const all = retained(input);
   const { retentionBytes } = input.settings;
@@ -141,7 +149,7 @@ function expiredOf(input: RetentionInput): RetentionDecision["expired"] {
   return expired;
 }
 
-/** When the newest entry of `segment` counts as written. */
+/** Returns the time at which the newest entry of `segment` counts as written. */
 export function newestMs({ period }: RetentionInput, segment: SegmentStatus): number {
   return writtenMs(period, segment.lastIndex, segment.lastTimestamp);
 }
@@ -161,7 +169,10 @@ function expiry(
   return aged && newestMs(input, segment) + retentionMs <= nowMs ? "retention.ms" : undefined;
 }
 
-/** How many of these, oldest first, may be deleted although live followers may need them. */
+/**
+ * Returns how many of the segments in `going` may be deleted now, oldest first. The rest are held
+ * back for the slowest live follower, up to a limit.
+ */
 function heldBack(
   { settings, followers }: RetentionInput,
   going: readonly SegmentStatus[],
@@ -187,8 +198,8 @@ function heldBack(
 }
 
 /**
- * The last entry that nodes need not keep: the remote store has its segment, and `local.retention`
- * no longer keeps a copy. 0: there is none.
+ * Returns the last entry that nodes need not keep, because the remote store has its segment and
+ * `local.retention` keeps no copy. Returns 0 if there is no such entry.
  */
 function localEnd(input: RetentionInput): number {
   const { nowMs, remote, segments, settings } = input;
@@ -208,7 +219,10 @@ function localEnd(input: RetentionInput): number {
   return going[heldBack(input, going).goes - 1]?.lastIndex ?? 0;
 }
 
-/** The last sealed entry, if compaction is on and enough was written or enough time has passed. */
+/**
+ * Returns the last sealed entry as the index of a new snapshot, if compaction is on and enough was
+ * written or enough time has passed. Otherwise the index is 0.
+ */
 function snapshotToCompact(input: RetentionInput): {
   readonly index: number;
   readonly needsRoll: boolean;
@@ -240,7 +254,7 @@ function isSnapshotDue(
   return nowMs !== undefined && nowMs - sinceMs >= settings.snapshotMaxIntervalMs;
 }
 
-/** Whether the active segment is old enough to end without an append. */
+/** Returns the reason to roll the active segment if it is old enough to end without an append. */
 function rollByAge({ settings, segments, nowMs }: RetentionInput): RollReason | undefined {
   const active = segments.at(-1);
   if (active?.state !== "active" || !hasRecords(active) || nowMs === undefined) return undefined;

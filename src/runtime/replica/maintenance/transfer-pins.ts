@@ -1,27 +1,27 @@
 import { LogIndex } from "../../../common/brand.ts";
 
 /**
- * The parts of the log that transfers still need: a follower continues after the snapshot, and
- * would need another one if those entries were deleted by then. A pin ends when it keeps more than
- * `maxBytes`, which may change.
+ * Keeps the parts of the log that snapshot transfers still need. A follower continues with the
+ * entries after its snapshot, and would need another snapshot if they were deleted by then. A pin
+ * is dropped when it keeps more than `maxBytes()`.
  */
 export class TransferPins {
   readonly #maxBytes: () => number;
-  /** Each pins the log from this index on. */
+  /** Each pin keeps the log from its index on. */
   readonly #pins = new Set<{ readonly from: LogIndex }>();
 
   constructor(maxBytes: () => number) {
     this.#maxBytes = maxBytes;
   }
 
-  /** The lowest pinned index; absent: nothing is pinned. */
+  /** The lowest pinned index, or undefined if nothing is pinned. */
   get pinnedFrom(): LogIndex | undefined {
     let lowest: LogIndex | undefined;
     for (const { from } of this.#pins) if (lowest === undefined || from < lowest) lowest = from;
     return lowest;
   }
 
-  /** Pins everything after `last`. @returns a function that ends the pin */
+  /** Pins all entries after `last`, and returns a function that removes the pin. */
   pin(last: LogIndex): () => void {
     const pin = { from: LogIndex(last + 1) };
     this.#pins.add(pin);
@@ -29,8 +29,8 @@ export class TransferPins {
   }
 
   /**
-   * The last entry that may be deleted, which is `upTo` where nothing before it is pinned.
-   * @param bytesFrom the size of the log from an index to `upTo`
+   * Returns the last entry that may be deleted. That is `upTo` if no entry up to it is pinned.
+   * @param bytesFrom returns the size of the log from an index to `upTo`
    */
   allowed(upTo: LogIndex, bytesFrom: (from: LogIndex) => number): LogIndex {
     let allowed: LogIndex = upTo;

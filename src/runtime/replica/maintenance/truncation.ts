@@ -6,15 +6,16 @@ export interface Segment {
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly bytes: number;
-  /** Only a `"sealed"` one is final. One that is `"active"` or `"closed"` is still written. */
+  /** Only a `"sealed"` segment is final. An `"active"` or `"closed"` one is still being written. */
   readonly state: string;
 }
 
 /**
- * How many segments a snapshot lets go (section 7). A segment may go if it is sealed, and each of
- * its entries is both covered by the snapshot and applied on this node.
+ * Returns how many segments a snapshot allows the node to delete (section 7). A segment may be
+ * deleted if it is sealed, and each of its entries is both covered by the snapshot and applied on
+ * this node.
  *
- * @param snapshotIndex the last entry that the snapshot covers; 0: there is no snapshot
+ * @param snapshotIndex the last entry that the snapshot covers, or 0 if there is no snapshot
  * @param appliedIndex the last entry that this node has applied
  */
 export function countCovered(
@@ -27,8 +28,9 @@ export function countCovered(
 }
 
 /**
- * How many segments `retention.bytes` lets go. The setting is a promise to readers: a segment goes
- * only if the newer ones alone have at least that many bytes. The caller looks at the state.
+ * Returns how many segments `retention.bytes` allows the node to delete. The setting is a promise
+ * to readers: a segment is deleted only if the newer ones alone have at least that many bytes. The
+ * caller checks that the segments are sealed.
  *
  * @param retentionBytes at least 1
  */
@@ -41,9 +43,9 @@ export function countOverLimit(segments: readonly Segment[], retentionBytes: num
 }
 
 /**
- * How many segments no follower needs any more. A follower that lacks a deleted entry must be sent
- * a whole snapshot, so the leader keeps a segment until all of them have all of it. The caller
- * looks at the state, and limits how long a slow follower is waited for.
+ * Returns how many segments no follower needs any more. A follower that lacks a deleted entry needs
+ * a whole snapshot, so the leader keeps a segment until every follower has all of it. The caller
+ * checks that the segments are sealed, and limits how long it waits for a slow follower.
  *
  * @param matchIndexes for each follower that answers, the last entry that it has; may be empty
  */
@@ -55,7 +57,7 @@ export function countReplicated(
   return countFirst(segments, ({ lastIndex }) => lastIndex <= everywhere);
 }
 
-/** How many segments come before the first that may not go. */
+/** Returns how many segments come before the first that must be kept. */
 function countFirst(segments: readonly Segment[], mayGo: (segment: Segment) => boolean): number {
   const stays = segments.findIndex((segment) => !mayGo(segment));
   return stays < 0 ? segments.length : stays;

@@ -9,7 +9,7 @@ interface Waiter {
   reject(error: LogError): void;
 }
 
-/** Tails that have everything, and wait for the high watermark to pass their offset. */
+/** The tails that have read every record and wait for the high watermark to pass their offset. */
 export class HighWatermarkWaiters {
   readonly #waiters = new Set<Waiter>();
   #highWatermark: Offset;
@@ -70,12 +70,15 @@ function closing(): LogError {
   return new LogError("CLOSED", "the node is shutting down", { hint: "ask another node" });
 }
 
-/** A reader does not wait longer for this node to catch up: another one may have the records. */
+/**
+ * The longest time that a reader waits for this node to catch up. Another node may already have the
+ * records.
+ */
 const LONGEST_WAIT_MS = 1000;
 
 /**
- * Resolves once the high watermark has reached what the reader's session has seen.
- * @throws LogError the one that `late` makes when that takes too long, or the reason of the signal
+ * Resolves once the high watermark has reached the value that the reader's session has seen.
+ * @throws LogError the error from `late` if that takes too long, or the reason of the signal
  */
 export async function reachBound(
   waiters: HighWatermarkWaiters,

@@ -10,40 +10,49 @@ import {
 import { isCount, isPlainObject, isText, type JsonFields } from "../common/json-fields.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
-/** All that a node needs to begin its replica of a named log, however late it comes. */
+/**
+ * Everything that a node needs to start its replica of a named log, no matter how late the node
+ * joins.
+ */
 export interface LogDescriptor extends NamedLog {
-  /** The founders. Later members are entries of the log itself, as are later settings. */
+  /** The founders of the log. Later members and later settings are stored in the log itself. */
   readonly voters: readonly { readonly nodeId: NodeId; readonly diskId: string }[];
-  /** Who should lead it. */
+  /** The voters that should lead the log, the most preferred one first. */
   readonly preferred: readonly NodeId[];
   readonly settings: LogSettings;
-  /** The cluster version at which it begins. */
+  /** The cluster version at which the log begins. */
   readonly clusterVersion: number;
-  /** Chain value before entry 1. */
+  /** The chain value before entry 1. */
   readonly firstChain: number;
 }
 
-/** The named logs of a cluster. The default log holds it. */
+/** The list of the named logs of a cluster. It is part of the state of the default log. */
 export interface Catalogue {
-  /** The highest sequence that a log has had. */
+  /** The highest sequence number that any log has had. */
   readonly created: number;
-  /** In the order of their sequences. */
+  /** The existing logs, in the order of their sequence numbers. */
   readonly logs: readonly LogDescriptor[];
-  /** Deleted logs that may still have objects in the remote store; absent: there are none. */
+  /** Deleted logs that may still have objects in the remote store. Undefined if there are none. */
   readonly erasing?: readonly LogId[] | undefined;
 }
 
 export type CatalogueControl =
-  /** For an id that exists it replaces the descriptor: a rescued log has other founders. */
+  /**
+   * Creates a log. If the id exists, it replaces the descriptor, because a rescued log has other
+   * founders.
+   */
   | { readonly control: "createLog"; readonly log: LogDescriptor }
-  /** With `erase` the log may have objects in the remote store. */
+  /** Deletes a log. `erase` is set if the log may have objects in the remote store. */
   | { readonly control: "deleteLog"; readonly id: LogId; readonly erase?: true }
-  /** The remote store has no object of this deleted log any more. */
+  /** Records that all objects of this deleted log are gone from the remote store. */
   | { readonly control: "erasedLog"; readonly id: LogId };
 
 export const EMPTY_CATALOGUE: Catalogue = { created: 0, logs: [] };
 
-/** True for ever once it is true, so a node may act on it with a catalogue of any age. */
+/**
+ * Returns whether the catalogue shows that this log was deleted. A deleted log never comes back, so
+ * a node may act on `true` however old its catalogue is.
+ */
 export function hasDeleted({ created, logs }: CatalogueIds, id: LogId): boolean {
   return sequenceOf(id) <= created && !logs.some((log) => log.id === id);
 }
@@ -77,7 +86,9 @@ function withErasing({ created, logs }: Catalogue, erasing: readonly LogId[]): C
   return { created, ...(erasing.length > 0 && { erasing }), logs };
 }
 
-/** With sorted keys, as everything in entries and checkpoints. */
+/**
+ * Returns the JSON fields of a descriptor. The keys are sorted, as in all entries and checkpoints.
+ */
 export function descriptorFields(log: LogDescriptor): JsonFields {
   return {
     clusterVersion: log.clusterVersion,

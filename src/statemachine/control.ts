@@ -11,7 +11,10 @@ import { type CatalogueControl, catalogueControlOf, descriptorFields } from "./c
 import { type CursorControl, nameControlFields, nameControlOf } from "./cursors.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
-/** Payload of a `control` entry: JSON with sorted keys, so that equal controls have equal bytes. */
+/**
+ * The payload of a `control` entry. It is JSON with sorted keys, so that equal controls have equal
+ * bytes.
+ */
 export type Control =
   | { readonly control: "settings"; readonly settings: LogSettings }
   /** The next entry starts a new segment. */
@@ -19,18 +22,19 @@ export type Control =
   /** Records below `logStartOffset` are deleted for every reader on every node. */
   | { readonly control: "trim"; readonly logStartOffset: Offset }
   /**
-   * The cleanup policy may delete or compact sealed segments up to `index`, the last entry of one.
+   * The cleanup policy may delete or compact sealed segments up to `index`, which is the last entry
+   * of a segment.
    */
   | { readonly control: "snapshot"; readonly index: LogIndex }
-  /** A new time period: its entries may have earlier timestamps. It starts a new segment. */
+  /** Starts a new time period and a new segment. Later entries may have earlier timestamps. */
   | { readonly control: "time" }
-  /** The records after this entry are encrypted with the key of this id. */
+  /** The records after this entry are encrypted with the key that has this id. */
   | { readonly control: "key"; readonly keyId: string }
   /** The segment that begins at `firstIndex` is about to be copied to this remote object. */
   | { readonly control: "upload"; readonly object: string; readonly firstIndex: LogIndex }
-  /** The object was read back and is equal to the segment. */
+  /** The leader has read the object back, and it is equal to the segment. */
   | { readonly control: "uploaded"; readonly segment: RemoteSegment }
-  /** These objects, which the log had given up, are deleted. */
+  /** These objects, which the log does not need any more, have been deleted from the store. */
   | { readonly control: "erased"; readonly objects: readonly string[] }
   | CursorControl
   | CatalogueControl
@@ -55,7 +59,7 @@ function fieldsOf(control: Control): object {
   return control;
 }
 
-/** @throws LogError CORRUPT when this version does not know such a control. */
+/** @throws LogError CORRUPT if this program does not know the control */
 export function decodeControl(payload: Uint8Array): Control {
   const fields = parse(payload);
   const { control } = fields;

@@ -2,93 +2,105 @@ import type { LogIndex, Offset, Term } from "../common/brand.ts";
 import { FIRST_NAMED_ID, type FrameHeader } from "../common/frame.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
 
-/** So many named producers, and so many groups, are remembered at the same time. */
+/** A log remembers at most this many named producers, and as many consumer groups. */
 export const MAX_NAMES = 2048;
 /**
- * A named producer that was not used for so long gives way to a new one when the table is full: 7
- * days. In cluster version 5 every opening forgets all names of this age, groups included.
+ * When the table is full, a new named producer replaces one that was not used for this long (7
+ * days). In cluster version 5, every opening deletes all names of this age, including groups.
  */
 export const NAME_EXPIRATION_MS = 7 * 86_400_000;
-/** So many of a name's latest appends are remembered with their offsets. */
+/** The log remembers the offsets of this many recent appends of each name. */
 export const REMEMBERED_APPENDS = 5;
-/** Longest name, in UTF-8. */
+/** The greatest length of a name, in bytes of UTF-8. */
 export const MAX_NAME_BYTES = 200;
 
 const NAME_KINDS = ["producer", "group"] as const;
 export type CursorKind = (typeof NAME_KINDS)[number];
 
-/** The log that a group reads, if not the one that has the group. "": the default log. */
+/**
+ * The id of the log that a group reads, if that is not the log which stores the group. The empty
+ * string means the default log.
+ */
 export type SourceId = LogId;
 
-/** A named producer or a group, as an entry opened it. */
+/** A named producer or a group, as an `open` entry describes it. */
 export interface OpenedCursor {
   readonly kind: CursorKind;
-  /** The producer id of its appends: {@link FIRST_NAMED_ID} or above. */
+  /** The producer id that its appends carry. It is {@link FIRST_NAMED_ID} or higher. */
   readonly id: number;
   /**
-   * Each opening in the log has a higher one, whatever its name, so none returns after a name was
-   * forgotten. It fences all earlier ones of its id.
+   * The epoch, which fences all earlier epochs of this id. Each opening in the log gets a higher
+   * epoch, whatever its name, so an epoch is not reused after a name was deleted.
    */
   readonly epoch: number;
-  /** Finds the name again: what the log has of the name itself may be encrypted. */
+  /** The hash by which the name is looked up, because the name itself may be encrypted. */
   readonly hash: string;
   readonly name: string;
-  /** `name` is encrypted, as the records are. */
+  /** Whether `name` is encrypted, as the records are. */
   readonly encrypted: boolean;
-  /** The program that opened it: a random number. It may open it again, unless another one has. */
+  /**
+   * A random number that identifies the program which opened the name. That program may open it
+   * again, unless another program has opened it since.
+   */
   readonly holder: number;
   /**
-   * Of a producer: the sequence after its last record. Of a group: the offset that it reads next.
+   * For a producer, the sequence after its last record. For a group, the offset that it reads next.
    */
   readonly next: number;
-  /** Of a group whose offsets are those of another log. It never changes. */
+  /** The log that a group reads, if it is not this log. The source of a group never changes. */
   readonly source?: SourceId | undefined;
 }
 
 /** A named producer or a consumer group: a name with an epoch and a position. */
 export interface Cursor extends OpenedCursor {
-  /** Timestamp of its latest entry. */
+  /** The timestamp of the latest entry that used this cursor. */
   readonly usedMs: number;
-  /** Oldest first. */
+  /** The most recent appends, oldest first. */
   readonly latest: readonly RememberedAppend[];
-  /** The source has lost records that the group had passed. Only a seek opens it again. */
+  /**
+   * Set if the source has lost records that the group had already read. Only a seek opens the group
+   * again.
+   */
   readonly stopped?: true | undefined;
 }
 
-/** The entries without records that change the table. */
+/** The control entries that change the table of cursors. */
 export type CursorControl =
   /** A program opened a named producer, or became the active member of a group. */
   | {
       readonly control: "open";
       readonly opened: OpenedCursor;
-      /** The ids that give way to it. Absent in cluster version 5: all that have expired. */
+      /**
+       * The ids that are deleted to make room. In cluster version 5 the field is missing, and all
+       * expired names are deleted.
+       */
       readonly forgets?: readonly number[];
     }
-  /** The group of this id and epoch reads from offset `next` on. */
+  /** The group with this id and epoch continues reading at offset `next`. */
   | {
       readonly control: "position";
       readonly id: number;
       readonly epoch: number;
       readonly next: number;
     }
-  /** The named producer or group of this id is deleted. */
+  /** The named producer or group with this id is deleted. */
   | { readonly control: "forget"; readonly id: number }
-  /** The group of this id is stopped, and its member fenced. */
+  /** The group with this id is stopped, and its active member is fenced. */
   | { readonly control: "stop"; readonly id: number };
 
 type Opening = Extract<CursorControl, { control: "open" }>;
 
-/** An append of a named producer or group: its sequences, and where its first record is. */
+/** An append of a named producer or group, with its sequence and the place of its first record. */
 export interface RememberedAppend {
   readonly sequence: number;
-  /** The value of {@link OpenedCursor.next} after it. */
+  /** The value of {@link OpenedCursor.next} after this append. */
   readonly next: number;
   readonly offset: Offset;
   readonly index: LogIndex;
   readonly term: Term;
 }
 
-/** What an append with this stamp makes of {@link OpenedCursor.next}. */
+/** Returns the value of {@link OpenedCursor.next} after an append with this sequence. */
 export function nextAfter(kind: CursorKind, sequence: number, recordCount: number): number {
   return kind === "group" ? sequence : sequence + recordCount;
 }
@@ -99,8 +111,8 @@ export function hasExpired({ usedMs }: Cursor, timestamp: number): boolean {
 }
 
 /**
- * The cursors of a log: its named producers and consumer groups. The table depends on its entries
- * alone, so it survives leaders, restarts, snapshots and compaction.
+ * The cursors of a log, which are its named producers and consumer groups. The table depends only
+ * on the entries of the log, so it survives changes of leader, restarts, snapshots and compaction.
  */
 export class CursorTable {
   readonly #cursors: Map<number, Cursor>;
@@ -115,7 +127,7 @@ export class CursorTable {
     return new CursorTable(this.all(), this.#lastEpoch);
   }
 
-  /** The epoch of the latest opening; 0: the log has never had a name. */
+  /** The epoch of the latest opening, or 0 if the log has never had a cursor. */
   get lastEpoch(): number {
     return this.#lastEpoch;
   }
@@ -138,7 +150,6 @@ export class CursorTable {
     return undefined;
   }
 
-  /** Applies an entry with this timestamp. */
   apply(change: CursorControl, timestamp: number): void {
     if (change.control === "open") this.#open(change, timestamp);
     else if (change.control === "forget") this.#cursors.delete(change.id);
@@ -165,7 +176,7 @@ export class CursorTable {
     this.#cursors.set(id, { ...group, epoch: ++this.#lastEpoch, stopped: true });
   }
 
-  /** Takes over a data entry of a named producer or group. */
+  /** Applies a data entry of a named producer or group. */
   appended({ baseOffset, index, producer, recordCount, term, timestamp }: FrameHeader): void {
     const name = producer && this.#cursors.get(producer.id);
     if (name === undefined || name.epoch !== producer?.epoch) return;
@@ -176,7 +187,10 @@ export class CursorTable {
     this.#cursors.set(name.id, { ...name, next, usedMs: timestamp, latest });
   }
 
-  /** The log's time went back: ages are counted from here. */
+  /**
+   * Called when a time period starts. The log's time may have gone back, so later timestamps are
+   * reset to this one.
+   */
   startPeriod(timestamp: number): void {
     for (const name of this.#cursors.values())
       if (name.usedMs > timestamp) this.#cursors.set(name.id, { ...name, usedMs: timestamp });
@@ -184,9 +198,10 @@ export class CursorTable {
 }
 
 /**
- * The entries that a restore or a rescue adds to a log: they stop the groups that are beyond the
- * end of their sources. New records get those offsets, and such a group would skip them.
- * @param endOf the offset after the last record of a log; absent: there is no such log
+ * Returns the entries with which a restore or a rescue stops the groups that are beyond the end of
+ * their sources. New records will get those offsets, and such a group would skip them.
+ * @param endOf returns the offset after the last record of a log, or undefined if there is no such
+ *   log
  */
 export function stopsOfGroups(
   table: CursorTable,
@@ -202,12 +217,12 @@ export function isCursorControl(control: { readonly control: string }): control 
   return ["open", "position", "forget", "stop"].includes(control.control);
 }
 
-/** The fields of an entry, with sorted keys. */
+/** Returns the JSON fields of an `open` entry, with sorted keys. */
 export function nameControlFields({ forgets, opened }: Opening): object {
   return { control: "open", ...(forgets && { forgets }), opened: openedFields(opened) };
 }
 
-/** Absent where the fields of an entry are none of a {@link CursorControl}. */
+/** Reads a {@link CursorControl} from JSON fields. Returns undefined if they are not one. */
 export function nameControlOf(fields: Record<string, unknown>): CursorControl | undefined {
   const { control, epoch, forgets, id, next } = fields;
   if ((control === "forget" || control === "stop") && isCount(id)) return { control, id };
@@ -242,7 +257,9 @@ function openedOf(value: unknown): OpenedCursor | undefined {
   return { ...opened, ...sourceField(source) };
 }
 
-/** The table in a checkpoint: sorted, so that equal tables have equal bytes. */
+/**
+ * Returns the table as a checkpoint stores it. It is sorted, so that equal tables have equal bytes.
+ */
 export function namesFields(table: CursorTable): object {
   const sorted = table.all().toSorted((one, other) => one.id - other.id);
   const cursors = sorted.map(({ latest, stopped, usedMs, ...opened }) => ({
@@ -254,7 +271,7 @@ export function namesFields(table: CursorTable): object {
   return { lastEpoch: table.lastEpoch, names: cursors };
 }
 
-/** Absent where the value is no such table. */
+/** Reads the table from a checkpoint. Returns undefined if the value is not such a table. */
 export function namesOfFields(value: unknown): CursorTable | undefined {
   const { lastEpoch, names: rows } = (value ?? {}) as Record<string, unknown>;
   if (!isCount(lastEpoch) || !Array.isArray(rows)) return undefined;

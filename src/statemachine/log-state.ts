@@ -32,7 +32,7 @@ const NO_SNAPSHOT: SnapshotMark = { index: LogIndex(0), timestamp: 0 };
 /** Lookups by time treat everything before the oldest of these periods as one period. */
 const MAX_PERIODS = 100;
 
-/** The origin of a log before anything of it is known. */
+/** The origin to assume while nothing is known about a log. */
 export const FIRST_ORIGIN: LogOrigin = { voters: [], clusterVersion: FIRST_CLUSTER_VERSION };
 
 /** The last entry that an image covers, and the offset after its records. */
@@ -42,9 +42,9 @@ interface ImagePosition {
 }
 
 /**
- * Decodes an entry that is not `data`; returns nothing for a no-op. A follower calls this before it
+ * Decodes a `control` entry, and returns undefined for other types. A follower calls this before it
  * accepts the entry, so that no entry in its log can stop it later.
- * @throws LogError CORRUPT when this program cannot apply it
+ * @throws LogError CORRUPT if this program cannot apply the entry
  */
 export function checkControl(frame: Frame): Control | undefined {
   const { index, type } = frame.header;
@@ -60,8 +60,8 @@ export function checkControl(frame: Frame): Control | undefined {
 }
 
 /**
- * The meaning of the committed entries. It depends on the log alone, so all nodes that have applied
- * the same entries have the same state.
+ * The state that results from applying the committed entries. It depends only on the log, so all
+ * nodes that have applied the same entries have the same state.
  */
 export class LogState {
   #appliedIndex = LogIndex(0);
@@ -81,7 +81,7 @@ export class LogState {
     this.#origin = origin;
   }
 
-  /** The state at a checkpoint. */
+  /** Returns the state that a checkpoint describes. */
   static restore(image: StateImage, position: ImagePosition): LogState {
     const state = new LogState();
     state.install(image, position);
@@ -92,60 +92,63 @@ export class LogState {
     return this.#appliedIndex;
   }
 
-  /** Offset after the last committed record; never goes back. */
+  /** The offset after the last committed record. It never decreases. */
   get highWatermark(): Offset {
     return this.#highWatermark;
   }
 
-  /** Records below it are deleted. Never above the high watermark. */
+  /** The offset below which records are deleted. It is never above the high watermark. */
   get logStartOffset(): Offset {
     return this.#logStartOffset;
   }
 
   /**
-   * The cleanup policy may delete or compact segments up to here; index 0 before the first
-   * snapshot.
+   * The point up to which the cleanup policy may delete or compact segments. Its index is 0 before
+   * the first snapshot.
    */
   get snapshot(): SnapshotMark {
     return this.#snapshot;
   }
 
-  /** Time periods after the first one, oldest first. */
+  /** The time periods after the first one, oldest first. */
   get periods(): readonly TimePeriod[] {
     return this.#periods;
   }
 
-  /** The newest time period; absent during the first one. */
+  /** The newest time period. Undefined during the first period. */
   get period(): TimePeriod | undefined {
     return this.#periods.at(-1);
   }
 
-  /** The version whose formats the log and the files of its members may use. Never goes back. */
+  /** The version whose formats the log and the files of its members may use. It never decreases. */
   get clusterVersion(): number {
     return this.#origin.clusterVersion;
   }
 
-  /** Absent until the first leader has written its settings. */
+  /** Undefined until the first leader has written its settings. */
   get settings(): LogSettings | undefined {
     return this.#settings;
   }
 
-  /** The members by the last applied entry that names them; absent: those that founded it. */
+  /**
+   * The members according to the last applied `config` entry. Undefined while the founders are the
+   * members.
+   */
   get configuration(): Configuration | undefined {
     return this.#configuration;
   }
 
-  /** The keys that encrypted records, oldest first; none: all records are plain. */
+  /** The keys with which records were encrypted, oldest first. Empty if no record is encrypted. */
   get encryptionKeys(): readonly KeyInForce[] {
     return this.#encryptionKeys;
   }
 
-  /** Segments in the remote store; absent: the log has never used one. */
+  /** The segments in the remote store. Undefined if the log has never used a remote store. */
   get remote(): RemoteSegments | undefined {
     return this.#remote;
   }
 
-  /** The named producers and groups, which their openings and appends change. */
+  /** The named producers and consumer groups. */
   get cursors(): CursorTable {
     return this.#cursors;
   }
@@ -171,7 +174,7 @@ export class LogState {
     };
   }
 
-  /** Replaces the whole state by that of a snapshot, which is never older. */
+  /** Replaces the whole state with the state of a snapshot, which must not be older. */
   install(image: StateImage, { index, nextOffset }: ImagePosition): void {
     this.#settings = image.settings;
     this.#logStartOffset = image.logStartOffset;
@@ -188,9 +191,9 @@ export class LogState {
 
   /**
    * Applies an entry that changes more than the high watermark (`changesState`). It accepts
-   * everything that a leader wrote, within limits: a trim reaches at most the offset of its own
-   * entry, a snapshot the entry before it, and neither goes back. An unreadable entry stops the
-   * node.
+   * everything that a leader wrote, but limits it: a trim reaches at most the offset of its own
+   * entry, a snapshot reaches at most the entry before its own, and neither moves backward. An
+   * unreadable entry stops the node.
    */
   apply(frame: Frame): void {
     const { baseOffset, index, timestamp, type } = frame.header;
@@ -232,7 +235,10 @@ export class LogState {
     this.#origin = { ...this.#origin, clusterVersion: Math.max(this.clusterVersion, version) };
   }
 
-  /** All entries up to `index` are applied; `nextOffset` follows the records of the last one. */
+  /**
+   * Records that all entries up to `index` are applied.
+   * @param nextOffset the offset after the records of those entries
+   */
   advance(index: LogIndex, nextOffset: Offset): void {
     assert(index >= this.#appliedIndex, "entries are applied in order");
     assert(nextOffset >= this.#highWatermark, "the high watermark never goes back");
@@ -241,49 +247,52 @@ export class LogState {
   }
 }
 
-/** An applied `control: snapshot` entry: up to where segments may be cleaned, and since when. */
+/**
+ * An applied `control: snapshot` entry. It says up to which index segments may be cleaned, and
+ * since when.
+ */
 export interface SnapshotMark {
   readonly index: LogIndex;
-  /** Timestamp of the entry. The age of records is their distance to it. */
+  /** The timestamp of the entry. The age of a record is measured up to this time. */
   readonly timestamp: number;
-  /** The time period of the entry; absent for the first. */
+  /** The time period of the entry. Undefined for the first period. */
   readonly period?: TimePeriod | undefined;
 }
 
-/** The key of the records from offset `from` on, up to that of the next key. */
+/** The key that encrypts the records from offset `from` on, until the next key begins. */
 export interface KeyInForce {
   readonly from: Offset;
   readonly keyId: string;
 }
 
-/** A founding member: name and disk, as they seeded the hash chain of the log. */
+/** A founding member, with the name and the disk id that seeded the hash chain of the log. */
 interface StateVoter {
   readonly nodeId: NodeId;
   readonly diskId: string;
 }
 
-/** What is known before entry 1. */
+/** The state of a log before entry 1. */
 export interface LogOrigin {
   readonly voters: readonly StateVoter[];
   readonly clusterVersion: number;
 }
 
-/** The meaning of all entries up to the end of a segment, without their records. */
+/** The state after all entries up to the end of a segment. It does not include their records. */
 export interface StateImage extends LogOrigin {
   readonly settings: LogSettings | undefined;
   readonly logStartOffset: Offset;
   readonly snapshot: SnapshotMark;
-  /** Time periods after the first one, oldest first; absent if there are none. */
+  /** The time periods after the first one, oldest first. Undefined if there are none. */
   readonly periods?: readonly TimePeriod[] | undefined;
-  /** The newest entry that names the members; absent: they are the founders. */
+  /** The newest entry that names the members. Undefined while the founders are the members. */
   readonly configuration?: Configuration | undefined;
-  /** The keys that encrypted records, oldest first; absent if there are none. */
+  /** The keys with which records were encrypted, oldest first. Undefined if there are none. */
   readonly keys?: readonly KeyInForce[] | undefined;
-  /** Absent if the log has never used a remote store. */
+  /** Undefined if the log has never used a remote store. */
   readonly remote?: RemoteSegments | undefined;
-  /** Absent if the log has never had a named producer or group. */
+  /** Undefined if the log has never had a named producer or group. */
   readonly names?: CursorTable | undefined;
-  /** Absent if the cluster has never had a named log. */
+  /** Undefined if the cluster has never had a named log. */
   readonly catalogue?: Catalogue | undefined;
 }
 
@@ -291,8 +300,9 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
 /**
- * JSON with sorted keys, so that equal images have equal bytes on every node. From version 2 on the
- * fields are one level deeper: a program that knows only version 1 does not find them, and stops.
+ * Encodes an image as JSON with sorted keys, so that equal images have equal bytes on every node.
+ * From version 2 on, the fields are nested one level deeper, so that a program that knows only
+ * version 1 does not find them and stops.
  */
 export function encodeStateImage(image: StateImage): Uint8Array {
   const { clusterVersion, settings, logStartOffset, snapshot, voters, periods = [] } = image;
@@ -323,7 +333,7 @@ export function encodeStateImage(image: StateImage): Uint8Array {
   return encoder.encode(JSON.stringify(isFirst ? state : { clusterVersion, state }));
 }
 
-/** @throws LogError CORRUPT when this version does not know such a state. */
+/** @throws LogError CORRUPT if this program cannot read the state */
 export function decodeStateImage(bytes: Uint8Array): StateImage {
   const outer = fieldsOf(parse(bytes));
   const { clusterVersion = FIRST_CLUSTER_VERSION } = outer;

@@ -11,7 +11,10 @@ import type { Configuration } from "../raft/types.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/** Payload of a `config` entry: JSON in one order, so that equal members have equal bytes. */
+/**
+ * Returns the payload of a `config` entry. It is JSON with a fixed order of keys, so that equal
+ * members have equal bytes.
+ */
 export function encodeMembers(membership: Membership): Uint8Array {
   return encoder.encode(JSON.stringify(membersFields(membership)));
 }
@@ -34,7 +37,7 @@ export function membersFields(membership: Membership): Membership {
   };
 }
 
-/** @throws LogError CORRUPT when this program does not know such an entry */
+/** @throws LogError CORRUPT if this program cannot read the entry */
 function decodeMembers(payload: Uint8Array): Membership {
   let fields: unknown;
   try {
@@ -46,15 +49,15 @@ function decodeMembers(payload: Uint8Array): Membership {
 }
 
 /**
- * The configuration in a frame; absent if it is of another type.
- * @throws LogError CORRUPT when this program does not know such an entry
+ * Returns the configuration in a frame, or undefined if the frame is not a `config` entry.
+ * @throws LogError CORRUPT if this program cannot read the entry
  */
 export function configurationIn(frame: Frame): Configuration | undefined {
   const { index, type } = frame.header;
   return type === "config" ? { index, membership: decodeMembers(payloadOf(frame)) } : undefined;
 }
 
-/** @throws LogError CORRUPT when it names no members, or one twice */
+/** @throws LogError CORRUPT if the fields are malformed, name no members, or name a member twice */
 export function membersOfFields(fields: unknown): Membership {
   if (typeof fields !== "object" || fields === null) throw unreadable();
   const { learners, leaving, nodes, outgoing, preferred, promotions, voters } = fields as Readonly<

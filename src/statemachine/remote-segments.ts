@@ -7,27 +7,27 @@ import {
 } from "../common/remote-segment.ts";
 import type { Control } from "./control.ts";
 
-/** An object that was named, and is not confirmed. */
+/** An upload that the log has announced and not confirmed yet. */
 interface Upload {
   readonly object: string;
   readonly firstIndex: LogIndex;
 }
 
-/** What the committed entries say of the remote store. */
+/** The contents of the remote store, according to the committed entries. */
 export interface RemoteSegments {
   /** The entry that switched remote storage on for the first time. */
   readonly since: LogIndex;
-  /** Confirmed segments, oldest first, each the continuation of the one before. */
+  /** The confirmed segments, oldest first. Each one continues the one before it. */
   readonly segments: readonly RemoteSegment[];
   readonly upload?: Upload | undefined;
-  /** Objects that the log has given up: the leader deletes them. */
+  /** The objects that the log does not need any more. The leader deletes them. */
   readonly leaving: readonly string[];
 }
 
 /** The controls that concern the remote store. */
 type RemoteControl = Extract<Control, { control: "upload" | "uploaded" | "erased" }>;
 
-/** Remote storage is switched on or off by the settings of entry `index`. */
+/** Applies the settings of entry `index`, which switch remote storage on or off. */
 export function switched(
   remote: RemoteSegments | undefined,
   enabled: boolean,
@@ -38,8 +38,8 @@ export function switched(
 }
 
 /**
- * Applies an entry of a leader. An upload that is not the newest one, or does not fit any more, is
- * given up.
+ * Applies a control that concerns the remote store. An upload is abandoned if a newer one begins,
+ * or if its segment does not fit the list any more.
  */
 export function applyRemote(
   remote: RemoteSegments,
@@ -52,7 +52,7 @@ export function applyRemote(
   }
   if (control.control === "upload") {
     const { object, firstIndex } = control;
-    // A name is never used twice: to give up the one would delete the other.
+    // An object name is never used twice, because abandoning one use would delete the other.
     const used = [...remote.segments.map((segment) => segment.object), ...remote.leaving];
     if (used.includes(object)) return remote;
     return { ...withoutUpload(remote), upload: { object, firstIndex } };
@@ -68,8 +68,8 @@ export function applyRemote(
 }
 
 /**
- * Whether a segment lies below the log start. One without records that ends there stays, as on the
- * nodes.
+ * Returns whether a segment lies below the log start. A segment without records that ends exactly
+ * at the log start is kept, as it is on the nodes.
  */
 export function isDeleted(
   { baseOffset, nextOffset }: Pick<RemoteSegment, "baseOffset" | "nextOffset">,
@@ -78,7 +78,7 @@ export function isDeleted(
   return nextOffset <= logStartOffset && baseOffset < logStartOffset;
 }
 
-/** All records below `logStartOffset` are deleted: the objects that held only such are given up. */
+/** Applies a trim. Objects whose records are all below `logStartOffset` are marked for deletion. */
 export function trimmed(remote: RemoteSegments, logStartOffset: Offset): RemoteSegments {
   const gone = remote.segments.filter((segment) => isDeleted(segment, logStartOffset));
   if (gone.length === 0) return remote;
@@ -87,7 +87,10 @@ export function trimmed(remote: RemoteSegments, logStartOffset: Offset): RemoteS
   return { ...remote, segments: kept, leaving };
 }
 
-/** The list with `segment` behind the last one, or in place of its own older object. */
+/**
+ * Returns the list with `segment` added at the end, or in place of an older copy of it. Returns
+ * undefined if the segment fits in neither place.
+ */
 function placed(
   segments: readonly RemoteSegment[],
   segment: RemoteSegment,
@@ -110,7 +113,7 @@ export function continues(
 ): boolean {
   const last = segments.at(-1);
   if (last === undefined || firstIndex === last.lastIndex + 1) return true;
-  // Nodes may have deleted segments between, which had no records.
+  // A gap is allowed here, because the nodes may have deleted segments without records in between.
   return last.nextOffset <= logStartOffset;
 }
 
@@ -120,7 +123,7 @@ function withoutUpload(remote: RemoteSegments): RemoteSegments {
   return { ...rest, leaving: [...rest.leaving, upload.object] };
 }
 
-/** For a checkpoint: fields with sorted keys. */
+/** Returns the JSON fields for a checkpoint, with sorted keys. */
 export function remoteFields(remote: RemoteSegments): object {
   const { since, segments, upload, leaving } = remote;
   return {
@@ -131,7 +134,7 @@ export function remoteFields(remote: RemoteSegments): object {
   };
 }
 
-/** Absent: these are not the fields of a checkpoint. */
+/** Reads the fields of a checkpoint. Returns undefined if they are malformed. */
 export function remoteOfFields(fields: Record<string, unknown>): RemoteSegments | undefined {
   const { since, segments, upload, leaving } = fields;
   if (!isIndex(since) || !Array.isArray(segments) || !Array.isArray(leaving)) return undefined;

@@ -9,37 +9,53 @@ export const CLEANUP_POLICIES = ["delete", "compact", "compact,delete"] as const
 /** How sealed segments are cleaned: by retention, compaction, or both (docs/guide/retention.md). */
 type CleanupPolicy = (typeof CLEANUP_POLICIES)[number];
 
-/** The replicated settings of the log: the content of `control: settings`. */
+/** The replicated settings of the log, which a `control: settings` entry contains. */
 export interface LogSettings {
-  /** `segment.bytes`: an entry that would exceed it starts a new segment. */
+  /** `segment.bytes`: an entry that would make a segment larger than this starts a new segment. */
   readonly segmentBytes: number;
-  /** `segment.ms`: an entry stamped this much after the first of its segment starts a new one. */
+  /**
+   * `segment.ms`: an entry stamped this long after the first entry of the active segment starts a
+   * new segment.
+   */
   readonly segmentMs: number | undefined;
-  /** `retention.ms`: segments whose newest record is older are deleted. Absent: unlimited. */
+  /**
+   * `retention.ms`: a segment is deleted when its newest record is older than this. Undefined means
+   * no limit.
+   */
   readonly retentionMs: number | undefined;
-  /** `retention.bytes`: the oldest are deleted while the rest has this size. Absent: unlimited. */
+  /**
+   * `retention.bytes`: the oldest segments are deleted as long as the remaining ones have at least
+   * this size. Undefined means no limit.
+   */
   readonly retentionBytes: number | undefined;
   readonly cleanupPolicy: CleanupPolicy;
-  /** `snapshot.max.record.bytes.between`: bytes of frames after which the next snapshot is due. */
+  /**
+   * `snapshot.max.record.bytes.between`: the next snapshot is due after this many bytes of frames.
+   */
   readonly snapshotMaxRecordBytes: number;
-  /** `snapshot.max.interval`: time after which the next snapshot is due in any case. */
+  /** `snapshot.max.interval`: the next snapshot is due after this time, even with fewer bytes. */
   readonly snapshotMaxIntervalMs: number;
-  /** `min.cleanable.dirty.ratio`: share of the log that must be new before it is compacted. */
+  /** `min.cleanable.dirty.ratio`: this share of the log must be new before the log is compacted. */
   readonly minCleanableDirtyRatio: number;
   /** `delete.retention.ms`: how long a tombstone stays after the first snapshot that covers it. */
   readonly deleteRetentionMs: number;
-  /** `min.compaction.lag.ms`: compaction keeps all younger records. */
+  /** `min.compaction.lag.ms`: compaction keeps all records that are younger than this. */
   readonly minCompactionLagMs: number;
   readonly compactionStrategy: CompactionStrategy;
   /** `remote.storage.enable`: sealed segments are copied to the remote store. */
   readonly remoteStorageEnable: boolean;
-  /** `local.retention.ms`: nodes keep a copy of younger segments. Absent: of all. */
+  /**
+   * `local.retention.ms`: nodes keep a local copy of the segments that are younger than this.
+   * Undefined means no limit.
+   */
   readonly localRetentionMs: number | undefined;
-  /** `local.retention.bytes`: nodes keep a copy of so much. Absent: of all. */
+  /**
+   * `local.retention.bytes`: nodes keep a local copy of this many bytes. Undefined means no limit.
+   */
   readonly localRetentionBytes: number | undefined;
 }
 
-/** Defaults, also for settings that an entry of an older version does not contain. */
+/** The default settings. They also fill in what an entry of an older version does not contain. */
 export const DEFAULT_LOG_SETTINGS: LogSettings = {
   segmentBytes: 64 << 20,
   segmentMs: undefined,
@@ -65,7 +81,7 @@ export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): 
   return cleanupPolicy !== "compact";
 }
 
-/** Ten years. For no limit, a setting is absent. */
+/** The longest duration of a setting is ten years. An unlimited setting is undefined instead. */
 export const MAX_SETTING_MS = 3650 * 86_400_000;
 export const MIN_SNAPSHOT_RECORD_BYTES = 1024;
 export const MIN_SNAPSHOT_INTERVAL_MS = 100;
@@ -91,7 +107,7 @@ const BOUNDS: Readonly<Record<Key, Bound>> = {
   snapshotMaxRecordBytes: integer(MIN_SNAPSHOT_RECORD_BYTES, Number.MAX_SAFE_INTEGER),
 };
 const KEYS = Object.keys(BOUNDS) as readonly Key[];
-/** Settings that may be absent: then there is no limit. */
+/** The settings that may be undefined, which means no limit. */
 const OPTIONAL: ReadonlySet<Key> = new Set([
   "segmentMs",
   "retentionMs",
@@ -101,8 +117,9 @@ const OPTIONAL: ReadonlySet<Key> = new Set([
 ]);
 
 /**
- * The settings as fields with sorted keys, absent ones left out; also remote storage while it is
- * off, so that checkpoints have the bytes that older versions write.
+ * Returns the settings as JSON fields with sorted keys. It leaves out undefined settings, and also
+ * remote storage while that is off, so that checkpoints have the same bytes as older versions
+ * write.
  */
 export function settingsFields(settings: LogSettings): Readonly<Record<string, unknown>> {
   const fields: Record<string, unknown> = {};
@@ -112,8 +129,8 @@ export function settingsFields(settings: LogSettings): Readonly<Record<string, u
 }
 
 /**
- * Reads settings from the fields of an entry. Missing ones have their defaults.
- * @returns the name of the first field with an invalid value.
+ * Reads settings from the fields of an entry. Missing settings get their defaults.
+ * @returns the settings, or the name of the first field with an invalid value
  */
 export function settingsOf(fields: Readonly<Record<string, unknown>>): LogSettings | Key {
   if (fields["segmentBytes"] === undefined) return "segmentBytes";
@@ -127,7 +144,7 @@ export function settingsOf(fields: Readonly<Record<string, unknown>>): LogSettin
   return settings as unknown as LogSettings;
 }
 
-/** Why these settings cannot be proposed, as one line; absent if they can. */
+/** Returns one line that says why these settings cannot be proposed, or undefined if they can. */
 export function settingsProblem(settings: LogSettings): string | undefined {
   for (const key of KEYS) {
     const value = settings[key];
@@ -137,7 +154,7 @@ export function settingsProblem(settings: LogSettings): string | undefined {
   return badCombination(settings)?.message;
 }
 
-/** Values that are valid alone but not together. */
+/** Finds settings whose values are valid alone but not together. */
 export function badCombination(
   settings: LogSettings,
 ): { readonly key: Key; readonly message: string } | undefined {

@@ -15,20 +15,22 @@ import type { AppendAck, Expectation } from "./append-api.ts";
 import { StampedKeys } from "./stamped-keys.ts";
 
 /**
- * The answer to an append that does not enter the log, once all that it depends on is committed.
+ * Computes the answer to an append that does not enter the log. It is called when all entries on
+ * which the answer depends are committed.
  */
 export type DeferredAnswer = () => AppendAck | LogError;
 
 /**
- * Decides on the leader which appends of named producers, and which with conditions, enter the log.
- * It knows everything that this leader has stamped, committed or not: a table of committed entries
- * would accept a repetition whose first copy is still on its way to a majority.
+ * Decides on the leader whether an append enters the log, if the append has a condition or a named
+ * producer. It considers every entry that this leader has stamped, committed or not. A table of
+ * only the committed entries would accept a duplicate whose first copy is still on its way to a
+ * majority.
  */
 export class Admission {
   readonly #context: ReplicaContext;
   readonly #index: KeyIndex;
   #cursors = new CursorTable();
-  /** Absent until the first condition on a key. */
+  /** Undefined until the first append with a condition on a key arrives. */
   #keys: StampedKeys | undefined;
 
   constructor(context: ReplicaContext, index: KeyIndex) {
@@ -36,18 +38,21 @@ export class Admission {
     this.#index = index;
   }
 
-  /** The named producers and groups as they will be when everything stamped is applied. */
+  /** The named producers and groups as they will be when all stamped entries are applied. */
   get cursors(): CursorTable {
     return this.#cursors;
   }
 
-  /** This leader begins to accept appends: all entries before are applied. */
+  /** Called when this leader begins to accept appends. All earlier entries are applied by then. */
   begin(): void {
     this.#cursors = this.#context.state.cursors.copy();
     this.#keys = undefined;
   }
 
-  /** `entries` are those of the frames. */
+  /**
+   * Records the effects of newly stamped frames.
+   * @param entries the entries from which `frames` were made
+   */
   stamped(frames: FrameBlock, entries: readonly ProposedEntry[]): void {
     if (this.#keys !== undefined)
       for (const [at, { payload, type }] of entries.entries())
@@ -64,31 +69,33 @@ export class Admission {
     }
   }
 
-  /** Begins a group of appends that will be stamped together, after everything stamped so far. */
+  /** Begins a group of appends that will be stamped together, after all entries stamped so far. */
   group(): AppendChecks {
     const keys = () => (this.#keys ??= new StampedKeys(this.#index, this.#context.log.tail));
     return new AppendChecks(this.#context, this.#cursors, keys);
   }
 
-  /** @throws LogError when the appends of this epoch cannot be accepted any more */
+  /** @throws LogError if a named producer may not append in this epoch */
   checkEpoch(id: number, epoch: number): void {
     if (id >= FIRST_NAMED_ID && this.#cursors.get(id)?.epoch !== epoch)
       throw epochProblem(this.#cursors, id, epoch);
   }
 }
 
-/** Whether an append has a condition, or a producer that the log knows. */
+/**
+ * Returns whether an append has a condition, or comes from a named producer or a consumer group.
+ */
 export function needsAdmission({ expect, producer }: ProposedEntry): boolean {
   return expect !== undefined || (producer !== undefined && producer.id >= FIRST_NAMED_ID);
 }
 
-/** The appends that were admitted to one group, before they are stamped. */
+/** Checks the appends of one group before they are stamped, and remembers the admitted ones. */
 export class AppendChecks {
   readonly #context: ReplicaContext;
   readonly #cursors: CursorTable;
   readonly #keys: () => StampedKeys;
   readonly #next = new Map<number, number>();
-  /** Offset of the group's first record. */
+  /** The offset that the first record of the group will get. */
   readonly #baseOffset: number;
 
   constructor(context: ReplicaContext, cursors: CursorTable, keys: () => StampedKeys) {
@@ -99,13 +106,15 @@ export class AppendChecks {
   }
 
   /**
-   * @param records how many the group has before this append
-   * @returns nothing if the append enters the log
+   * Decides whether an append enters the log.
+   * @param records the number of records that the group has before this append
+   * @returns undefined if the append enters the log, and otherwise its answer
    */
   admit(append: ProposedEntry, records: number): DeferredAnswer | undefined {
     const { expect, payload, producer, recordCount } = append;
     const isNamed = producer !== undefined && producer.id >= FIRST_NAMED_ID;
-    // A repetition of an append must not be refused because of its own first copy.
+    // Duplicates are detected first, so that a repeated append does not fail a condition because of
+    // its own first copy.
     const answer =
       (isNamed ? this.#known(producer, recordCount) : undefined) ??
       (isNamed ? this.#beyondEnd(producer, records) : undefined) ??
@@ -118,7 +127,7 @@ export class AppendChecks {
     return undefined;
   }
 
-  /** The answer to a repetition, or to an append that its producer may not make. */
+  /** Returns the answer to a duplicate, or to an append that its producer may not make. */
   #known({ epoch, id, sequence }: ProducerStamp, recordCount: number): DeferredAnswer | undefined {
     const name = this.#cursors.get(id);
     if (name?.epoch !== epoch) return () => epochProblem(this.#cursors, id, epoch);
@@ -129,7 +138,7 @@ export class AppendChecks {
     return () => this.#firstCopy(name.kind, id, sequence);
   }
 
-  /** The answer to a group's append whose position follows records that the log does not have. */
+  /** Refuses an append of a consumer group that commits a position beyond the end of the log. */
   #beyondEnd({ id, sequence }: ProducerStamp, records: number): DeferredAnswer | undefined {
     const end = this.#baseOffset + records;
     const { kind, source } = this.#cursors.get(id) ?? {};
@@ -137,14 +146,15 @@ export class AppendChecks {
     return () => commitBeyondEnd(sequence, end);
   }
 
-  /** Asked when the first copy is applied. */
+  /** Returns the answer to a duplicate. The first copy must already be applied. */
   #firstCopy(kind: CursorKind, id: number, sequence: number): AppendAck | LogError {
     const { latest = [] } = this.#context.state.cursors.get(id) ?? {};
     const first = latest.findLast(
       (one) => one.sequence === sequence || (one.sequence < sequence && sequence < one.next),
     );
     if (first === undefined && kind === "group") return notAhead(sequence);
-    // All appends since the oldest that is remembered are known: this one was never written.
+    // The log remembers every append since the oldest one in `latest`, so this append was never
+    // written.
     if (first === undefined && sequence >= (latest[0]?.sequence ?? 0)) return skipped(sequence);
     if (first === undefined) return FORGOTTEN;
     const { index, offset, term } = first;
@@ -167,7 +177,7 @@ export class AppendChecks {
     if (key === undefined) return () => NO_KEY;
     const newest = this.#keys().newest(key);
     if (newest instanceof LogError) return () => newest;
-    // A deleted key is as good as none; the offset of its tombstone is right, too.
+    // A deleted key counts as missing. The offset of its tombstone also meets the condition.
     const actual = newest === undefined || newest.isTombstone ? null : newest.offset;
     if (lastKeyOffset === actual || lastKeyOffset === newest?.offset) return undefined;
     const found =
@@ -186,7 +196,7 @@ const NO_KEY = new LogError("INVALID_ARGUMENT", "a condition on a key, and a rec
 
 const FORGOTTEN = { offset: 0, term: 0, index: 0, duplicate: true } as AppendAck;
 
-/** Why an append of `epoch`, which is not the present one, is refused. */
+/** Returns the error for an append whose epoch is not the current one. */
 function epochProblem(cursors: CursorTable, id: number, epoch: number): LogError {
   const { kind } = cursors.get(id) ?? {};
   if (kind === undefined)
@@ -200,7 +210,10 @@ function epochProblem(cursors: CursorTable, id: number, epoch: number): LogError
   });
 }
 
-/** A group's position was committed without this append, so it is no repetition. */
+/**
+ * Returns the error for an append that is not a duplicate, and whose position the group has already
+ * committed.
+ */
 function notAhead(position: number): LogError {
   return new LogError("SEQUENCE_CONFLICT", `the group has already committed offset ${position}`, {
     outcome: "unknown",
@@ -208,7 +221,10 @@ function notAhead(position: number): LogError {
   });
 }
 
-/** The group would skip the records that get the offsets from `end` up to `position`. */
+/**
+ * Returns the error for a position beyond the end of the log. The group would skip the records that
+ * later get the offsets from `end` up to `position`.
+ */
 export function commitBeyondEnd(position: number, end: number): LogError {
   return new LogError(
     "INVALID_ARGUMENT",

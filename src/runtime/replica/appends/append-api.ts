@@ -4,32 +4,38 @@ import type { ProducerStamp } from "../../../common/frame.ts";
 import type { Cursor, CursorKind, SourceId } from "../../../statemachine/cursors.ts";
 import type { AppendSpan } from "../../../wire/tracing.ts";
 
-/** Takes appends on the leader. */
+/** Accepts appends on the leader. */
 export interface AppendApi {
-  /** Calls `settle` exactly once: acknowledged, refused (`failed`), or `unknown`. */
+  /**
+   * Appends a batch, and calls `settle` exactly once: with the acknowledgement, or with an error
+   * whose outcome is `failed` or `unknown`.
+   */
   append(batch: AppendBatch, settle: Settle): void;
-  /** Fences earlier epochs of this producer on this leader. Refused off the leader. */
+  /** Fences the earlier epochs of this producer on this leader. Other nodes refuse the call. */
   openProducer(id: number, epoch: number): ProducerOpened;
 }
 
-/** One batch to append. The payload is an encoded RecordBatch; the count was checked against it. */
+/**
+ * One batch to append. The payload is an encoded RecordBatch, and the caller has checked
+ * `recordCount` against it.
+ */
 export interface AppendBatch {
   readonly payload: Uint8Array;
   readonly recordCount: number;
   readonly producer: ProducerStamp | undefined;
-  /** The append is refused unless this is true of all that is before it in the log. */
+  /** The leader refuses the append unless this condition holds for the log before it. */
   readonly expect?: Expectation | undefined;
-  /** Absent unless it is traced. */
+  /** Undefined unless the append is traced. */
   readonly span?: AppendSpan | undefined;
 }
 
-/** What must be true of the log before an append. */
+/** A condition that the log must meet before an append. */
 export interface Expectation {
-  /** The offset that its first record will get. */
+  /** The offset that the first record of the append must get. */
   readonly nextOffset?: Offset | undefined;
   /**
-   * The newest record of the key that its first record has. `null`: there is none, or it deletes
-   * the key.
+   * The offset of the newest record that has the same key as the first record of the append. `null`
+   * means that there is no such record, or that it is a tombstone.
    */
   readonly lastKeyOffset?: Offset | null | undefined;
 }
@@ -37,97 +43,126 @@ export interface Expectation {
 /** Receives the outcome of an append. */
 export type Settle = (result: AppendAck | LogError) => void;
 
-/** On disk, synced, on a majority. */
+/** The acknowledgement of an append: a majority has synced it to disk. */
 export interface AppendAck {
-  /** Offset of the batch's first record. */
+  /** The offset of the first record of the batch. */
   readonly offset: Offset;
   readonly term: Term;
-  /** 0: the append is a repetition, and its first copy is too old for the log to know its place. */
+  /**
+   * The index of the entry. It is 0 for a duplicate whose first copy is so old that the log has
+   * forgotten its place.
+   */
   readonly index: LogIndex;
-  /** The named producer had already appended it. The other fields are those of the first copy. */
+  /**
+   * Set if the named producer had already appended this batch. The other fields then describe the
+   * first copy.
+   */
   readonly duplicate?: true;
 }
 
-/** Answer to a producer that opens a stream: what it sent before can only be below `barrier`. */
+/**
+ * The answer to a producer that opens a stream. All records that the producer sent earlier are
+ * below `barrier`, or will never be written.
+ */
 export interface ProducerOpened {
   readonly term: Term;
-  /** Offset after the last record stamped so far: earlier epochs stamp nothing at or past it. */
+  /**
+   * The offset after the last record stamped so far. No record of an earlier epoch gets this offset
+   * or a higher one.
+   */
   readonly barrier: Offset;
 }
 
-/** Named producers and groups. Only the leader changes them. */
+/** The named producers and consumer groups of a log. Only the leader changes them. */
 export interface CursorsApi {
   /**
-   * Opens a name, and makes it if it is new.
-   * @throws LogError BACKPRESSURE when the log has too many names, PRODUCER_FENCED when another
-   *   program has taken the name, INVALID_ARGUMENT when the group has another source
+   * Opens a named producer or a group, and creates it if the name is new.
+   * @throws LogError INVALID_ARGUMENT if the log has too many names or the group has another
+   *   source, PRODUCER_FENCED if another program has taken the name, BACKPRESSURE if the epochs are
+   *   used up
    */
   open(kind: CursorKind, name: string, opening?: CursorOpening): Promise<CursorOpened>;
   /**
-   * Moves the position of a group, back only if that is wanted. Refused as `PRODUCER_FENCED` for an
-   * epoch that is fenced.
+   * Moves the position of a group. The position moves backward only if `mayGoBack` is set.
+   * @throws LogError PRODUCER_FENCED if the epoch is fenced
    */
   move(id: number, epoch: number, next: Offset, mayGoBack?: boolean): Promise<void>;
-  /** Sets the position of a group; its members have to join again. */
+  /** Sets the position of a group. Its members have to join again. */
   seek(group: string, next: Offset, source?: SourceId): Promise<void>;
-  /** Deletes a name. Its appends are refused from now on. */
+  /** Deletes a named producer or a group. The leader refuses its appends from then on. */
   forget(kind: CursorKind, name: string): Promise<void>;
-  /** @throws LogError off the leader */
+  /**
+   * Adds a member to a group.
+   * @throws LogError if this node is not the leader
+   */
   join(group: string, member: GroupMember): GroupPlace;
-  /** Those that this node has applied. */
+  /**
+   * Returns all named producers and groups, according to the entries that this node has applied.
+   */
   all(): readonly CursorStatus[];
   find(kind: CursorKind, name: string): CursorStatus | undefined;
 }
 
-/** A named producer or group that was opened: all earlier epochs are fenced. */
+/** A named producer or a group that was just opened. All its earlier epochs are fenced. */
 export interface CursorOpened extends ProducerOpened {
   readonly id: number;
   readonly epoch: number;
-  /** As `Cursor.next`. */
+  /** The position at which the producer or the group continues (see `Cursor.next`). */
   readonly next: number;
 }
 
-/** A named producer or group, with its name in plain text if this node has the key. */
+/** A named producer or a group. Its name is undefined if this node lacks the key to decrypt it. */
 export interface CursorStatus extends Omit<Cursor, "encrypted" | "hash" | "holder" | "name"> {
   readonly name: string | undefined;
 }
 
-/** Who opens a name, and where it continues: default where it was, or at 0 if it is new. */
+/**
+ * Describes which program opens a name, and where the name continues. By default a known name
+ * continues where it was, and a new one begins at 0.
+ */
 export interface CursorOpening {
-  /** A random number of the program. */
+  /** A random number that identifies the program. */
   readonly holder?: number | undefined;
-  /** The program has had the name before: it must not take it from one that has it now. */
+  /**
+   * Set if the program has held the name before. It must then not take the name from another
+   * program that holds it now.
+   */
   readonly resumes?: boolean | undefined;
-  /** If it is new. */
+  /** The position at which a new name begins. */
   readonly first?: number | undefined;
-  /** In any case. */
+  /** The position at which the name continues, whether it is new or not. */
   readonly next?: number | undefined;
-  /** What a group reads; absent: this log. */
+  /** The log that a group reads. If omitted, the group reads this log. */
   readonly source?: SourceId | undefined;
 }
 
 /** A program that wants to read for a group. One member of each group is active. */
 export interface GroupMember {
-  /** Without a sign of life for so long, another member may take its place. */
+  /**
+   * If the leader does not hear from the member for this long, another member may take its place.
+   */
   readonly leaseMs: number;
   /**
-   * The epoch in which it was active until its leader was lost; 0: none. It goes on, or ends with
-   * `PRODUCER_FENCED` if another one has been active since.
+   * The epoch in which the member was active until it lost its leader, or 0 if it was not active.
+   * The member continues, or ends with `PRODUCER_FENCED` if another member has been active since.
    */
   readonly epoch: number;
-  /** Where a new group begins. */
+  /** The offset at which the group begins if it is new. */
   readonly first: Offset;
-  /** What it reads; absent: this log. */
+  /** The log that the member reads. If omitted, it reads this log. */
   readonly source?: SourceId | undefined;
-  /** It is the active member from now on. */
+  /** Called when this member becomes the active one. */
   activated(opened: CursorOpened): void;
-  /** It is no member any more. `PRODUCER_FENCED`: another one has taken its place. */
+  /**
+   * Called when the membership ends. `PRODUCER_FENCED` means that another member has taken its
+   * place.
+   */
   ended(reason: LogError): void;
 }
 
-/** What a member does with its place in the group. */
+/** The calls with which a member keeps or gives up its place in the group. */
 export interface GroupPlace {
-  /** The member lives. */
+  /** Records a heartbeat of the member. */
   heard(): void;
   leave(): void;
 }

@@ -11,14 +11,15 @@ interface StampedAppend {
 }
 
 /**
- * Appends between arrival and acknowledgement. First they are gathered, and may still fail. Then
- * they are stamped and wait for their commit; if the node stops leading, their outcome is unknown.
+ * Holds appends between their arrival and their acknowledgement. First they are gathered, and may
+ * still fail. Then they are stamped and wait for their commit. If the node stops leading at that
+ * point, their outcome is unknown.
  */
 export class AppendQueue {
   readonly #maxGatheredBytes: number;
   #gathered: ProposedEntry[] = [];
   #gatheredBytes = 0;
-  /** What waits for its commit, in the order of the log. */
+  /** The appends that wait for their commit, in the order of the log. */
   readonly #stamped: StampedAppend[] = [];
 
   constructor(maxGatheredBytes: number) {
@@ -29,12 +30,12 @@ export class AppendQueue {
     return this.#gathered.length;
   }
 
-  /** Stamped and not yet settled. */
+  /** The number of appends that are stamped and not settled yet. */
   get waiting(): number {
     return this.#stamped.length;
   }
 
-  /** @returns false when the queue is full and the append was not accepted */
+  /** Adds an append to the next group. Returns false if the queue is full. */
   gather(append: ProposedEntry): boolean {
     const { bytes } = append;
     if (this.#gatheredBytes + bytes > this.#maxGatheredBytes && this.#gathered.length > 0)
@@ -45,8 +46,9 @@ export class AppendQueue {
   }
 
   /**
-   * Everything gathered so far, as one group.
-   * @param atOnce the group ends where it reaches one of them, and the others stay
+   * Removes the gathered appends from the queue, and returns them as one group.
+   * @param atOnce the group ends when it reaches one of these limits; later appends stay in the
+   *   queue
    */
   takeGathered(atOnce?: { readonly entries: number; readonly bytes: number }): ProposedEntry[] {
     const group = this.#gathered;
@@ -69,14 +71,17 @@ export class AppendQueue {
     if (settle !== undefined) this.#stamped.push({ index, offset, settle });
   }
 
-  /** Acknowledges everything stamped up to entry `upTo`, which committed in `term`. */
+  /** Acknowledges all stamped appends up to the entry `upTo`, which was committed in `term`. */
   acknowledge(upTo: LogIndex, term: Term): void {
     const isCommitted = (at: number) => (this.#stamped[at]?.index ?? 0) <= upTo;
     const committed = this.#stamped.splice(0, countHolding(this.#stamped.length, isCommitted));
     for (const { index, offset, settle } of committed) settle({ offset, term, index });
   }
 
-  /** The node stops leading: stamped appends end with `unknown`, gathered ones with `failed`. */
+  /**
+   * Fails all appends when the node stops leading: the stamped ones with the error `unknown`, and
+   * the gathered ones with `failed`.
+   */
   abandon(unknown: LogError, failed: LogError): void {
     for (const { settle } of this.#stamped.splice(0)) settle(unknown);
     for (const { settle } of this.takeGathered()) settle?.(failed);

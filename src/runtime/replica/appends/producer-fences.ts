@@ -1,14 +1,17 @@
 import { LogError } from "../../../common/errors.ts";
 import { FIRST_NAMED_ID, type ProducerStamp } from "../../../common/frame.ts";
 
-/** So many producers are remembered by a leader; the one idle longest is forgotten first. */
+/**
+ * A leader remembers this many producers. It first forgets the producer that opened its stream
+ * longest ago.
+ */
 const MAX_PRODUCERS = 100_000;
 
 /**
- * The newest epoch of each producer that opened a stream at this leader. An append of any other
- * epoch is refused, so after an opening nothing sent earlier can still be stamped: the log up to
- * the barrier says what became of appends that the producer did not see acknowledged (see
- * docs/decisions/0004). Empty at the start of every leadership.
+ * The newest epoch of each producer that opened a stream at this leader. The leader refuses an
+ * append of any other epoch. So once a stream is opened, no earlier append can still be stamped,
+ * and the log up to the barrier shows what happened to unacknowledged appends (see
+ * docs/decisions/0004). Every new leader begins with an empty table.
  */
 export class ProducerFences {
   readonly #epochs = new Map<number, number>();
@@ -31,7 +34,7 @@ export class ProducerFences {
     this.#epochs.delete(id);
   }
 
-  /** The error for an append of an epoch that is not open here; undefined when it may pass. */
+  /** Returns the error for an append whose epoch is not open here, or undefined if it is open. */
   check(producer: ProducerStamp | undefined): LogError | undefined {
     if (producer === undefined || this.#epochs.get(producer.id) === producer.epoch)
       return undefined;

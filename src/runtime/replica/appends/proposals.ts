@@ -32,22 +32,25 @@ import { AppendQueue } from "./append-queue.ts";
 import { ProducerFences } from "./producer-fences.ts";
 import { TracedEntries } from "./traced-entries.ts";
 
-/** A group that reaches this size is full. Its frames stay in memory as long as each other. */
+/** A group is full at this size. Its frames stay in memory until none of them is needed. */
 const GROUP_BYTES = MAX_APPEND_ENTRIES_BYTES;
 
-/** So much is encrypted before other events get their turn: about ten milliseconds at most. */
+/**
+ * The leader encrypts at most this much before other events get their turn. That takes up to about
+ * ten milliseconds.
+ */
 const ENCRYPTED_AT_ONCE = { entries: 1024, bytes: GROUP_BYTES } as const;
 
-/** What a leader appends beside records and settings. */
+/** An entry that a leader appends besides records and settings. */
 export type MaintenanceEntry = Exclude<Control, { control: "settings" }> | "noop";
 
 /** How soon settings that were refused, or not possible yet, are proposed again. */
 const SETTINGS_RETRY_MS = 200;
 
 /**
- * Takes appends on the leader, from their arrival to their acknowledgement. Appends that arrive
- * together become one group. A new leader accepts none until its no-op is applied and the log has
- * settings: then everything before its own entries is committed.
+ * Handles appends on the leader, from their arrival to their acknowledgement. Appends that arrive
+ * together become one group. A new leader accepts no appends until its no-op is applied and the log
+ * has settings. By then, all entries of earlier leaders are committed.
  */
 export class ProposalQueue {
   readonly traced = new TracedEntries();
@@ -56,14 +59,14 @@ export class ProposalQueue {
   readonly #fences = new ProducerFences();
   readonly #admission: Admission;
   readonly #gate: ReadGate;
-  /** Why the core refused a part of the latest group. */
+  /** The error with which the core refused a part of the latest group. */
   #cut: LogError | undefined;
   #open = false;
   #paused = false;
   #settingsProposed = false;
-  /** Settings that are not applied yet: the next change builds on them. */
+  /** The newest settings that are not applied yet. The next change builds on them. */
   #changing: LogSettings | undefined;
-  /** Encrypts the records of this leadership. Absent: the log has no key yet. */
+  /** Encrypts the records while this node leads. Undefined if the log has no key yet. */
   #sealer: PayloadSealer | undefined;
   /** Who was last reported to keep a new log from its first record. */
   #keyLackedBy = "";
@@ -80,12 +83,14 @@ export class ProposalQueue {
     return this.#open;
   }
 
-  /** Appends that are not acknowledged yet. */
+  /** The number of appends that are not acknowledged yet. */
   get pending(): number {
     return this.#queue.gathered + this.#queue.waiting;
   }
 
-  /** Calls `settle` exactly once: acknowledged, refused, or unknown. */
+  /**
+   * Appends a batch, and calls `settle` exactly once: with the acknowledgement or with an error.
+   */
   append(batch: AppendBatch, settle: Settle): void {
     const { leader } = this.#context;
     if (leader.role !== "leader" || leader.stoppedBy !== undefined) return settle(leader.refusal());
@@ -104,8 +109,8 @@ export class ProposalQueue {
   }
 
   /**
-   * Replaces the given settings by an entry of the log; answers all of them once it is applied.
-   * Refused off the leader, and until the leader accepts appends.
+   * Changes the given settings with an entry of the log, and returns all settings once the entry is
+   * applied. Only a leader that accepts appends accepts this call.
    */
   changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
     if (!this.#open) return Promise.reject(this.#context.leader.refusal());
@@ -125,9 +130,9 @@ export class ProposalQueue {
   }
 
   /**
-   * Appends these entries as one group. They are accepted on full disks, too, because they lead to
-   * free space. Resolves with the place of the last one once it is applied. Refused off the leader,
-   * and until the leader accepts appends.
+   * Appends these entries as one group, and resolves with the place of the last one once it is
+   * applied. Entries that help to free space are accepted on full disks, too. Only a leader that
+   * accepts appends accepts this call.
    */
   appendMaintenance(entries: readonly MaintenanceEntry[]): Promise<AppendAck> {
     if (!this.#open) return Promise.reject(this.#context.leader.refusal());
@@ -139,12 +144,14 @@ export class ProposalQueue {
   }
 
   /**
-   * Changes the named producers and groups: `decide` gets them as they are after everything
-   * stamped. Resolves with the place of the entry once it is applied. Refused off the leader.
+   * Changes the named producers and groups. `decide` receives the table as it is after all stamped
+   * entries. Resolves with the place of the entry once it is applied. Only the leader accepts this
+   * call.
    */
   changeCursors(decide: (cursors: CursorTable) => CursorControl): Promise<AppendAck> {
     const changed = deferred<AppendAck>();
-    // No event is being carried out then, so nothing is stamped between decision and entry.
+    // The core is idle in a deferred task, so nothing is stamped between the decision and its
+    // entry.
     this.#context.scheduler.defer(() => {
       if (!this.#open) return changed.reject(this.#context.leader.refusal());
       if (this.#paused) return changed.reject(this.#context.leader.refusal("transferring"));
@@ -159,8 +166,9 @@ export class ProposalQueue {
   }
 
   /**
-   * Makes `wanted` the members, by one entry, or by two if the voters change. Resolves with the
-   * place of the first once it is applied. Refused off the leader, and while another change runs.
+   * Changes the members to `wanted`, with one entry, or with two if the voters change. Resolves
+   * with the place of the first entry once it is applied. Only the leader accepts this call, and
+   * only while no other change runs.
    */
   changeMembers(wanted: Membership): Promise<AppendAck> {
     if (!this.#open) return Promise.reject(this.#context.leader.refusal());
@@ -177,7 +185,10 @@ export class ProposalQueue {
     return this.#context.state.settings ?? this.#context.options.settings;
   }
 
-  /** Makes the frames of entries that the core has accepted: its own, or proposals. */
+  /**
+   * Makes the frames for entries that the core has accepted. These are proposals, or an entry of
+   * the core itself.
+   */
   stamp(
     { source, first, last }: Extract<Effect, { type: "appendEntries" }>,
     group: readonly ProposedEntry[],
@@ -214,30 +225,34 @@ export class ProposalQueue {
     return membersEntry(this.#context.core.status().configuration.membership, undefined);
   }
 
-  /** The core refuses the entries of `group` from position `from` on. */
+  /** Called when the core refuses the entries of `group` from position `from` on. */
   rejected(group: readonly ProposedEntry[], from: number, reason: RejectReason): void {
     this.#context.tracer.detail("append.rejected", { count: group.length - from, reason });
     const error = this.#context.leader.refusal(reason);
     this.#cut = error;
     this.#context.metrics.proposals.failed(group.length - from, error.code);
     for (const { producer, settle } of group.slice(from)) {
-      // Later appends of its producer are gathered already, and must not overtake it.
+      // Later appends of the same producer may be gathered already, and must not overtake this one.
       if (producer !== undefined) this.#fences.close(producer.id);
       settle?.(error);
     }
   }
 
   /**
-   * Acknowledges what waits for an entry up to `index`, which is applied now and of term `ofTerm`.
+   * Acknowledges the appends up to the entry `index`, which was just applied and has the term
+   * `ofTerm`.
    */
   acknowledge(index: LogIndex, ofTerm: Term | undefined): void {
     if (this.#queue.waiting === 0) return;
     this.#context.tracer.detail("append.acknowledged", { upTo: index, ofTerm });
-    // What waits was stamped by this leader, hence committed in its term.
+    // This leader stamped all waiting appends, so they were committed in its term.
     this.#queue.acknowledge(index, this.#context.leader.term);
   }
 
-  /** Called at every change of role, term or leader; `led`: this node was the leader before. */
+  /**
+   * Called at every change of role, term or leader.
+   * @param led whether this node was the leader before
+   */
   leaderChanged(led: boolean): void {
     const { leader } = this.#context;
     const lost = leader.lostEntry;
@@ -260,7 +275,7 @@ export class ProposalQueue {
     this.#context.scheduler.defer(() => this.#flush());
   }
 
-  /** Accepts appends as soon as the no-op of this term and the settings are applied. */
+  /** Begins to accept appends if the no-op of this term and the settings are applied. */
   openSoon(): void {
     if (this.#open || this.#context.leader.role !== "leader") return;
     this.#context.scheduler.defer(() => this.#tryOpen());
@@ -287,9 +302,9 @@ export class ProposalQueue {
       return this.#beginLog();
     }
     const keyId = this.#context.state.encryptionKeys.at(-1)?.keyId;
-    // Such a node is about to halt; until then it must not write plain records.
+    // A node that lacks the key is about to halt. Until then it must not write plain records.
     if (keyId !== undefined && !this.#context.encryption?.keyIds.includes(keyId)) return;
-    // It is there already if this leader has stamped an entry that names the key.
+    // The sealer exists already if this leader has stamped an entry that names the key.
     if (this.#sealer === undefined) this.#sealWith(keyId);
     this.#open = true;
     this.#admission.begin();
@@ -342,10 +357,10 @@ export class ProposalQueue {
     });
   }
 
-  /** @returns whether there was room for it */
+  /** Adds an append to the next group. Returns false if there is no room for it. */
   #gather(append: ProposedEntry): boolean {
     if (!this.#queue.gather(append)) return false;
-    // Appends wait for the end of the turn, so that they share a sync.
+    // Appends wait until the end of this turn of the event loop, so that they share a sync.
     if (this.#queue.gathered === 1) this.#context.scheduler.defer(() => this.#flush());
     return true;
   }
@@ -355,14 +370,15 @@ export class ProposalQueue {
     let group: ProposedEntry[] = [];
     let bytes = 0;
     const isEncrypted = this.#sealer !== undefined;
-    // Absent while no append of the group needs one: most do not.
+    // The checks are created only when an append of the group needs them. Most appends do not.
     let admission: AppendChecks | undefined;
     let records = 0;
     let answers: { readonly answer: DeferredAnswer; readonly settle: Settle }[] = [];
     const proposeGroup = () => {
       this.#cut = undefined;
       if (group.length > 0) this.#propose(group);
-      // What the core refused was not written, so an answer that depends on it would be wrong.
+      // Entries that the core refused were not written, so an answer that depends on them would be
+      // wrong.
       for (const { answer, settle } of answers)
         if (this.#cut === undefined) this.#answer(answer, settle);
         else settle(this.#cut);
@@ -373,14 +389,14 @@ export class ProposalQueue {
       bytes = 0;
     };
     for (const append of this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined)) {
-      // A newer connection of the same producer may have been opened since it was gathered.
+      // A newer connection of the same producer may have been opened since the append was gathered.
       const fenced = this.#fences.check(append.producer);
       if (fenced !== undefined) {
         this.#context.metrics.proposals.failed(1, fenced.code);
         append.settle?.(fenced);
         continue;
       }
-      // A condition on a key is compared with what is stamped.
+      // A condition on a key sees only stamped records, so the earlier appends are stamped first.
       if (append.expect?.lastKeyOffset !== undefined) proposeGroup();
       const answer = needsAdmission(append)
         ? (admission ??= this.#admission.group()).admit(append, records)
@@ -399,9 +415,9 @@ export class ProposalQueue {
   }
 
   /**
-   * Answers an append that did not enter the log. What this leader has stamped may still be lost
-   * with it, and another leader may have written more: first, everything must be committed, and a
-   * majority must confirm this leader.
+   * Answers an append that did not enter the log. The answer waits until all stamped entries are
+   * committed and a majority has confirmed this leader. Until then those entries may still be lost,
+   * and another leader may have written more.
    */
   #answer(answer: DeferredAnswer, settle: Settle): void {
     const { leader, log, state } = this.#context;
@@ -427,14 +443,14 @@ export class ProposalQueue {
     const { timestamp } = log.tail;
     const startsPeriod = accepted.some(({ type, payload }) => isTimePeriod(type, payload));
     if (startsPeriod) return time.startPeriod();
-    // A no-op holds no record: it may be older than its timestamp.
+    // A no-op holds no record, so it needs none of the bookkeeping that `stampMs` does for records.
     return accepted[0]?.type === "noop" ? time.nowMs(timestamp) : time.stampMs(timestamp);
   }
 }
 
 /**
- * An entry of the leader itself. All that do not lead to free space are refused on full disks, as
- * appends are.
+ * Returns an entry of the leader itself. On full disks it is refused like an append, unless it may
+ * help to free space.
  */
 function ownEntry(entry: Control | "noop", settle: Settle | undefined): ProposedEntry {
   const payload = entry === "noop" ? new Uint8Array(0) : encodeControl(entry);

@@ -5,20 +5,25 @@ import type { KeyIndex } from "../reads/key-index.ts";
 import { keyName } from "../reads/ordered-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";
 
-/** Keys of records that the index has not read yet; with more, conditions on keys are refused. */
+/**
+ * The most memory for keys that the index has not read yet. Beyond it, conditions on keys are
+ * refused.
+ */
 const MAX_STAMPED_KEY_BYTES = 16 << 20;
-/** Memory of a key besides its text. */
+/** The memory that a key needs in addition to its text. */
 const KEY_OVERHEAD_BYTES = 100;
 
 /**
- * The newest record of each key after everything that this leader has stamped: the index knows what
- * is committed, and here is what it has not read yet.
+ * Finds the newest record of each key among all records that this leader has stamped. The key index
+ * covers committed records, and this class holds the keys that the index has not read yet.
  */
 export class StampedKeys {
   readonly #index: KeyIndex;
-  /** The index must have read everything below it. */
+  /** The index must have read all records below this offset. */
   #from: Offset;
-  /** By key. What is in `#older` is below `#olderEnd`. */
+  /**
+   * The newest records by key, in two generations. All records in `#older` are below `#olderEnd`.
+   */
   #older = new Map<string, NewestRecord>();
   #olderEnd: Offset;
   #newer = new Map<string, NewestRecord>();
@@ -47,14 +52,20 @@ export class StampedKeys {
     this.#newerBytes = 0;
   }
 
-  /** There is no index, or it does not keep up: the next condition begins again. */
+  /**
+   * Whether there is no index, or it does not keep up. The caller then drops this table, and the
+   * next condition on a key begins a new one.
+   */
   get useless(): boolean {
     const problem = this.#index.problem(this.#from);
     const isBehind = problem?.code === "UNAVAILABLE";
     return (problem !== undefined && !isBehind) || this.#newerBytes > MAX_STAMPED_KEY_BYTES;
   }
 
-  /** @returns an error while the index has not read enough, or where there is none */
+  /**
+   * Returns the newest record of a key. Returns an error if there is no index, or if the index has
+   * not read far enough.
+   */
   newest(key: Uint8Array): NewestRecord | LogError | undefined {
     const name = keyName(key);
     const stamped = this.#newer.get(name) ?? this.#older.get(name);

@@ -2,7 +2,10 @@ import type { LogIndex } from "../../../common/brand.ts";
 import type { TracedEntry } from "../../../wire/messages/raft-messages.ts";
 import type { AppendSpan } from "../../../wire/tracing.ts";
 
-/** The spans of entries that this leader has stamped and that are not committed; mostly none. */
+/**
+ * The tracing spans of entries that this leader has stamped and that are not committed yet. Usually
+ * there are none.
+ */
 export class TracedEntries {
   readonly #spans = new Map<LogIndex, AppendSpan>();
 
@@ -10,7 +13,9 @@ export class TracedEntries {
     this.#spans.set(index, span);
   }
 
-  /** What followers get with the entries after `prev`, up to `last`. */
+  /**
+   * Returns the trace contexts that followers receive with the entries after `prev`, up to `last`.
+   */
   between(prev: LogIndex, last: LogIndex): readonly TracedEntry[] | undefined {
     if (this.#spans.size === 0) return undefined;
     const traced: TracedEntry[] = [];
@@ -19,7 +24,7 @@ export class TracedEntries {
     return traced;
   }
 
-  /** This node's disk has all up to `last`. */
+  /** Called when this node has synced all entries up to `last`. */
   synced(last: LogIndex): void {
     for (const [index, span] of this.#spans) if (index <= last) span.synced();
   }

@@ -32,8 +32,8 @@ import type { ProposalQueue } from "../appends/proposals.ts";
 const MAX_EPOCH = 0xffff_ffff;
 
 /**
- * Changes cursors: named producers and groups. Every change is an entry of the log, so it holds
- * for all later leaders.
+ * Changes cursors, which are named producers and consumer groups. Every change is an entry of the
+ * log, so all later leaders know it.
  */
 export class Cursors implements CursorsApi {
   readonly #context: ReplicaContext;
@@ -41,7 +41,7 @@ export class Cursors implements CursorsApi {
   readonly #gate: ReadGate;
   readonly #groups = new Map<string, GroupCoordinator>();
   #ledSinceMs = 0;
-  /** The first epoch that this node has given out since then. */
+  /** The first epoch that this node has assigned since it became the leader. */
   #firstOwnEpoch = Number.POSITIVE_INFINITY;
 
   /** @param gate confirms that this node still leads */
@@ -80,9 +80,9 @@ export class Cursors implements CursorsApi {
 
   async move(id: number, epoch: number, next: Offset, mayGoBack = false): Promise<void> {
     const { log } = this.#context;
-    // The offsets of a source say nothing about this log.
+    // If the group reads another log, the end of this log does not limit its position.
     const isBounded = !mayGoBack && this.#context.state.cursors.get(id)?.source === undefined;
-    // A leader that was replaced and does not know it may lack records that the member has read.
+    // A leader that was replaced without noticing it may lack records that the member has read.
     if (isBounded && next > log.tail.nextOffset) await this.#gate.pass();
     await this.#proposals.changeCursors((cursors) => {
       const name = cursors.get(id);
@@ -90,7 +90,8 @@ export class Cursors implements CursorsApi {
       // A seek may have put the group beyond the end.
       if (isBounded && next > Math.max(name.next, log.tail.nextOffset))
         throw commitBeyondEnd(next, log.tail.nextOffset);
-      // A commit may be late: results that were appended since have moved the group further.
+      // A commit may arrive late, after appends of the group have already moved its position
+      // further.
       const position = mayGoBack ? next : Math.max(next, name.next);
       return { control: "position", id, epoch, next: position };
     });
@@ -162,7 +163,7 @@ export class Cursors implements CursorsApi {
     return { ...status, name: encrypted ? encryption?.openName(name, hash) : name };
   }
 
-  /** The name as the log has it: encrypted, if the records are. */
+  /** Returns the name as the log stores it. It is encrypted if the records are encrypted. */
   #textOf(name: string, hash: string): Pick<OpenedCursor, "encrypted" | "name"> {
     const { encryption, random, state } = this.#context;
     const keyId = state.encryptionKeys.at(-1)?.keyId;
@@ -188,8 +189,9 @@ export class Cursors implements CursorsApi {
   }
 
   /**
-   * The ids that give way to a new name: none while there is room, and never a group that lasts.
-   * @throws LogError when the table is full
+   * Returns the ids to delete so that a new name fits. It returns none while there is room, and
+   * never a group once groups do not expire.
+   * @throws LogError if the table is full
    */
   #makeRoom(cursors: CursorTable, kind: CursorKind): readonly number[] {
     const others = cursors.all().filter((name) => name.kind === kind);
@@ -208,7 +210,10 @@ function hashOf(kind: CursorKind, name: string): string {
   return createHash("sha256").update(`${kind} ${name}`).digest("hex").slice(0, 32);
 }
 
-/** Its position would be taken for an offset of another log. */
+/**
+ * Refuses to give a group another source, because its position would be read as an offset of
+ * another log.
+ */
 function checkSource(
   name: string,
   known: Pick<Cursor, "source"> | undefined,

@@ -4,47 +4,53 @@ import type { Cancel } from "../../../common/ports.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "../appends/append-api.ts";
 
-/** A member, and when the leader last heard from it: milliseconds of the monotonic clock. */
+/**
+ * A member, and the time at which the leader last heard from it, in milliseconds of the monotonic
+ * clock.
+ */
 interface Seat {
   readonly member: GroupMember;
   heardMs: number;
-  /** When the leader saw that only the last part of the lease is left. */
+  /** The time at which the leader noticed that only the last part of the lease is left. */
   overdueMs?: number | undefined;
 }
 
 /**
- * A leader that was paused finds its timers expired before it has read the heartbeats that arrived
- * meanwhile. So this share of a lease begins only when the leader has seen the end of the rest.
+ * The share of a lease that begins only when the leader has noticed that the rest is over. It is
+ * needed because a leader that was paused finds its timers expired before it has read the
+ * heartbeats that arrived meanwhile.
  */
 const LAST_PART = 0.1;
 
-/** Long before a log of cluster version 5 forgets a name. */
+/**
+ * A log of cluster version 5 forgets unused names. This interval is much shorter than that time.
+ */
 const RENEW_EVERY_MS = 86_400_000;
 
 type Context = Pick<ReplicaContext, "clock" | "scheduler">;
 
 /**
- * The members of one group, as the leader knows them: one is active, the others wait. The leader
- * measures the lease of the active one on its own clock. That decides only when another one takes
- * over; what fences the old one is the epoch that the new one gets in the log. So a wrong clock
- * never lets two members commit.
+ * Tracks the members of one consumer group on the leader. One member is active, and the others
+ * wait. The leader measures the lease of the active member on its own clock, but that only decides
+ * when another member takes over. The old member is fenced by the epoch that the new one gets in
+ * the log. So a wrong clock never lets two members commit.
  */
 export class GroupCoordinator {
   readonly #context: Context;
   readonly #cursors: Pick<CursorsApi, "find" | "move" | "open">;
   readonly #name: string;
   #inheritedMs: number | undefined;
-  /** The active member is the first, while it has its place. */
+  /** All members, in the order in which they joined. */
   #seats: Seat[] = [];
   #active: Seat | undefined;
-  /** It becomes active when its entry is applied. */
+  /** The member that becomes active when the entry with its epoch is applied. */
   #next: Seat | undefined;
   #cancel: Cancel | undefined;
   #renewedMs: number;
 
   /**
-   * @param inheritedMs when this node became the leader, if a member that was active under an
-   *   earlier one may still come back
+   * @param inheritedMs the time at which this node became the leader, if a member that was active
+   *   under an earlier leader may still come back
    */
   constructor(
     context: Context,
@@ -84,17 +90,18 @@ export class GroupCoordinator {
     };
   }
 
-  /** A group that is read and gets no records counts as used. */
+  /** Marks the group as used, so that it does not expire while it is read and gets no records. */
   #renew(nowMs: number): void {
     if (nowMs - this.#renewedMs < RENEW_EVERY_MS) return;
     this.#renewedMs = nowMs;
     const group = this.#cursors.find("group", this.#name);
     if (group === undefined) return;
-    // Moves nothing: a group never goes back. A failure is made good by the next sign of life.
+    // This does not change the position, which never moves backward. If it fails, the next
+    // heartbeat retries it.
     this.#cursors.move(group.id, group.epoch, Offset(0)).catch(() => (this.#renewedMs = 0));
   }
 
-  /** All members have to join again. */
+  /** Ends all memberships. The members have to join again. */
   end(reason: LogError): void {
     this.#cancel?.();
     const seats = this.#seats;
@@ -109,13 +116,15 @@ export class GroupCoordinator {
     if (this.#active === seat) this.#active = undefined;
   }
 
-  /** Gives the place of the active member to another one, if it is free or its lease has ended. */
+  /**
+   * Activates a waiting member if no member is active, or if the lease of the active one has ended.
+   */
   #assignPlace(): void {
     this.#cancel?.();
     if (this.#next !== undefined) return;
     const { epoch } = this.#cursors.find("group", this.#name) ?? {};
     const waiting = this.#seats.filter((seat) => seat !== this.#active);
-    // The member that was active under the last leader goes on, if it comes back in time.
+    // The member that was active under the previous leader continues, if it comes back in time.
     const shortestLease = waiting.toSorted((a, b) => a.member.leaseMs - b.member.leaseMs)[0];
     const next = waiting.find(({ member }) => member.epoch === epoch) ?? shortestLease;
     if (next === undefined) return;
@@ -143,7 +152,7 @@ export class GroupCoordinator {
   }
 
   #opened(next: Seat, opened: CursorOpened): void {
-    // All had to leave meanwhile.
+    // The group was ended while the entry was being committed.
     if (this.#next !== next) return;
     this.#inheritedMs = undefined;
     const replaced = this.#seats.filter((seat) => {
@@ -152,12 +161,12 @@ export class GroupCoordinator {
     for (const seat of replaced) this.#remove(seat);
     if (this.#seats.includes(next)) {
       this.#active = next;
-      // It may have waited without a sign of life.
+      // The member may have waited without sending heartbeats.
       next.heardMs = this.#context.clock.nowMs();
       next.member.activated(opened);
     }
     this.#next = undefined;
-    // They leave when they hear it, which looks for the next member again.
+    // Each of these members leaves when it gets the error, and that calls `#assignPlace` again.
     for (const { member } of replaced)
       member.ended(
         new LogError("PRODUCER_FENCED", `another member reads for the group ${this.#name} now`, {
@@ -168,7 +177,10 @@ export class GroupCoordinator {
   }
 }
 
-/** When the next part of the active member's lease ends; not after `nowMs` if all of it is over. */
+/**
+ * Returns the time at which the current part of the active member's lease ends. It is at most
+ * `nowMs` if the whole lease is over.
+ */
 function nextLookMs(seat: Seat, nowMs: number): number {
   const { leaseMs } = seat.member;
   const lastMs = Math.ceil(leaseMs * LAST_PART);

@@ -22,25 +22,26 @@ import { correctedMembers, describeMembers, diskOf, voterProblem } from "./membe
 import type { LearnerProgress, MembersApi } from "./members-api.ts";
 import { type LeadershipTransfer, PreferredLeader } from "./transfer.ts";
 
-/** How often a leader looks at its learners, and at the voters that should lead instead. */
+/** How often a leader checks its learners, and the voters that should lead instead of it. */
 const LOOK_EVERY_MS = 100;
-/** How often otherwise: a member may have told another address for its clients. */
+/** How often a leader checks otherwise. A member may have announced another client address. */
 const CORRECT_EVERY_MS = 1000;
 
-/** How long a member may take to answer at another address. */
+/** How long a member may take to answer at a new address. */
 const CONTACT_MS = 1000;
 
 /** A change whose last entry is not applied yet. */
 interface Ending {
-  /** Its first entry. */
+  /** The index of the first entry of the change. */
   readonly index: LogIndex;
   readonly done: Deferred<void>;
 }
 
 /**
- * Changes the members, on the leader and one change at a time. It also does what the log asks the
- * leader to do by itself: it makes learners voters when they are close, and hands the leadership to
- * a preferred voter. And it keeps the disks and client addresses in the log as the members say.
+ * Changes the members on the leader, one change at a time. It also does what the configuration asks
+ * of the leader: it promotes learners that have caught up, and transfers the leadership to a
+ * preferred voter. And it updates the disk ids and client addresses in the log to what the members
+ * report.
  */
 export class MemberChanges implements MembersApi {
   readonly #context: ReplicaContext;
@@ -49,11 +50,13 @@ export class MemberChanges implements MembersApi {
   readonly #sending: { transfers(): SnapshotStatus["transfers"] };
   readonly #learners = new Map<NodeId, CatchUp>();
   readonly #preference = new PreferredLeader();
-  /** Who waits for a member to have left. */
+  /** The callers that wait until a member has left, each with that member. */
   readonly #awaited = new Map<Deferred<void>, NodeId>();
   #ending: Ending | undefined;
   #isPromoting = false;
-  /** The entry that creates the first named log may be on its way, and not applied yet. */
+  /**
+   * Set when a named log is created, because the entry for the first one may not be applied yet.
+   */
   #hasNamedFounders = false;
   #cancel: Cancel | undefined;
 
@@ -91,7 +94,7 @@ export class MemberChanges implements MembersApi {
     await this.#change(present, mayBeNeeded ? withLeaving(present, wanted) : wanted);
   }
 
-  /** Removes a member that is leaving, and that no named log has any more. */
+  /** Removes a member that is leaving, once no named log has it as a member. */
   async drop(nodeId: NodeId): Promise<void> {
     const present = this.present();
     if (present.leaving?.includes(nodeId) !== true) return;
@@ -122,7 +125,10 @@ export class MemberChanges implements MembersApi {
     return diskOf(this.#context, nodeId);
   }
 
-  /** The founders of a log that is created now. @throws LogError as `present` */
+  /**
+   * Returns the founders for a log that is created now.
+   * @throws LogError in the same cases as `present`
+   */
   votersWithDisks(): readonly Voter[] {
     this.#hasNamedFounders = true;
     return this.present().voters.map((nodeId) => {
@@ -149,7 +155,10 @@ export class MemberChanges implements MembersApi {
     }
   }
 
-  /** Both addresses of the only member, if it is to get a peer and the log has another than it. */
+  /**
+   * Returns the logged and the configured address of the only member, if they differ and the change
+   * adds a second member.
+   */
   #movedAlone(
     wanted: Membership,
   ): { readonly logged: string; readonly configured: string } | undefined {
@@ -161,7 +170,10 @@ export class MemberChanges implements MembersApi {
     return { logged, configured };
   }
 
-  /** @throws LogError INVALID_ARGUMENT where a new member could not call this node back */
+  /**
+   * @throws LogError INVALID_ARGUMENT if a new member could not reach this node at the logged
+   *   address
+   */
   async #needAddress(logged: string, configured: string): Promise<void> {
     const { nodeId } = this.#context;
     if (await this.isAt(nodeId, logged)) return;
@@ -180,7 +192,7 @@ export class MemberChanges implements MembersApi {
     return ending.done.promise;
   }
 
-  /** Entries were applied: the last one of a change may be among them. */
+  /** Called when entries were applied. The last entry of a change may be among them. */
   applied(): void {
     this.#followLeaving();
     const { configuration } = this.#context.state;
@@ -199,7 +211,7 @@ export class MemberChanges implements MembersApi {
     const ending = this.#ending;
     this.#ending = undefined;
     const { commitIndex, configuration } = core.status();
-    // A leader that was removed steps down when the last entry is committed, not yet applied.
+    // A removed leader steps down when the last entry is committed, before that entry is applied.
     const hasEnded = configuration.index > (ending?.index ?? 0);
     if (hasEnded && configuration.index <= commitIndex) ending?.done.resolve();
     else ending?.done.reject(leader.lost());
@@ -251,7 +263,7 @@ export class MemberChanges implements MembersApi {
     const { transport, validation } = this.#context;
     const ours = validation.handshake(nodeId);
     const answer = await transport.contact?.(address, ours, CONTACT_MS).catch(() => undefined);
-    // Another disk is another node.
+    // A process with another disk counts as another node.
     const { diskId = answer?.identity.diskId } = validation.details(nodeId);
     const { identity } = answer ?? {};
     return (
@@ -261,14 +273,14 @@ export class MemberChanges implements MembersApi {
     );
   }
 
-  /** Does what is due on a leader, and again soon if the members ask for it. */
+  /** Does the work that is due on a leader, and schedules the next check. */
   advance(): void {
     const { core, nodeId, scheduler } = this.#context;
     this.#cancel?.();
     if (!this.#proposals.open) return;
     const { commitIndex, configuration, peers } = core.status();
     const { learners = [], outgoing, preferred = [], promotions = [] } = configuration.membership;
-    // Before the first change the log names no members: nothing can be due.
+    // Before the first change the log names no members, so nothing can be due.
     if (configuration.index === 0 && preferred.length === 0) return;
     const isQuiet = learners.length === 0 && (preferred[0] ?? nodeId) === nodeId;
     const everyMs = isQuiet ? CORRECT_EVERY_MS : LOOK_EVERY_MS;
@@ -298,7 +310,7 @@ export class MemberChanges implements MembersApi {
     }
   }
 
-  /** What `peer` lacks of the log, or of the snapshot that it gets first. */
+  /** Returns how many bytes `peer` lacks, including the snapshot if it needs one first. */
   #missingBytes({ matchIndex, peer }: PeerProgressStatus): number {
     const { compacted, log } = this.#context;
     const missing = bytesAfter(log.segments(), matchIndex);
@@ -308,7 +320,10 @@ export class MemberChanges implements MembersApi {
     return missing + snapshotBytes - (transfer?.bytes ?? 0);
   }
 
-  /** A leader that is replaced hands over first. If it cannot, it steps down when it is removed. */
+  /**
+   * Promotes a learner. If the learner replaces this leader, the leader first transfers the
+   * leadership. If that fails, it steps down when it is removed.
+   */
   #promote(promotion: Promotion): void {
     const { fail, leader, nodeId } = this.#context;
     this.#isPromoting = true;
@@ -320,16 +335,17 @@ export class MemberChanges implements MembersApi {
         if (leader.role === "leader") await this.change(promoted(this.present(), promotion));
       })
       .catch((thrown: unknown) => {
-        // Refused or lost: the promotion stays in the log, for this leader or the next one.
+        // If the entry is refused or lost, the promotion stays in the log for this leader or the
+        // next one.
         if (!(thrown instanceof LogError)) fail(thrown);
       })
       .finally(() => (this.#isPromoting = false));
   }
 
-  /** One entry like any other change, but nobody begins or ceases to vote by it. */
+  /** Appends corrected details of the members. The entry does not change who votes. */
   #correct(corrected: Membership): void {
     this.#proposals.changeMembers(corrected).catch((thrown: unknown) => {
-      // Refused or lost: the next look shows whether it is still needed.
+      // If the entry is refused or lost, the next check shows whether it is still needed.
       if (!(thrown instanceof LogError)) this.#context.fail(thrown);
     });
   }
@@ -347,11 +363,13 @@ export class MemberChanges implements MembersApi {
       isConnected(peer, nowMs, options.electionTimeoutMsMin),
     );
     const next = this.#preference.choose(nowMs, better, connected, commitIndex);
-    // If it does not take over, it has to be healthy for as long again.
+    // If the voter fails to take over, it must be healthy for the full time again before the next
+    // try.
     if (next === undefined) return;
     const handOver = () => this.#transfer.request(next).catch(() => undefined);
     if (this.#context.named === undefined) return void handOver();
-    // After a restart, a third of all logs want this at once. It may wait, and an election may not.
+    // After a restart, a third of all logs want a transfer at once. Transfers take turns and yield
+    // to waiting syncs, because they can wait and elections cannot.
     const { handOvers, sharedDisk } = this.#context.budgets;
     void handOvers.run(async () => (sharedDisk.syncs.areWaiting() ? undefined : handOver()));
   }
@@ -376,7 +394,9 @@ function sum(segments: readonly SegmentStatus[]): number {
   return segments.reduce((total, { bytes }) => total + bytes, 0);
 }
 
-/** The size of the entries after `index`: nearly, because entries differ in size. */
+/**
+ * Estimates the size of the entries after `index`. It is not exact, because entries differ in size.
+ */
 function bytesAfter(segments: readonly SegmentStatus[], index: LogIndex): number {
   return segments.reduce((total, { bytes, firstIndex, lastIndex }) => {
     const entries = lastIndex - firstIndex + 1;
@@ -385,7 +405,7 @@ function bytesAfter(segments: readonly SegmentStatus[], index: LogIndex): number
   }, 0);
 }
 
-/** The rate is that of the last few seconds. */
+/** The rate of a learner is measured over the last few seconds. */
 const SAMPLE_EVERY_MS = 1000;
 const SAMPLES = 5;
 
@@ -396,9 +416,10 @@ interface Sample {
 }
 
 /**
- * How far a learner is. It catches up in rounds: each ends when the learner has all that the leader
- * had at the beginning of the round. A learner whose last round took less than an election timeout
- * is close: as a voter it cannot delay the cluster for longer than an election does (thesis 4.2.1).
+ * Tracks the progress of a learner. The learner catches up in rounds, and a round ends when the
+ * learner has all entries that the leader had when the round began. A learner is close if its last
+ * round took less than an election timeout. As a voter it then cannot delay the cluster for longer
+ * than an election does (thesis 4.2.1).
  */
 export class CatchUp {
   #round: { readonly sinceMs: number; readonly last: LogIndex };
@@ -429,7 +450,10 @@ export class CatchUp {
     return Math.max(this.#lastRoundMs, nowMs - this.#round.sinceMs) < limitMs;
   }
 
-  /** What is missing, how fast it arrives, and how long that takes while the log grows as now. */
+  /**
+   * Returns how many bytes are missing, how fast they arrive, and how long catching up takes if the
+   * log keeps growing at its current rate.
+   */
   rates(
     nowMs: number,
     missingBytes: number,

@@ -5,10 +5,11 @@ import { membersFields } from "../../../statemachine/members.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /**
- * The disks and addresses of `wanted`, for an entry of the log. Peer addresses come from commands.
- * The rest is what each member said when this leader asked it at that address. The disk of a voter
- * stays as it is: another disk is another voter.
- * @throws LogError INVALID_ARGUMENT when nobody knows where a member is
+ * Returns the disks and addresses of the members in `wanted`, for an entry of the log. Peer
+ * addresses come from commands. The other details are what each member answered when this leader
+ * asked at that address. The disk of a voter never changes, because another disk would be another
+ * voter.
+ * @throws LogError INVALID_ARGUMENT if the address of a member is not known
  */
 export function describeMembers(context: ReplicaContext, wanted: Membership): readonly Member[] {
   const { members, validation } = context;
@@ -30,7 +31,7 @@ export function describeMembers(context: ReplicaContext, wanted: Membership): re
   });
 }
 
-/** A voter from the founding of the cluster, which the log does not name yet. */
+/** Describes a voter that founded the cluster, and that no entry of the log names yet. */
 function founder(context: ReplicaContext, nodeId: NodeId): Member {
   const { members, nodeId: self, options } = context;
   // After a rescue the voters in the options are those of the lost cluster.
@@ -46,7 +47,10 @@ function founder(context: ReplicaContext, nodeId: NodeId): Member {
   });
 }
 
-/** The disk with which this log names a member; absent for a learner that has not answered. */
+/**
+ * Returns the disk id that this log has for a member. Undefined for a learner that has not answered
+ * yet.
+ */
 export function diskOf(context: ReplicaContext, nodeId: NodeId): string | undefined {
   return context.members.node(nodeId)?.diskId ?? foundingDisk(context, nodeId);
 }
@@ -57,9 +61,10 @@ function foundingDisk({ directory }: ReplicaContext, nodeId: NodeId): string | u
 }
 
 /**
- * The present members with details that the log lacks or has wrong; absent if there are none, or
- * while the members change. Before their first change the log names none, and also after a rescue
- * or a restore; a single node may not have an address that others could use.
+ * Returns the current members with corrected details, if the log lacks some or has wrong ones.
+ * Returns undefined if all details are right, or while the members change. It also does so while
+ * the log has no details at all: before the first change, and after a rescue or a restore. A single
+ * node may then not have an address that others could use.
  */
 export function correctedMembers(context: ReplicaContext): Membership | undefined {
   const { membership } = context.core.status().configuration;
@@ -71,8 +76,9 @@ export function correctedMembers(context: ReplicaContext): Membership | undefine
 }
 
 /**
- * Why a node of `wanted` cannot become a voter yet; absent if all can. It must have the entry that
- * names its disk: it votes for nobody before, and the next leader may need its vote at once.
+ * Returns why a node of `wanted` cannot become a voter yet, or undefined if all can. A new voter
+ * must have the entry that names its disk. Without that entry it votes for nobody, and the next
+ * leader may need its vote at once.
  */
 export function voterProblem(context: ReplicaContext, wanted: Membership): string | undefined {
   const { core, members } = context;
@@ -81,10 +87,10 @@ export function voterProblem(context: ReplicaContext, wanted: Membership): strin
     if (!wanted.voters.includes(nodeId) || members.voters.includes(nodeId)) continue;
     if (diskId === undefined) return `${nodeId} cannot vote: its disk is not known`;
     const known = members.node(nodeId);
-    // Before the log names a founder, the node itself goes by the disk of its founding.
+    // Until the log names a founder, that node itself relies on the disk id from the founding.
     if (known === undefined && foundingDisk(context, nodeId) === diskId) continue;
     const learner = peers.find(({ peer }) => peer === nodeId);
-    // After a restart it may be on another disk, until it answers.
+    // After a restart, the leader does not know the disk of the learner until the learner answers.
     if (learner?.state !== "replicate") return `${nodeId} cannot vote yet: it has not got the log`;
     const isNamed = known?.diskId === diskId;
     if (!isNamed || learner.matchIndex < configuration.index)

@@ -1,50 +1,55 @@
 import type { NodeId, Term } from "../../../common/brand.ts";
 import type { Membership } from "../../../raft/types.ts";
 
-/** Only the leader changes the members. All promises reject with LogError only. */
+/** The members of a log. Only the leader changes them. All promises reject with LogError only. */
 export interface MembersApi {
   /**
-   * The members that the next change begins with.
-   * @throws LogError off the leader, and while another change is under way
+   * Returns the current members, on which the next change builds.
+   * @throws LogError if this node is not the leader, or while another change is under way
    */
   present(): Membership;
-  /** Makes these the members. Resolves when the change has ended. */
+  /** Changes the members to `wanted`. Resolves when the change has ended. */
   change(wanted: Membership): Promise<void>;
-  /** Resolves when a member that was removed has left the named logs, and so the cluster. */
+  /** Resolves when a removed member has left all named logs, and thus the cluster. */
   left(nodeId: NodeId): Promise<void>;
-  /** The others that do not answer, or whose disk does not count. */
+  /** Returns the other members that do not answer, or whose disk does not count for a majority. */
   unavailable(): ReadonlySet<NodeId>;
-  /** Whether this member answers at the peer address `address`. */
+  /** Returns whether this member answers at the peer address `address`. */
   isAt(nodeId: NodeId, address: string): Promise<boolean>;
-  /** Empty off the leader. */
+  /** Returns the progress of each learner. The list is empty unless this node is the leader. */
   learners(): readonly LearnerProgress[];
 }
 
-/** How far a learner is, as the leader sees it. */
+/** The progress of a learner, as the leader sees it. */
 export interface LearnerProgress {
   readonly nodeId: NodeId;
   readonly missingEntries: number;
-  /** Estimated. */
+  /** An estimate of the bytes that the learner lacks. */
   readonly missingBytes: number;
-  /** What it received in the last few seconds. */
+  /** The rate at which the learner received the log in the last few seconds. */
   readonly bytesPerSecond: number;
-  /** Until it has all, if the log grows as now; absent: it does not catch up. */
+  /**
+   * The time until the learner has the whole log, if the log keeps growing at its current rate.
+   * Undefined if the learner is not catching up.
+   */
   readonly remainingMs: number | undefined;
-  /** It has answered lately. */
+  /** Whether the learner has answered recently. */
   readonly connected: boolean;
-  /** It could vote: it gets all new entries within an election timeout. */
+  /**
+   * Whether the learner receives all new entries within an election timeout, so that it could vote.
+   */
   readonly isClose: boolean;
 }
 
 export interface TransferApi {
   /**
-   * Hands the leadership to `to`, or to any node that can take over. Refused off the leader.
-   * Appends wait meanwhile; if it fails, this node continues to lead.
+   * Transfers the leadership to `to`, or to any node that can take over. Only the leader accepts
+   * the call. Appends wait during the transfer. If it fails, this node continues to lead.
    */
   request(to?: NodeId): Promise<NewLeader>;
 }
 
-/** Who leads after a transfer of the leadership. */
+/** The node that leads after a transfer of the leadership. */
 export interface NewLeader {
   readonly leaderId: NodeId;
   readonly term: Term;

@@ -12,11 +12,11 @@ const SLOW_SHOWN_MS = 600_000;
 interface Running {
   readonly done: Deferred<NewLeader>;
   readonly cancelTimer: Cancel;
-  /** The term in which this node led when it was asked. */
+  /** The term in which this node was the leader when the transfer was requested. */
   readonly term: Term;
 }
 
-/** Hands the leadership to another node (thesis 3.10). Appends wait meanwhile. */
+/** Transfers the leadership to another node (thesis 3.10). Appends wait during the transfer. */
 export class LeadershipTransfer {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
@@ -30,7 +30,7 @@ export class LeadershipTransfer {
   }
 
   /**
-   * Resolves when `to`, or any other node, leads. Rejects while this node keeps the leadership.
+   * Resolves when `to`, or any other node, leads. Rejects if this node keeps the leadership.
    * @throws LogError (rejects) NOT_LEADER | NO_QUORUM | INVALID_ARGUMENT | UNAVAILABLE | ABORTED
    */
   request(to: NodeId | undefined): Promise<NewLeader> {
@@ -47,7 +47,7 @@ export class LeadershipTransfer {
       return Promise.reject(new LogError("INVALID_ARGUMENT", `${nodeId} is the only voter`));
     if (this.#running !== undefined) return Promise.reject(leader.refusal("transferring"));
     const done = deferred<NewLeader>();
-    // The core gives up before this, unless it has already voted for the next leader.
+    // The core gives up before this timer fires, unless it has already voted for the next leader.
     const cancelTimer = scheduler.after(2 * options.electionTimeoutMsMax, () =>
       this.#end()?.reject(leader.refusal()),
     );
@@ -57,13 +57,19 @@ export class LeadershipTransfer {
     return done.promise;
   }
 
-  /** Entries up to `index` are applied, so a majority has them on disk. */
+  /**
+   * Called when the entries up to `index` are applied, which means that a majority has them on
+   * disk.
+   */
   applied(index: LogIndex): void {
     if (this.#context.leader.role === "leader")
       this.#disk.applied(index, this.#context.clock.nowMs());
   }
 
-  /** This node has entries up to `index` on disk. A leader with a slow disk hands over. */
+  /**
+   * Called when this node has the entries up to `index` on disk. A leader with a slow disk
+   * transfers the leadership.
+   */
   persisted(index: LogIndex): void {
     if (!this.#disk.persisted(index, this.#context.clock.nowMs())) return;
     this.#context.tracer.trace("disk.slow");
@@ -72,13 +78,16 @@ export class LeadershipTransfer {
     this.request(undefined).catch(() => undefined);
   }
 
-  /** Says so if the disk was recently found slow. Only a leader can compare it with the others. */
+  /**
+   * A warning if this node's disk was recently found to be slow. Only a leader can compare its disk
+   * with the others.
+   */
   get slowDisk(): string | undefined {
     if (this.#context.clock.nowMs() - this.#slowAtMs > SLOW_SHOWN_MS) return undefined;
     return "its disk was much slower than those of the others within the last ten minutes";
   }
 
-  /** This node was not replaced, and accepts appends again. */
+  /** Ends a transfer that failed. This node still leads, and accepts appends again. */
   failed(reason: string): void {
     const { nodeId } = this.#context;
     this.#end()?.reject(new LogError("ABORTED", `${nodeId} still leads: ${reason}`));
@@ -89,7 +98,8 @@ export class LeadershipTransfer {
     const { leaderId, role, term } = this.#context.leader;
     this.#disk.reset();
     if (role !== "leader" && leaderId !== undefined) this.#end()?.resolve({ leaderId, term });
-    // The other node lost the election, and this one won the next: appends must not wait any more.
+    // The other node lost the election, and this node won the next one, so appends must stop
+    // waiting.
     if (role === "leader" && term !== this.#running?.term) this.failed("it was elected again");
   }
 
@@ -107,19 +117,22 @@ export class LeadershipTransfer {
   }
 }
 
-/** A preferred voter leads again when it was healthy for so long: leaders do not change often. */
+/**
+ * A preferred voter gets the leadership back after it was healthy for this long, so that the leader
+ * does not change often.
+ */
 const HEALTHY_MS = 10_000;
 
-/** Decides when a leader hands over to a voter that should lead instead. */
+/** Decides when a leader transfers the leadership to a preferred voter. */
 export class PreferredLeader {
   readonly #healthySinceMs = new Map<NodeId, number>();
-  /** What was committed when the voters were last looked at. */
+  /** The commit index at the previous call of `choose`. */
   #commitIndex = LogIndex(0);
 
   /**
-   * @param better voters that should lead instead of this node, the first one rather than the next
-   * @param peers those that answer
-   * @returns who should take over now
+   * Returns the voter that should take over now, if there is one.
+   * @param better the voters that are preferred to this node, the most preferred one first
+   * @param peers the peers that answer
    */
   choose(
     nowMs: number,
@@ -130,7 +143,8 @@ export class PreferredLeader {
     const healthy = new Set(
       peers
         .filter(({ admitted, diskLow, matchIndex, state }) => {
-          // Its disk is not slower than those of a majority.
+          // A peer that has all entries committed at the previous call is not slower than a
+          // majority.
           const isUpToDate = state === "replicate" && matchIndex >= this.#commitIndex;
           return admitted && !diskLow && isUpToDate;
         })
@@ -150,11 +164,11 @@ export class PreferredLeader {
   }
 }
 
-/** An entry that is on this disk so long after it was on a majority came late. */
+/** An entry is late if it reaches this node's disk this long after it was on a majority. */
 const LATE_MS = 50;
-/** A leader hands over when entries have come late, without exception, for so long. */
+/** A leader transfers the leadership when all entries have been late for this long. */
 const SLOW_MS = 10_000;
-/** Fewer entries prove nothing. */
+/** Fewer late entries than this do not prove that the disk is slow. */
 const LATE_ENTRIES_MIN = 10;
 
 /**
@@ -163,7 +177,10 @@ const LATE_ENTRIES_MIN = 10;
  */
 export class SlowDiskWatch {
   #persisted = 0;
-  /** An entry that a majority has on disk and this node does not, and since when. */
+  /**
+   * An entry that a majority has on disk and this node does not, with the time since which that is
+   * so.
+   */
   #awaited: { readonly index: LogIndex; readonly sinceMs: number } | undefined;
   #slowSinceMs: number | undefined;
   #lateEntries = 0;
@@ -173,7 +190,7 @@ export class SlowDiskWatch {
     else this.#awaited ??= { index, sinceMs: nowMs };
   }
 
-  /** @returns whether the disk has been slow for long enough */
+  /** Records a sync, and returns whether the disk has been slow for long enough to hand over. */
   persisted(index: LogIndex, nowMs: number): boolean {
     this.#persisted = index;
     const awaited = this.#awaited;

@@ -1,6 +1,5 @@
 import { assert } from "../../../common/assert.ts";
 import type { LogIndex, Term } from "../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import {
   type EntryType,
@@ -22,13 +21,14 @@ import {
 import { encodeMembers } from "../../../statemachine/members.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
-import { keyNamedIn, nextKey } from "../encryption.ts";
+import { keyNamedIn } from "../encryption.ts";
 import type { KeyIndex } from "../reads/key-index.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } from "./admission.ts";
 import type { AppendAck, AppendBatch, ProducerOpened, Settle } from "./append-api.ts";
 import { AppendQueue } from "./append-queue.ts";
+import { LogBeginning, type NextKey } from "./log-beginning.ts";
 import { ProducerFences } from "./producer-fences.ts";
 import { TracedEntries } from "./traced-entries.ts";
 
@@ -44,9 +44,6 @@ const ENCRYPTED_AT_ONCE = { entries: 1024, bytes: GROUP_BYTES } as const;
 /** An entry that a leader appends besides records and settings. */
 export type MaintenanceEntry = Exclude<Control, { control: "settings" }> | "noop";
 
-/** How soon settings that were refused, or not possible yet, are proposed again. */
-const SETTINGS_RETRY_MS = 200;
-
 /**
  * Handles appends on the leader, from their arrival to their acknowledgement. Appends that arrive
  * together become one group. A new leader accepts no appends until its no-op is applied and the log
@@ -58,23 +55,25 @@ export class ProposalQueue {
   readonly #queue = new AppendQueue(MAX_UNCOMMITTED_BYTES);
   readonly #fences = new ProducerFences();
   readonly #admission: Admission;
+  readonly #beginning: LogBeginning;
   readonly #gate: ReadGate;
   /** The error with which the core refused a part of the latest group. */
   #cut: LogError | undefined;
   #open = false;
   #paused = false;
-  #settingsProposed = false;
   /** The newest settings that are not applied yet. The next change builds on them. */
   #changing: LogSettings | undefined;
   /** Encrypts the records while this node leads. Undefined if the log has no key yet. */
   #sealer: PayloadSealer | undefined;
-  /** Who was last reported to keep a new log from its first record. */
-  #keyLackedBy = "";
 
   /** @param gate confirms that this node still leads */
   constructor(context: ReplicaContext, gate: ReadGate, keyIndex: KeyIndex) {
     this.#context = context;
     this.#admission = new Admission(context, keyIndex);
+    this.#beginning = new LogBeginning(context, {
+      propose: (entries, settle) => this.#proposeOwn(entries, settle),
+      retry: () => this.#tryOpen(),
+    });
     this.#gate = gate;
   }
 
@@ -137,9 +136,7 @@ export class ProposalQueue {
   appendMaintenance(entries: readonly MaintenanceEntry[]): Promise<AppendAck> {
     if (!this.#open) return Promise.reject(this.#context.leader.refusal());
     const done = deferred<AppendAck>();
-    const settle = settleOf(done);
-    const last = entries.length - 1;
-    this.#propose(entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined)));
+    this.#proposeOwn(entries, settleOf(done));
     return done.promise;
   }
 
@@ -178,6 +175,11 @@ export class ProposalQueue {
     const entry = membersEntry(membership, settleOf(changed));
     this.#propose([{ ...entry, membership }]);
     return changed.promise;
+  }
+
+  /** Returns the key that the log should use next, or undefined while the current key stays. */
+  nextKey(): NextKey | undefined {
+    return this.#beginning.nextKey();
   }
 
   /** The settings in force, or those that this node proposes while the log has none. */
@@ -259,7 +261,7 @@ export class ProposalQueue {
     if (lost !== undefined && this.pending > 0) this.#abandon(withUnknownOutcome(lost), lost);
     if (leader.role === "leader") return;
     this.#open = false;
-    this.#settingsProposed = false;
+    this.#beginning.steppedDown();
     this.#sealer = undefined;
     this.#fences.clear();
     if (led) this.#abandon(leader.lost(), leader.refusal());
@@ -296,11 +298,7 @@ export class ProposalQueue {
   #tryOpen(): void {
     const { leader } = this.#context;
     if (this.#open || leader.role !== "leader" || !this.#context.core.status().ready) return;
-    if (this.#context.state.settings === undefined) {
-      if (this.#settingsProposed) return;
-      this.#settingsProposed = true;
-      return this.#beginLog();
-    }
+    if (this.#context.state.settings === undefined) return this.#beginning.begin();
     const keyId = this.#context.state.encryptionKeys.at(-1)?.keyId;
     // A node that lacks the key is about to halt. Until then it must not write plain records.
     if (keyId !== undefined && !this.#context.encryption?.keyIds.includes(keyId)) return;
@@ -313,48 +311,6 @@ export class ProposalQueue {
     });
     leader.ready();
     this.#flush();
-  }
-
-  /** Names the key before the first record, so it waits until every member has it. */
-  #beginLog(): void {
-    const { options, state } = this.#context;
-    const key = this.nextKey();
-    if (key === "awaited") return this.#beginLater();
-    const mayBeRemote = state.clusterVersion >= SINCE_VERSION.remoteStorage;
-    const remoteStorageEnable = mayBeRemote && options.settings.remoteStorageEnable;
-    const settings = { ...options.settings, remoteStorageEnable };
-    const entry = ownEntry({ control: "settings", settings }, this.#settingsSettled);
-    if (key === undefined) return this.#propose([entry]);
-    this.#propose([ownEntry(key, undefined), entry]);
-  }
-
-  /** The entry that names the next key, if there is one; traces the names of those who lack it. */
-  nextKey(): { readonly control: "key"; readonly keyId: string } | "awaited" | undefined {
-    const { state, tracer } = this.#context;
-    const { keyId, lackedBy } = nextKey(this.#context) ?? {};
-    const lacking = lackedBy?.join(", ") ?? "";
-    const isNews = lacking !== this.#keyLackedBy;
-    this.#keyLackedBy = lacking;
-    if (keyId === undefined) return undefined;
-    if (lacking === "") return { control: "key", keyId };
-    const isNewLog = state.settings === undefined;
-    if (isNews) tracer.trace("key.awaited", { keyId, lacking, isNewLog });
-    return "awaited";
-  }
-
-  /** Settings that were refused, because a disk is full for instance, are proposed again later. */
-  readonly #settingsSettled: Settle = (result) => {
-    if (result instanceof LogError && this.#context.leader.role === "leader") this.#beginLater();
-  };
-
-  #beginLater(): void {
-    const { leader } = this.#context;
-    const { term } = leader;
-    this.#context.scheduler.after(SETTINGS_RETRY_MS, () => {
-      if (leader.term !== term) return;
-      this.#settingsProposed = false;
-      this.#tryOpen();
-    });
   }
 
   /** Adds an append to the next group. Returns false if there is no room for it. */
@@ -431,6 +387,12 @@ export class ProposalQueue {
     if (state.appliedIndex >= index) return confirm();
     const committed: Settle = (result) => (result instanceof LogError ? lost() : confirm());
     this.#queue.stamped(committed, index, log.tail.nextOffset);
+  }
+
+  /** Proposes entries of the leader as one group. `settle` receives the outcome of the last one. */
+  #proposeOwn(entries: readonly (Control | "noop")[], settle: Settle): void {
+    const last = entries.length - 1;
+    this.#propose(entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined)));
   }
 
   #propose(group: readonly ProposedEntry[]): void {

@@ -1,0 +1,85 @@
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { LogError } from "../../../common/errors.ts";
+import type { Control } from "../../../statemachine/control.ts";
+import { nextKey } from "../encryption.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { Settle } from "./append-api.ts";
+
+/** How soon the first settings are proposed again, if they were refused or had to wait. */
+const SETTINGS_RETRY_MS = 200;
+
+/** The entry that names the next key, or "awaited" while a member lacks that key. */
+export type NextKey = Extract<Control, { control: "key" }> | "awaited";
+
+/** What the proposal queue does for {@link LogBeginning}. */
+interface Queue {
+  /** Proposes these entries as one group. `settle` receives the outcome of the last one. */
+  propose(entries: readonly Control[], settle: Settle): void;
+  /** Checks again whether the leader can accept appends, or still has to begin the log. */
+  retry(): void;
+}
+
+/**
+ * Begins a new log on its leader: it proposes the first key and the first settings. It also chooses
+ * the later keys of the log.
+ */
+export class LogBeginning {
+  readonly #context: ReplicaContext;
+  readonly #queue: Queue;
+  #settingsProposed = false;
+  /** The members that lacked the next key at the last check. Only changes are traced. */
+  #keyLackedBy = "";
+
+  constructor(context: ReplicaContext, queue: Queue) {
+    this.#context = context;
+    this.#queue = queue;
+  }
+
+  /**
+   * Proposes the first entries, unless this leader has done so already. The key must be named
+   * before the first record, so the log waits until every member has the key.
+   */
+  begin(): void {
+    if (this.#settingsProposed) return;
+    this.#settingsProposed = true;
+    const { leader, options, state } = this.#context;
+    const key = this.nextKey();
+    if (key === "awaited") return this.#beginLater();
+    const mayBeRemote = state.clusterVersion >= SINCE_VERSION.remoteStorage;
+    const remoteStorageEnable = mayBeRemote && options.settings.remoteStorageEnable;
+    const settings = { ...options.settings, remoteStorageEnable };
+    const entry = { control: "settings", settings } as const;
+    this.#queue.propose(key === undefined ? [entry] : [key, entry], (result) => {
+      // The core refuses settings while a disk is full, for example.
+      if (result instanceof LogError && leader.role === "leader") this.#beginLater();
+    });
+  }
+
+  steppedDown(): void {
+    this.#settingsProposed = false;
+  }
+
+  /** Returns undefined while the current key stays. Traces the members that lack the next key. */
+  nextKey(): NextKey | undefined {
+    const { state, tracer } = this.#context;
+    const { keyId, lackedBy } = nextKey(this.#context) ?? {};
+    const lacking = lackedBy?.join(", ") ?? "";
+    const isNews = lacking !== this.#keyLackedBy;
+    this.#keyLackedBy = lacking;
+    if (keyId === undefined) return undefined;
+    if (lacking === "") return { control: "key", keyId };
+    const isNewLog = state.settings === undefined;
+    if (isNews) tracer.trace("key.awaited", { keyId, lacking, isNewLog });
+    return "awaited";
+  }
+
+  #beginLater(): void {
+    const { leader, scheduler } = this.#context;
+    const { term } = leader;
+    scheduler.after(SETTINGS_RETRY_MS, () => {
+      if (leader.term !== term) return;
+      this.#settingsProposed = false;
+      this.#queue.retry();
+    });
+  }
+}

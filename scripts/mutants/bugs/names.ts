@@ -94,7 +94,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/appends/proposals.ts",
-        find: "    // Absent while no append of the group needs one: most do not.",
+        find: "    // The checks are created only when an append of the group needs them. Most appends do not.",
         replace: "    this.#admission.begin();",
       },
     ],

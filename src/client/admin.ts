@@ -158,6 +158,8 @@ export interface Admin {
   /**
    * Raises the cluster version to the newest one that every member supports. It cannot be lowered.
    * @throws LogError INVALID_ARGUMENT naming a member that is not known to support it
+   * @throws LogError UNAVAILABLE naming the logs that were not raised in time; their leaders raise
+   *   them later
    */
   upgrade(options?: CallOptions): Promise<{ readonly clusterVersion: number }>;
   /** The members as the leader knows them; `unconfirmed` if no majority has answered it. */

@@ -13,11 +13,12 @@
  * - 6: `control: open` with `forgets`: names do not expire.
  * - 7: `control: createLog` and `deleteLog`: named logs, and members that are leaving.
  * - 7: `control: open` with `source`, and `stop`: groups that read another log.
+ * - 8: `control: version` in named logs.
  *
- * A named log begins at the version of the default log, and an upgrade raises only the default log.
- * So version 8 must come with a way to raise the named logs, too.
+ * Each log has a version of its own. A named log begins at the version of the default log, and its
+ * leader raises it after an upgrade of the default log (docs/internals/logs.md).
  */
-export const CLUSTER_VERSION = 7;
+export const CLUSTER_VERSION = 8;
 
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;

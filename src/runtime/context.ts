@@ -123,6 +123,8 @@ interface DefaultLog {
   readonly bootId: string | undefined;
   /** The keys that it has encrypted with, oldest first. Every member has the last one. */
   keyIds(): readonly string[];
+  /** The cluster version that the default log has applied. Undefined before its recovery. */
+  clusterVersion(): number | undefined;
 }
 
 export function pause(scheduler: Scheduler, delayMs: number): Promise<void> {

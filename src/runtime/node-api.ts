@@ -83,6 +83,12 @@ export interface CatalogueApi {
   create(name: string, settings: Partial<LogSettings>, token?: string): Promise<NamedLog>;
   /** Refused unless this node leads the default log. @throws LogError LOG_NOT_FOUND */
   delete(id: LogId): Promise<void>;
+  /**
+   * Raises the cluster version of the default log, and returns it. The leaders of the named logs
+   * follow by themselves. Only the leader of the default log accepts this call.
+   * @throws LogError INVALID_ARGUMENT if a member is not known to support the new version
+   */
+  upgrade(): Promise<number>;
   /** Without the default log. */
   list(consistency: CatalogueConsistency): Promise<readonly NamedLog[]>;
 }

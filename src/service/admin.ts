@@ -52,10 +52,6 @@ export async function roll(
   return { firstIndex: await log.replica().maintenance.roll(withoutRecords) };
 }
 
-export async function upgrade({ log }: ServiceContext): Promise<admin.UpgradeResponse> {
-  return { clusterVersion: await log.replica().maintenance.upgrade() };
-}
-
 export async function transferLeadership(
   { log }: ServiceContext,
   { to }: admin.TransferLeadershipRequest,

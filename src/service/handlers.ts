@@ -29,6 +29,7 @@ import { entry, findAppends, locate, offsets, read } from "./read.ts";
 import { ServedLogs } from "./served-logs.ts";
 import { status, trace, watch } from "./status.ts";
 import { tail } from "./tail.ts";
+import { upgrade } from "./upgrade.ts";
 
 export interface NodeServiceOptions {
   readonly node: NodeApi;
@@ -153,7 +154,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     Trim: unary(admin.trim),
     TriggerSnapshot: unary(admin.triggerSnapshot),
     Roll: unary(admin.roll),
-    Upgrade: unary(admin.upgrade),
+    Upgrade: unary(upgrade),
     Members: unary(members),
     ChangeMember: unary(changeMember),
     PreferLeaders: unary(preferLeaders),

@@ -36,6 +36,16 @@ async function seenBy({ connect, codecs }: Library, cluster: ProcessCluster) {
   return { records, ids, segmentBytes, retentionMs, cleanupPolicy };
 }
 
+/** Returns the cluster version of each of these logs on each node. */
+async function versionsOf(cluster: ProcessCluster, logs: readonly string[]): Promise<number[]> {
+  const versions = [];
+  for (const log of logs) {
+    const { nodes } = JSON.parse(await cluster.balsa("status", "--json", "--log", log));
+    for (const node of nodes) versions.push(node.clusterVersion);
+  }
+  return versions;
+}
+
 /** A client of each release appends all the time, to old nodes and to new ones. */
 async function loadOn(cluster: ProcessCluster, library: Library, log = "default") {
   const load = { ...LOAD, log: log === "default" ? undefined : log };
@@ -81,14 +91,15 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     }
     await restart("n2");
 
-    const versions = async () => (await cluster.statuses()).map((status) => status.clusterVersion);
-    expect(await versions()).toEqual([clusterVersion, clusterVersion, clusterVersion]);
+    const logs = hasNamedLogs ? ["default", "bills", "later"] : ["default"];
+    const versions = () => versionsOf(cluster, logs);
+    expect(await versions()).toEqual(logs.flatMap(() => cluster.nodeIds.map(() => clusterVersion)));
     if (!hasNamedLogs)
       await expect(client.logs.create("orders")).rejects.toMatchObject({
         hint: expect.stringContaining("balsa upgrade"),
       });
     expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
-    await eventually("every node has reached the newest version", async () =>
+    await eventually("every log on every node has reached the newest version", async () =>
       (await versions()).every((version) => version === CLUSTER_VERSION),
     );
     await progress(...clients);

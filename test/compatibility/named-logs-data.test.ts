@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
+import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import type { Client, Log } from "../../src/index.ts";
 import { ProcessCluster } from "../support/cluster.ts";
@@ -12,6 +13,7 @@ import { type Library, PreviousRelease } from "../support/previous-release.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 
 const COMMIT = "daa994e0";
+const RELEASED_VERSION = 7;
 const NAMES = ["bills", "default", "orders", "prices", "renewed"];
 const ORDERS = 100;
 const BILLED = 60;
@@ -150,11 +152,23 @@ async function contentsOf({ connect }: Library, cluster: ProcessCluster) {
   return logs;
 }
 
+/** Returns the cluster version of each log on the only node. */
+async function versionsOf(cluster: ProcessCluster): Promise<number[]> {
+  const versions = [];
+  for (const name of NAMES) {
+    const { nodes } = JSON.parse(await cluster.balsa("status", "--json", "--log", name));
+    versions.push(nodes[0].clusterVersion);
+  }
+  return versions;
+}
+
 /** The present program has `expected`, before and after `balsa upgrade`, and the names work. */
 async function opensWhole(cluster: ProcessCluster, expected: readonly object[]): Promise<void> {
   await cluster.balsa("wait", "--for", "healthy");
   expect(await contentsOf(present, cluster)).toMatchObject(expected);
+  expect(await versionsOf(cluster)).toEqual(NAMES.map(() => RELEASED_VERSION));
   await cluster.balsa("upgrade");
+  expect(await versionsOf(cluster)).toEqual(NAMES.map(() => CLUSTER_VERSION));
   expect(await contentsOf(present, cluster)).toMatchObject(expected);
 
   await using client = await present.connect({ endpoints: cluster.endpoints, retry: PATIENT });

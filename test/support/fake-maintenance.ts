@@ -46,6 +46,10 @@ export class FakeMaintenance implements MaintenanceApi {
     return 2;
   }
 
+  clusterVersion(): number {
+    return 2;
+  }
+
   retentionStatus(select: SegmentSelection = (all) => all): readonly SegmentRetention[] {
     const chosen = new Set(select(this.segments.map(({ segment }) => segment)));
     return this.segments.filter(({ segment }) => chosen.has(segment));

@@ -47,7 +47,10 @@ export class FakeNode implements NodeApi, LogApi {
   readonly named = undefined;
   readonly deleted = new AbortController().signal;
   /** It has only the default log. */
-  readonly catalogue = { list: async () => [] } as unknown as NodeApi["catalogue"];
+  readonly catalogue = {
+    upgrade: () => this.maintenance.upgrade(),
+    list: async () => [],
+  } as unknown as NodeApi["catalogue"];
   readonly logs = () => [this];
   readonly logsAwaiting = () => [];
   readonly problems = () => [];

@@ -94,7 +94,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/appends/proposals.ts",
-        find: "    // The checks are created only when an append of the group needs them. Most appends do not.",
+        find: "    // Most groups need no checks, so they are created on demand.",
         replace: "    this.#admission.begin();",
       },
     ],

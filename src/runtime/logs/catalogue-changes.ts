@@ -62,6 +62,11 @@ export class CatalogueChanges implements CatalogueApi {
     });
   }
 
+  /** Waits for earlier creations, so that a log is either listed afterwards or begins raised. */
+  upgrade(): Promise<number> {
+    return this.#change(({ maintenance }) => maintenance.upgrade());
+  }
+
   async list(consistency: CatalogueConsistency): Promise<readonly NamedLog[]> {
     const { reader, state } = this.#defaultLog.replica();
     if (consistency === "linearizable") await reader.gate.pass();

@@ -279,7 +279,12 @@ export class NamedLogs {
       directory,
       registry: new NodeMetrics(),
       options: { ...options, dataDirectory: directory.path, settings, voterAddresses: undefined },
-      defaultLog: { members, bootId, keyIds: () => this.#keyIds() },
+      defaultLog: {
+        members,
+        bootId,
+        keyIds: () => this.#keyIds(),
+        clusterVersion: () => this.#defaultLog.recoveredReplica?.state.clusterVersion,
+      },
       connect(handler) {
         channel = transport.openLog(id, handler);
         return channel;

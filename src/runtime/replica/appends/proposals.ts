@@ -326,7 +326,7 @@ export class ProposalQueue {
     let group: ProposedEntry[] = [];
     let bytes = 0;
     const isEncrypted = this.#sealer !== undefined;
-    // The checks are created only when an append of the group needs them. Most appends do not.
+    // Most groups need no checks, so they are created on demand.
     let admission: AppendChecks | undefined;
     let records = 0;
     let answers: { readonly answer: DeferredAnswer; readonly settle: Settle }[] = [];

@@ -203,6 +203,10 @@ export class LogMaintenance implements MaintenanceApi {
     return state.clusterVersion;
   }
 
+  clusterVersion(): number {
+    return this.#context.state.clusterVersion;
+  }
+
   retentionStatus(select?: SegmentSelection): readonly SegmentRetention[] {
     const { encryptionKeys: keys } = this.#context.state;
     const found = retentionStatusOf(this.#retentionInput(), select);
@@ -262,6 +266,7 @@ export class LogMaintenance implements MaintenanceApi {
         time.askOthers();
         this.#keepTime();
         this.#keepKey();
+        this.#keepVersion();
       }
       this.#check();
       this.#checkLater();
@@ -305,6 +310,22 @@ export class LogMaintenance implements MaintenanceApi {
     this.#proposals.appendMaintenance([key]).catch((thrown: unknown) => {
       if (!(thrown instanceof LogError)) this.#context.fail(thrown);
     });
+  }
+
+  /**
+   * Raises a named log to the version of the default log. Every member supports that version,
+   * because the members of a named log are also members of the default log.
+   */
+  #keepVersion(): void {
+    const { defaultLog, fail, state } = this.#context;
+    const version = defaultLog?.clusterVersion();
+    if (!this.#proposals.open || version === undefined || version <= state.clusterVersion) return;
+    this.#proposals
+      .appendMaintenance([{ control: "version", version }])
+      .catch((thrown: unknown) => {
+        // If the entry is refused or lost, the next check repeats it. A duplicate is harmless.
+        if (!(thrown instanceof LogError)) fail(thrown);
+      });
   }
 
   #retentionInput(): RetentionStatusInput {

@@ -26,6 +26,8 @@ export interface MaintenanceApi {
    * Refused while a member has not shown that it knows it. There is no way back.
    */
   upgrade(): Promise<number>;
+  /** Returns the cluster version of this log, according to the applied entries. */
+  clusterVersion(): number;
   /** Compacted segments first, then those of the log, oldest first. */
   retentionStatus(select?: SegmentSelection): readonly SegmentRetention[];
   snapshots(): SnapshotStatus;

@@ -1,0 +1,57 @@
+import { LogError } from "../common/errors.ts";
+import { sleep } from "../common/scope.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
+import type { UpgradeRequest, UpgradeResponse } from "../wire/messages/admin-messages.ts";
+import type { ServiceContext } from "./context.ts";
+
+/**
+ * How long one call waits for the named logs. It is shorter than a client's usual timeout, so that
+ * the client learns which logs are missing before it gives up.
+ */
+const PATIENCE_MS = 3000;
+const CHECK_EVERY_MS = 50;
+
+/** The error names at most this many logs. */
+const MAX_NAMES = 10;
+
+/**
+ * Raises the cluster version of the default log, and waits until the leaders of the named logs have
+ * followed it (docs/internals/logs.md).
+ * @throws LogError UNAVAILABLE naming the logs that were not raised in time
+ */
+export async function upgrade(
+  { clock, node, scheduler }: ServiceContext,
+  _request: UpgradeRequest,
+  signal: AbortSignal,
+): Promise<UpgradeResponse> {
+  const clusterVersion = await node.catalogue.upgrade();
+  const deadlineMs = clock.nowMs() + PATIENCE_MS;
+  for (;;) {
+    const names = await logsBelow(node, clusterVersion);
+    if (names.length === 0) return { clusterVersion };
+    if (signal.aborted || clock.nowMs() >= deadlineMs) throw notRaised(clusterVersion, names);
+    await sleep(scheduler, CHECK_EVERY_MS);
+  }
+}
+
+/** Returns the names of the named logs that have not reached `version` on this node. */
+async function logsBelow(node: NodeApi, version: number): Promise<readonly string[]> {
+  const logs = await node.catalogue.list("local");
+  // The status shows the version that is stored beside the log. It is written after the entry is
+  // applied, but a restore may write it without the entry. So both must have reached `version`.
+  const raised = node.logs().filter((log) => {
+    const applied = log.recoveredReplica?.maintenance.clusterVersion() ?? 0;
+    return Math.min(applied, log.status().clusterVersion) >= version;
+  });
+  const raisedIds = new Set(raised.map(({ named }) => named?.id));
+  return logs.filter(({ id }) => !raisedIds.has(id)).map(({ name }) => name);
+}
+
+function notRaised(version: number, names: readonly string[]): LogError {
+  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : "";
+  const message =
+    `the default log has cluster version ${version}, but these logs are not raised yet: ` +
+    `${names.slice(0, MAX_NAMES).join(", ")}${more}; each is raised as soon as it has a leader`;
+  const hint = "`balsa check` shows what is wrong; `balsa upgrade` waits again";
+  return new LogError("UNAVAILABLE", message, { hint, outcome: "unknown" });
+}

@@ -5,24 +5,27 @@ import { parseYamlAs } from "./yaml-file.ts";
 
 export interface TokenRule {
   readonly name: string;
-  /** SHA-256 of the token. */
+  /** The SHA-256 hash of the token. */
   readonly hash: Buffer;
   readonly rights: readonly Right[];
   readonly expiresMs: number;
 }
 
-/** Who may do what: the content of `access.file`. */
+/** The content of `access.file`, which says what each caller may do. */
 export interface AccessRules {
-  /** Rights of `balsa:client:NAME`, by name. */
+  /** The rights of the clients that have a certificate for `balsa:client:NAME`, by name. */
   readonly clients: ReadonlyMap<string, readonly Right[]>;
   readonly tokens: readonly TokenRule[];
-  /** Rights of callers without certificate and token. */
+  /** The rights of callers that have neither a certificate nor a token. */
   readonly anonymous: readonly Right[];
-  /** Serial numbers of certificates that count no more. */
+  /** The serial numbers of the revoked certificates. */
   readonly revoked: ReadonlySet<string>;
 }
 
-/** A key without a value, such as one whose lines are all comments, is an empty list. */
+/**
+ * Builds the schema of a list. A key without a value, for example because all its items are
+ * commented out, counts as an empty list.
+ */
 function list<Item extends z.ZodType>(item: Item, example: string) {
   return z.preprocess((given) => given || [], z.array(item, `is no list such as ${example}`));
 }
@@ -38,7 +41,7 @@ const token = z.strictObject(
   "a token has the keys sha256, rights and expires",
 );
 
-/** A section without content is an empty one. */
+/** Builds the schema of a map of names. A key without a value counts as an empty map. */
 function section<Entry extends z.ZodType>(entry: Entry) {
   return z.preprocess((given) => given || {}, z.record(z.string(), entry, "is no map of names"));
 }
@@ -62,7 +65,10 @@ export async function readAccessFile(path: string): Promise<AccessRules> {
   return parseAccess(path, await readTextFile(path));
 }
 
-/** @throws LogError INVALID_ARGUMENT naming file, line and mistake, without any of the text */
+/**
+ * @throws LogError INVALID_ARGUMENT naming the file, line and mistake. The message never quotes the
+ *   text.
+ */
 export function parseAccess(path: string, text: string): AccessRules {
   const { clients, tokens, anonymous, revoked } = parseYamlAs(FORMAT, path, text);
   return {
@@ -78,7 +84,10 @@ export function parseAccess(path: string, text: string): AccessRules {
   };
 }
 
-/** In whole bytes without a zero byte in front, as Node writes it. Other programs differ. */
+/**
+ * Normalizes a serial number to the form that Node.js uses: whole bytes, without a leading zero
+ * byte. Other programs print it differently.
+ */
 function serialNumber(text: string): string {
   const digits = text.replaceAll(":", "").replace(/^0+/, "").toUpperCase();
   return digits.length % 2 === 0 ? digits : `0${digits}`;

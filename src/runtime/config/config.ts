@@ -116,12 +116,12 @@ function parseRange(text: string): { readonly minMs: number; readonly maxMs: num
   return { minMs, maxMs };
 }
 
-/** A setting that has no default. */
+/** Marks a setting that has no default, so that its type includes `undefined`. */
 function optional<Given, T>(parse: (given: Given) => T): (given: Given) => T | undefined {
   return parse;
 }
 
-/** How the value of every setting is read and checked, by full key. */
+/** The function that parses and validates each setting, by the setting's full key. */
 export const SETTING_PARSERS = {
   "node.id": parseName,
   "node.data-dir": parseDirectory,
@@ -172,7 +172,7 @@ type Settings = {
   readonly [Key in keyof typeof SETTING_PARSERS]: ReturnType<(typeof SETTING_PARSERS)[Key]>;
 };
 
-/** The settings that this node proposes if it becomes the first leader. */
+/** Returns the settings that this node proposes if it becomes the first leader. */
 function logSettingsOf(settings: Settings): LogSettings {
   const values = Object.entries(SETTING_KEYS).map(([name, key]) => [name, settings[key]]);
   return Object.fromEntries(values) as LogSettings;
@@ -184,18 +184,21 @@ export type { ConfigSources } from "./sources.ts";
 /** The configuration of a process: the options of the node, and its ports. */
 export interface NodeConfig {
   readonly node: NodeOptions;
-  /** `host:port` for clients; port 0 asks for a free one. */
+  /** The `host:port` on which the node listens for clients. Port 0 selects a free port. */
   readonly listenClient: string;
   readonly listenPeer: string;
-  /** `host:port` for metrics and probes; absent: they are not served. */
+  /** The `host:port` for metrics and health probes. If undefined, they are not served. */
   readonly listenHttp: string | undefined;
-  /** Absent: connections are in plain text. */
+  /** The certificate files. If undefined, connections are not encrypted. */
   readonly tls: TlsFiles | undefined;
-  /** The file that says who may do what. */
+  /** The path of the file that lists the rights of the clients. */
   readonly accessFile: string | undefined;
-  /** Where the keys are that encrypt the records on the disks. Absent: they stay plain. */
+  /** The source of the keys that encrypt records on disk. If undefined, they are not encrypted. */
   readonly encryption: KeySource | undefined;
-  /** The folder for old segments, which all nodes share. Absent: they stay on the nodes. */
+  /**
+   * The folder or bucket for old segments, which all nodes share. If undefined, the segments stay
+   * on the nodes.
+   */
   readonly remoteStorage: string | undefined;
 }
 
@@ -208,14 +211,15 @@ export interface ResolvedSetting {
 
 export interface ResolvedConfig {
   readonly config: NodeConfig;
-  /** In the order of {@link SETTING_PARSERS}, derived values included. */
+  /** The settings in the order of {@link SETTING_PARSERS}, including derived values. */
   readonly settings: readonly ResolvedSetting[];
-  /** Keys and variables that have no effect, each with its place and the reason. */
+  /** Warnings about keys and variables that have no effect, each with its place and the reason. */
   readonly notices: readonly string[];
 }
 
 /**
- * Flag over environment over file over default, each checked alone and then all together.
+ * Builds the configuration of a node. Flags override the environment, which overrides the file,
+ * which overrides the defaults. Each value is validated alone, and then in combination.
  * @throws ConfigError with every problem found, each naming file and line, variable or flag
  */
 export function resolveConfig(sources: ConfigSources): ResolvedConfig {
@@ -233,7 +237,7 @@ export function resolveConfig(sources: ConfigSources): ResolvedConfig {
   };
 }
 
-/** Expands `~/` in paths, and notes what else a shell would have expanded. */
+/** Expands `~/` in paths. Adds a notice for other shell syntax, which is not expanded. */
 function withPaths(
   given: ReadonlyMap<string, SourcedValue>,
   { environment }: ConfigSources,
@@ -260,25 +264,26 @@ function parseSettings(given: ReadonlyMap<string, SourcedValue>, sources: Config
     const value = given.get(key)?.value;
     if (value === undefined || (typeof value === "string" && isUnlimited(key, value))) continue;
     try {
-      // `gatherSettings` gives addresses by name to the settings of that kind, and text to others.
+      // The cast is safe: `gatherSettings` returns a map for address lists, and otherwise text.
       settings[key] = parse(value as never);
     } catch (error) {
       if (!(error instanceof InvalidValue)) throw error;
       refuse(key, error.message);
     }
   }
-  // The only setting that needs a value and has no default.
+  // This is the only required setting that has no default.
   if (!given.has("node.data-dir")) refuse("node.data-dir", NO_DIRECTORY);
   if (problems.length > 0) throw new ConfigError(problems);
   return settings as Settings;
 }
 
-/** Where this node listens, and where others reach it. */
+/** Returns the addresses on which this node listens, and those at which others reach it. */
 function addressesOf(settings: Settings) {
   const nodeId = settings["node.id"];
   const voters = settings["cluster.voters"];
   const clients = settings["cluster.clients"];
-  // A node that joins needs the same ports at each start: n4 follows n1 to n3 of a local cluster.
+  // A joining node needs the same ports at each start, so the defaults depend on its name: n4 takes
+  // the ports after those of n1 to n3 in a local cluster.
   const number = Number(/^n([1-9]\d?)$/.exec(nodeId)?.[1] ?? 1);
   const joins = settings["cluster.join"] !== undefined;
   const freePeer = joins ? `127.0.0.1:${7200 + number}` : "127.0.0.1:0";
@@ -288,7 +293,7 @@ function addressesOf(settings: Settings) {
   return {
     listenPeer,
     listenClient,
-    // What the founders' files say is where the others already reach this node.
+    // The other founders already use the addresses in `cluster.voters` and `cluster.clients`.
     peer: settings["advertise.peer"] ?? voters?.[nodeId] ?? listenPeer,
     client: settings["advertise.client"] ?? clients?.[nodeId] ?? listenClient,
   };

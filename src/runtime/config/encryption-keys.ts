@@ -5,12 +5,12 @@ import { MAX_TEXT_FILE_BYTES, readTextFile } from "../../common/system-text-file
 import { aesCipher } from "../../storage/encryption/aes-gcm.ts";
 import { KEY_BYTES, type PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
 
-/** Where a node gets the keys of its cluster. */
+/** The file or command from which a node gets the encryption keys of its cluster. */
 export type KeySource = { readonly file: string } | { readonly command: string };
 
-/** A key service that does not answer must not keep a node from saying so. */
+/** The time limit of the key command, so that a node reports a key service that hangs. */
 const COMMAND_TIMEOUT_MS = 30_000;
-/** Every member tells the others which keys it has, in the metadata of each call. */
+/** The number of keys is limited because a member lists its keys in the metadata of each call. */
 export const MAX_KEYS = 32;
 
 const KEY = new RegExp(`^[0-9a-fA-F]{${2 * KEY_BYTES}}$`);
@@ -27,8 +27,10 @@ export async function readEncryptionKeys(source: KeySource): Promise<PayloadCiph
 }
 
 /**
- * One key in a line, the newest last. Empty lines and comments after `#` do not count.
- * @throws LogError INVALID_ARGUMENT, without any of the text: it may be a key with a typing error
+ * Parses a list of keys, one per line and the newest last. Ignores empty lines and comments after
+ * `#`.
+ * @throws LogError INVALID_ARGUMENT. The message never quotes the text, which may be a mistyped
+ *   key.
  */
 export function parseEncryptionKeys(where: string, text: string): PayloadCipher {
   const keys = new Map<string, number>();
@@ -67,7 +69,10 @@ async function outputOf(command: string): Promise<string> {
   }
 }
 
-/** A command that fails may repeat a key or its own token: `sh -x` does, and `$(cat keys)`. */
+/**
+ * Hides everything that looks like a secret. A failing command may print a key or its own token, as
+ * `sh -x` and `$(cat keys)` do.
+ */
 function withoutSecrets(line: string): string {
   return line.replaceAll(/[\w+=-]{20,}|[0-9a-fA-F]{8,}/g, "…").slice(0, 200);
 }

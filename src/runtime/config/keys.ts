@@ -1,13 +1,16 @@
 import { COMPACTION_STRATEGIES, COMPRESSION_TYPES } from "../../common/limits.ts";
 import { CLEANUP_POLICIES, type LogSettings } from "../../statemachine/settings.ts";
 
-/** One setting of a node. Its parser is elsewhere: `--help` does not need it. */
+/** One setting of a node. Its parser is in config.ts, because `--help` does not need it. */
 export interface ConfigKey {
-  /** Key in the file, dots for nesting: `log.segment.bytes`. */
+  /** The key in the configuration file, with dots for nesting, such as `log.segment.bytes`. */
   readonly key: string;
-  /** Flag of `balsa start`, without dashes; the variable is `BALSA_` and the flag in capitals. */
+  /**
+   * The flag of `balsa start`, without the leading dashes. The name of the environment variable is
+   * `BALSA_` followed by the flag in capitals.
+   */
   readonly flag: string;
-  /** What the value looks like in `--help`. */
+  /** The kind of value, as `--help` shows it. */
   readonly kind:
     | "name"
     | "path"
@@ -25,7 +28,7 @@ export interface ConfigKey {
   /** The values of a `choice`. */
   readonly choices?: readonly string[];
   readonly fallback?: string;
-  /** Describes the default where it is no fixed value. */
+  /** A description of the default, if the default is not a fixed value. */
   readonly fallbackNote?: string;
   readonly describe: string;
 }
@@ -132,7 +135,8 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     fallbackNote: "encryption.key.file has the keys",
     describe: "Command that prints the content of such a file; run once, at the start",
   },
-  // Heartbeats can be rare: a closed stream shows a dead leader sooner.
+  // Heartbeats can be infrequent, because a follower notices a dead leader sooner by its closed
+  // stream.
   "raft.heartbeat-interval": {
     flag: "heartbeat-interval",
     kind: "duration",
@@ -317,7 +321,9 @@ export const SETTING_KEYS = {
   localRetentionBytes: "log.local.retention.bytes",
 } as const satisfies Record<keyof LogSettings, string>;
 
-/** `BALSA_SEGMENT_BYTES` for the flag `segment-bytes`. */
+/**
+ * Returns the environment variable of a flag, such as `BALSA_SEGMENT_BYTES` for `segment-bytes`.
+ */
 export function environmentName(flag: string): string {
   return `BALSA_${flag.toUpperCase().replaceAll("-", "_")}`;
 }

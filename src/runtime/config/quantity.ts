@@ -2,7 +2,10 @@ import { hostOf, portOf } from "../../common/address.ts";
 import { urlProblem } from "../../common/url-as-path.ts";
 
 const DURATION_UNITS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-/** A number and a unit: `30s`, `30 seconds`. A unit is known by its first letter, except `ms`. */
+/**
+ * Matches a number and a unit, such as `30s` or `30 seconds`. Every unit except `ms` is identified
+ * by its first letter.
+ */
 const DURATION_PART = /(\d+(?:\.\d+)?) *(ms|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhd]) */gy;
 const LONG_UNITS = ["d", "h", "m", "s"] as const;
 
@@ -19,19 +22,22 @@ const SIZE_UNITS: Readonly<Record<string, number>> = {
   TiB: 2 ** 40,
 };
 
-/** A text that is no value of its kind. The message is printed after the name of the setting. */
+/**
+ * The error for a text that is not a valid value. Its message is printed after the name of the
+ * setting.
+ */
 export class InvalidValue extends Error {
   override readonly name = "InvalidValue";
 }
 
-/** A value in a message: on one line, and short. */
+/** Quotes a value for an error message, shortened and on one line. */
 export function quoted(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }
 
 /**
- * `250ms`, `5s`, `1m30s`, `7d` as milliseconds. A number alone has no unit and is refused,
- * unless `bareUnit` says what it means.
+ * Parses a duration such as `250ms`, `5s`, `1m30s` or `7d` into milliseconds. A number without a
+ * unit is rejected unless `bareUnit` supplies the unit.
  * @throws InvalidValue
  */
 export function parseDurationMs(text: string, bareUnit?: "ms"): number {
@@ -49,14 +55,14 @@ export function parseDurationMs(text: string, bareUnit?: "ms"): number {
 }
 
 /**
- * `8MiB`, `64KiB`, `1GB` or a plain number of bytes.
+ * Parses a size such as `8MiB`, `64KiB` or `1GB`, or a plain number of bytes.
  * @throws InvalidValue
  */
 export function parseSizeBytes(text: string): number {
   const [, count = "", unit = "B"] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]+)?$/.exec(text.trim()) ?? [];
   const [, prefix = "", binary] = /^([kmgt])(i)?b?$/i.exec(unit) ?? [];
   const letter = prefix.toUpperCase();
-  // `Mi` is how Kubernetes writes it.
+  // Kubernetes writes `Mi` for `MiB`, so both are accepted.
   const name = binary === undefined ? unit : `${letter}iB`;
   if (count !== "" && Object.hasOwn(SIZE_UNITS, name))
     return safe(Math.round(Number(count) * (SIZE_UNITS[name] ?? 1)), text);
@@ -66,7 +72,7 @@ export function parseSizeBytes(text: string): number {
 }
 
 /**
- * A whole number, digits only: no sign, no `1e3`, no `0x10`.
+ * Parses a whole number. Only digits are allowed, so `-1`, `1e3` and `0x10` are rejected.
  * @throws InvalidValue
  */
 export function parseInteger(text: string): number {
@@ -75,7 +81,7 @@ export function parseInteger(text: string): number {
 }
 
 /**
- * A share such as `0.5`, digits and a point only.
+ * Parses a fraction between 0 and 1, such as `0.5`. Only digits and a point are allowed.
  * @throws InvalidValue
  */
 export function parseRatio(text: string): number {
@@ -92,7 +98,11 @@ export function parseSwitch(text: string): boolean {
   throw new InvalidValue(`${quoted(text)} is neither true nor false`);
 }
 
-/** One of `known`; `delete,compact` is `compact,delete`. @throws InvalidValue */
+/**
+ * Parses one of the `known` values. The order in a list does not matter, so `delete,compact` means
+ * `compact,delete`.
+ * @throws InvalidValue
+ */
 export function parseChoice<Known extends string>(known: readonly Known[], text: string): Known {
   const words = text.split(",").map((word) => word.trim().toLowerCase());
   const sorted = words.toSorted().join(",");
@@ -102,7 +112,7 @@ export function parseChoice<Known extends string>(known: readonly Known[], text:
   return found;
 }
 
-/** The shortest exact text: `90s`, `1500ms`, `7d`. */
+/** Formats a duration exactly, in the largest unit that divides it: `90s`, `1500ms`, `7d`. */
 export function formatDuration(ms: number): string {
   for (const unit of LONG_UNITS) {
     const unitMs = DURATION_UNITS_MS[unit];
@@ -111,7 +121,7 @@ export function formatDuration(ms: number): string {
   return `${ms}ms`;
 }
 
-/** The shortest exact text in binary units: `8MiB`, `100B`. */
+/** Formats a size exactly, in the largest binary unit that divides it: `8MiB`, `100B`. */
 export function formatSize(bytes: number): string {
   for (const unit of ["GiB", "MiB", "KiB"]) {
     const unitBytes = SIZE_UNITS[unit] ?? 1;
@@ -132,7 +142,10 @@ export function parsePath(text: string): string {
   return text;
 }
 
-/** Checks the place of the remote storage: a folder, or a bucket. @throws InvalidValue */
+/**
+ * Checks the location of the remote storage, which is a folder or a bucket.
+ * @throws InvalidValue
+ */
 export function parseStoreLocation(text: string): string {
   const problem = text.startsWith("s3://") ? undefined : urlProblem(text);
   if (problem !== undefined) throw new InvalidValue(`${problem}, or s3://bucket/prefix`);
@@ -155,7 +168,9 @@ export function parseAddress(text: string): string {
   return text.trim();
 }
 
-/** Whether others can connect to the address: it names a host, and a port that stays. */
+/**
+ * Returns whether others can connect to the address, which needs a specific host and a fixed port.
+ */
 export function isReachable(address: string): boolean {
   return portOf(address) !== 0 && !["0.0.0.0", "::", "0:0:0:0:0:0:0:0"].includes(hostOf(address));
 }
@@ -173,7 +188,10 @@ export function parseAddressList(text: string): Readonly<Record<string, string>>
   return pairs;
 }
 
-/** The text of a setting as a flag takes it: a list of addresses as {@link parseAddressList}. */
+/**
+ * Formats a setting as the value of a flag. A map of addresses gets the form that {@link
+ * parseAddressList} reads.
+ */
 export function settingText(value: string | Readonly<Record<string, string>>): string {
   if (typeof value === "string") return value;
   return Object.entries(value)
@@ -183,7 +201,7 @@ export function settingText(value: string | Readonly<Record<string, string>>): s
 
 const SIZES = ["B", "KiB", "MiB", "GiB", "TiB"];
 
-/** `512 B`, `3.1 MiB`: rounded. */
+/** Formats a size for people to read, rounded: `512 B`, `3.1 MiB`. */
 export function bytesText(bytes: number): string {
   let size = bytes;
   let unit = 0;
@@ -192,7 +210,7 @@ export function bytesText(bytes: number): string {
   return `${text} ${SIZES[unit]}`;
 }
 
-/** `7d`, `3.5h`, `40ms`: rounded, in the largest unit that fits. */
+/** Formats a duration in the largest unit that fits, rounded: `7d`, `3.5h`, `40ms`. */
 export function ageText(ms: number): string {
   for (const unit of LONG_UNITS) {
     const unitMs = DURATION_UNITS_MS[unit];

@@ -1,22 +1,24 @@
 import { DEFAULT_LOG_NAME, isLogName } from "../../common/log-id.ts";
 
 /**
- * What a client may be allowed. `inspect` changes nothing. `read` includes it, and also lets a
- * client join and move groups. No other right includes another.
+ * The rights that a client can have. `inspect` allows no changes. `read` includes `inspect`, and
+ * also lets a client join consumer groups and move their positions. No other right includes
+ * another.
  */
 export const RIGHTS = ["read", "append", "admin", "inspect"] as const;
 
 export type RightKind = (typeof RIGHTS)[number];
 
 /**
- * `read:orders` is for one log, `read:shop-*` for those whose name begins so. Without a name,
- * `admin` is for the cluster and all its logs, and the others are for the default log.
+ * A right, optionally limited to some logs. `read:orders` applies to one log, and `read:shop-*` to
+ * all logs whose name begins with `shop-`. Without a log name, `admin` applies to the cluster and
+ * all its logs, and the other rights apply to the default log.
  */
 export type Right = RightKind | `${RightKind}:${string}`;
 
 export const ALL_RIGHTS: readonly Right[] = ["read:*", "append:*", "admin"];
 
-/** What an error says about a text that is no right. */
+/** The error message for a text that is not a valid right. */
 export const RIGHT_FORMS =
   "a right is one of read, append, admin, inspect, " +
   "or for other logs as in read:orders, read:shop-*";
@@ -28,13 +30,13 @@ export function isRight(text: unknown): text is Right {
   return RIGHTS.some((one) => one === kind) && isPattern && rest.length === 0;
 }
 
-/** How an error names what a call needs. */
+/** Describes the right that a call needs, for an error message. */
 export function needText(need: RightKind | "any"): string {
   if (need === "any") return "a right";
   return need === "inspect" ? "the right read or inspect" : `the right ${need}`;
 }
 
-/** Whether a right of this kind, or of `any` kind, is given for the log with this name. */
+/** Returns whether `rights` include a right of this kind (or of `any` kind) for the named log. */
 export function grants(rights: readonly string[], kind: RightKind | "any", log: string): boolean {
   return rights.some((right) => {
     const [own, logs = own === "admin" ? "*" : DEFAULT_LOG_NAME] = right.split(":");

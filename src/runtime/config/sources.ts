@@ -5,7 +5,7 @@ import { adviceFor, COMPACTION_SWITCH, isSection, meaningOf } from "./spellings.
 import { variablesIn } from "./variables.ts";
 import { parseYaml, type YamlEntry, YamlMistake, type YamlNode } from "./yaml-file.ts";
 
-/** A setting as written: text, or names with addresses. */
+/** A setting before it is parsed: a text, or a map from node names to addresses. */
 type RawValue = string | Readonly<Record<string, string>>;
 
 export interface SourcedValue {
@@ -15,30 +15,31 @@ export interface SourcedValue {
 
 /** The sources of settings, highest priority first. */
 export interface ConfigSources {
-  /** By flag name without dashes: `{ "segment-bytes": "8MiB" }`. */
+  /** The flags by name, without the leading dashes: `{ "segment-bytes": "8MiB" }`. */
   readonly flags: Readonly<Record<string, string | undefined>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file: { readonly path: string; readonly text: string } | undefined;
 }
 
-/** The settings by full key, and what was ignored. */
+/** The settings by their full key, and notices about the input that was ignored. */
 export interface GatheredSettings {
   readonly given: ReadonlyMap<string, SourcedValue>;
   readonly notices: readonly ConfigProblem[];
 }
 
-/** What was found while the sources were read. Problems end the start, notices do not. */
+/** The problems and notices found in the sources. Only problems prevent the node from starting. */
 interface Findings {
   readonly problems: ConfigProblem[];
   readonly notices: ConfigProblem[];
 }
 
-/** A file with more mistakes than this is another kind of file. */
+/** Reading stops after this many mistakes, because the file is probably not a configuration. */
 const MAX_PROBLEMS = 50;
 const POLICY = "log.cleanup.policy";
 
 /**
- * Flag over environment over file over default, for each key.
+ * Takes the value of each key from the first source that has one: the flags, the environment, the
+ * file or the defaults.
  * @throws ConfigError
  */
 export function gatherSettings({ flags, environment, file }: ConfigSources): GatheredSettings {
@@ -107,7 +108,7 @@ function readVariables(environment: ConfigSources["environment"], { problems, no
     else if (meaning.type === "foreign")
       notices.push({ origin, message: `is ignored: unknown variable, ${meaning.advice}` });
     else if (meaning.isMistyped) problems.push({ origin, message: meaning.message });
-    // Scripts have variables of their own, such as BALSA_VERSION.
+    // This is only a notice, because scripts have their own variables, such as BALSA_VERSION.
     else notices.push({ origin, message: `is ignored: ${meaning.message}` });
   }
   return values;
@@ -116,8 +117,8 @@ function readVariables(environment: ConfigSources["environment"], { problems, no
 const KINDS = new Map(CONFIG_KEYS.map(({ key, kind }) => [key, kind]));
 
 /**
- * The settings of a YAML file by full key, each with `file:line`. Nesting and dots are the same:
- * `log: { segment.bytes: 8MiB }` sets `log.segment.bytes`.
+ * Returns the settings of a YAML file by their full key, each with its `file:line`. Nesting and
+ * dots are equivalent: `log: { segment.bytes: 8MiB }` sets `log.segment.bytes`.
  */
 function readFile(path: string, text: string, { problems, notices }: Findings) {
   const values = new Map<string, SourcedValue>();
@@ -162,17 +163,20 @@ function topEntries(path: string, text: string): ReadonlyMap<string, YamlEntry> 
   }
 }
 
-/** No setting, of Balsa or of another log, has a longer name. */
+/** No setting of Balsa or of another log system has a longer name than this. */
 const MAX_KEY_LENGTH = 80;
 
-/** Whether an unknown section has a key whose spelling in Balsa is known. */
+/** Returns whether an unknown section contains a key for which Balsa can suggest a replacement. */
 function hasAdvice(name: string, node: YamlNode): boolean {
   if (name.length > MAX_KEY_LENGTH) return false;
   if (node.type !== "map") return adviceFor(name, "") !== undefined;
   return [...node.entries].some(([key, { value }]) => hasAdvice(`${name}.${key}`, value));
 }
 
-/** Names the key only if it resembles a setting: the file may be a secret, named by mistake. */
+/**
+ * Builds the message for an unknown key. It names the key only if it resembles a setting, because
+ * the user may have passed a file of secrets by mistake.
+ */
 function unknownKey(key: string, node: YamlNode): string {
   const unnamed = "unknown key; `balsa start --help` lists the settings";
   if (key.length > MAX_KEY_LENGTH || !/^[\w.-]+$/.test(key)) return unnamed;
@@ -188,7 +192,7 @@ function unknownKey(key: string, node: YamlNode): string {
   return isSection(key.split(".", 1)[0] ?? "") ? `unknown key "${key}"` : unnamed;
 }
 
-/** The key and its sections: `log`, `log.segment`, `log.segment.bytes`. */
+/** Returns the enclosing sections and the key itself: `log`, `log.segment`, `log.segment.bytes`. */
 function withSections(key: string): readonly string[] {
   const parts = key.split(".");
   return parts.map((_, at) => parts.slice(0, at + 1).join("."));
@@ -210,7 +214,11 @@ function plain(node: YamlNode, kind: ConfigKey["kind"]): RawValue {
   throw new InvalidValue(`needs ${needed(kind)}`);
 }
 
-/** YAML has more forms of a number than a flag has: `1e6`, `0x1000`, `.5`. @throws InvalidValue */
+/**
+ * Returns a scalar as text. Numbers such as `1e6`, `0x1000` and `.5` are normalized, because the
+ * parsers accept fewer forms than YAML does.
+ * @throws InvalidValue
+ */
 function textOf({ text, number }: YamlNode & { type: "text" }, kind: ConfigKey["kind"]): string {
   if (number === undefined || String(number) === text) return text;
   if (kind === "path" || kind === "file")
@@ -223,7 +231,7 @@ function needed(kind: ConfigKey["kind"]): string {
   return kind === "addresses" ? "a map such as { n1: 127.0.0.1:7201 }" : `one value, a ${kind}`;
 }
 
-/** Where a value comes from: `cluster/n1.yaml:7`, `--data-dir`, `default`. */
+/** The place where a value was set, such as `cluster/n1.yaml:7`, `--data-dir` or `default`. */
 export type Origin = string;
 
 /** One mistake in the configuration. */
@@ -232,7 +240,10 @@ export interface ConfigProblem {
   readonly message: string;
 }
 
-/** The configuration has mistakes: one line for each, with its place. Exit code 3. */
+/**
+ * The error for an invalid configuration. Its message has one line for each mistake, with its
+ * place. The command exits with code 3.
+ */
 export class ConfigError extends Error {
   override readonly name = "ConfigError";
   readonly problems: readonly ConfigProblem[];

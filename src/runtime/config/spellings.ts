@@ -1,18 +1,18 @@
 import { CONFIG_KEYS } from "./keys.ts";
 
-/** What a key means that somebody wrote. */
+/** The meaning of a key that a user wrote in the configuration. */
 export type Meaning =
-  /** The setting `key` of Balsa. */
+  /** The name stands for Balsa's setting `key`. */
   | { readonly type: "setting"; readonly key: string }
-  /** A setting of other logs that has no effect here. */
+  /** The name is a setting of another log system and has no effect in Balsa. */
   | { readonly type: "noEffect"; readonly reason: string }
-  /** A name that is not accepted, and what to write instead. */
+  /** The name is not accepted, and `advice` says what to write instead. */
   | { readonly type: "foreign"; readonly advice: string };
 
-/** The switch of other logs that stands for a `log.cleanup.policy`. */
+/** A switch of other log systems, which Balsa translates into a `log.cleanup.policy`. */
 export const COMPACTION_SWITCH = "log.compaction.enabled";
 
-/** Names of Kafka's brokers and of the literature that mean exactly one setting of Balsa. */
+/** Names from Kafka's brokers and from the literature that each match one setting of Balsa. */
 const SYNONYMS: Readonly<Record<string, string>> = {
   [COMPACTION_SWITCH]: COMPACTION_SWITCH,
   "log.compaction.min.cleanable.ratio": "log.min.cleanable.dirty.ratio",
@@ -70,7 +70,10 @@ function foreign(key: string): Meaning {
   return { type: "foreign", advice: `Balsa's key is ${key}` };
 }
 
-/** `node.data.dir` for `node.data-dir`, `node.dataDir` and `NODE_DATA_DIR`. */
+/**
+ * Normalizes a name: `node.data-dir`, `node.dataDir` and `NODE_DATA_DIR` all become
+ * `node.data.dir`.
+ */
 function wordsOf(name: string): string {
   return name
     .replaceAll(/(?<=[a-z])(?=[A-Z])/g, ".")
@@ -78,18 +81,21 @@ function wordsOf(name: string): string {
     .toLowerCase();
 }
 
-/** The meaning of a full key. Dots, dashes, underscores and capitals make no difference. */
+/** Looks up a full key. Dots, dashes, underscores and capitals are equivalent as separators. */
 export function meaningOf(name: string): Meaning | undefined {
   return MEANINGS.get(wordsOf(name));
 }
 
-/** Whether settings, of Balsa or of other logs, have names that begin with this one. */
+/** Returns whether the name is a section that contains settings of Balsa or another log system. */
 export function isSection(name: string): boolean {
   const prefix = `${wordsOf(name)}.`;
   return [...MEANINGS.keys()].some((known) => known.startsWith(prefix));
 }
 
-/** What to write for a key that is not accepted, also in a section such as `segmented_log`. */
+/**
+ * Suggests a replacement for a key that is not accepted. It also recognizes keys in sections such
+ * as `segmented_log`.
+ */
 export function adviceFor(name: string, value: string): string | undefined {
   const words = wordsOf(name)
     .replace(/^(segmented|commit)\.log\./, "log.")
@@ -103,17 +109,17 @@ export function adviceFor(name: string, value: string): string | undefined {
   return `Balsa's key is "${isPolicy ? "log.cleanup.policy" : meaning.key}"`;
 }
 
-/** The settings that may have no limit, with the words for that. Kafka's are the numbers. */
+/** The settings that can be unlimited, and the values that say so. The numbers are Kafka's. */
 const UNLIMITED: Readonly<Record<string, readonly string[]>> = {
   "log.segment.ms": ["unlimited", "-1"],
   "log.retention.ms": ["unlimited", "-1"],
   "log.retention.bytes": ["unlimited", "-1"],
-  // -2: as much as the log keeps.
+  // The value -2 means that a node keeps as much as the log does.
   "log.local.retention.ms": ["unlimited", "-1", "-2"],
   "log.local.retention.bytes": ["unlimited", "-1", "-2"],
 };
 
-/** Whether the text removes the limit that the setting `key` is. */
+/** Returns whether the text means "unlimited" for the setting `key`. */
 export function isUnlimited(key: string, text: string): boolean {
   return UNLIMITED[key]?.includes(text.trim().toLowerCase()) === true;
 }

@@ -4,7 +4,7 @@ import { adviceFor, type Meaning, meaningOf } from "./spellings.ts";
 
 const PREFIX = "BALSA_";
 
-/** Variables of Balsa that are no settings of a node. */
+/** Balsa's environment variables that are not settings of a node. */
 const TOOL_VARIABLES = [
   "BALSA_ENDPOINTS",
   "BALSA_CONTEXT",
@@ -15,12 +15,12 @@ const TOOL_VARIABLES = [
   "BALSA_SUPERVISED",
 ];
 
-/** Kubernetes sets these for every service whose name begins with `balsa`. */
+/** Matches the variables that Kubernetes sets for every service whose name begins with `balsa`. */
 const OF_KUBERNETES = /_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=(tcp|udp|sctp):/;
 
 const KEY_BY_FLAG = new Map(CONFIG_KEYS.map(({ key, flag }) => [environmentName(flag), key]));
 
-/** A `BALSA_*` variable that is set, and is meant for a node or unknown. */
+/** A `BALSA_*` variable that is set, and that is either meant for a node or unknown. */
 export interface Variable {
   readonly name: string;
   readonly value: string;
@@ -29,12 +29,15 @@ export interface Variable {
 
 interface UnknownVariable {
   readonly type: "unknown";
-  /** It differs from a known one in one or two letters. */
+  /** True if the name differs from that of a known variable by only one or two letters. */
   readonly isMistyped: boolean;
   readonly message: string;
 }
 
-/** A setting has two variables: that of its flag, and that of its key. Empty ones do not count. */
+/**
+ * Returns the `BALSA_*` variables that are not empty, with their meanings. A setting can be named
+ * after its flag or after its key.
+ */
 export function variablesIn(
   environment: Readonly<Record<string, string | undefined>>,
 ): readonly Variable[] {
@@ -63,7 +66,10 @@ function unknown(name: string, value: string): UnknownVariable {
   return { type: "unknown", isMistyped: near !== undefined, message };
 }
 
-/** Two letters away from `BALSA_LOG` are many words that have nothing to do with it. */
+/**
+ * Returns whether `name` looks like a typo of `known`. The limit is stricter for the short name
+ * `BALSA_LOG`, because many unrelated words differ from it by two letters.
+ */
 function isNear(name: string, known: string): boolean {
   return editDistance(name, known) <= (known === "BALSA_LOG" ? 1 : 2);
 }

@@ -16,9 +16,11 @@ import { LogError } from "../../common/errors.ts";
 import { nearest } from "../../common/nearest.ts";
 
 const MAX_YAML_DEPTH = 32;
-/** Words, signs and spaces. The parser needs several hundred bytes for each. */
+/**
+ * The limit on tokens (words, signs and spaces). The parser needs several hundred bytes for each.
+ */
 const MAX_YAML_TOKENS = 250_000;
-/** Characters of all keys and values, after each alias is replaced by what it names. */
+/** The limit on the characters of all keys and values, after aliases are expanded. */
 const MAX_YAML_LENGTH = 2 << 20;
 
 /** A value of a YAML file, with its line. Aliases are resolved. */
@@ -26,9 +28,9 @@ export type YamlNode = { readonly line: number } & (
   | { readonly type: "empty" }
   | {
       readonly type: "text";
-      /** As it was written, without quotes. */
+      /** The text as it was written, without quotes. */
       readonly text: string;
-      /** Present if YAML reads the text as a number. */
+      /** The numeric value, if YAML reads the text as a number. */
       readonly number: number | undefined;
     }
   | { readonly type: "list"; readonly items: readonly YamlNode[] }
@@ -41,7 +43,10 @@ export interface YamlEntry {
   readonly value: YamlNode;
 }
 
-/** A mistake in a YAML file. It quotes nothing: the file may be a secret, named by mistake. */
+/**
+ * A mistake in a YAML file. The message never quotes the file, because the user may have passed a
+ * file of secrets by mistake.
+ */
 export class YamlMistake extends Error {
   override readonly name = "YamlMistake";
   readonly line: number;
@@ -52,7 +57,7 @@ export class YamlMistake extends Error {
   }
 }
 
-/** The parser's own messages quote the text. */
+/** Replacements for the parser's own messages, which would quote the file. */
 const SYNTAX_MISTAKES: Readonly<Partial<Record<ErrorCode, string>>> = {
   TAB_AS_INDENT: "is indented with a tab; YAML needs spaces",
   BAD_INDENT: "the indentation is wrong, or a bracket above is not closed",
@@ -67,7 +72,7 @@ const SYNTAX_MISTAKES: Readonly<Partial<Record<ErrorCode, string>>> = {
 export function parseYaml(text: string): YamlNode {
   const lines = new LineCounter();
   const lineAt = (offset: number) => lines.linePos(offset).line;
-  // The composer's check for equal keys takes quadratic time.
+  // `uniqueKeys` is off because it takes quadratic time. `TreeBuilder` finds duplicate keys.
   const composer = new Composer({ schema: "core", resolveKnownTags: false, uniqueKeys: false });
   let found: YamlNode = { type: "empty", line: 1 };
   for (const { contents, errors, warnings } of composer.compose(tokensOf(text, lines), true)) {
@@ -85,7 +90,10 @@ export function parseYaml(text: string): YamlNode {
   return found;
 }
 
-/** Names first what an editor does not show, and what comes with a copy from a web page. */
+/**
+ * Describes a syntax error. It first looks for causes that are invisible in an editor or that come
+ * from copying a web page.
+ */
 function syntaxMistake(text: string, line: number, code: ErrorCode): YamlMistake {
   const written = text.split("\n")[line - 1] ?? "";
   if (written.includes("\u00A0"))
@@ -165,11 +173,11 @@ class TreeBuilder {
   }
 }
 
-/** A kind of YAML file. */
+/** The description of one kind of YAML file, such as the access file. */
 export interface YamlFormat<Content> {
-  /** Gets every scalar as a text, and an empty value as an empty text. */
+  /** The schema of the content. It receives every scalar as a string, and an empty value as "". */
   readonly schema: z.ZodType<Content>;
-  /** The keys of the format. Messages show no others, which may be secrets. */
+  /** The keys of the format. Error messages show no other keys, because those may be secrets. */
   readonly keys: readonly string[];
   readonly hint?: string;
 }
@@ -204,7 +212,7 @@ function mistakeOf(
   issues: readonly z.core.$ZodIssue[],
   keys: readonly string[],
 ): YamlMistake {
-  // A mistyped key is the reason why the right one is missing.
+  // An unknown key is reported first, because a typo also explains why the right key is missing.
   const issue = issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0];
   if (issue === undefined || tree.type === "text" || tree.type === "list")
     return new YamlMistake(tree.line, "is not `key: value`; is this the right file?");
@@ -218,7 +226,7 @@ function mistakeOf(
   return new YamlMistake(lineOf(tree, [...issue.path, unknown]), `${place}unknown key${advice}`);
 }
 
-/** The line of the last part of the path that the file has. */
+/** Returns the line of the deepest part of `path` that exists in the file. */
 function lineOf(tree: YamlNode, path: readonly PropertyKey[]): number {
   let [node, line] = [tree, tree.line];
   for (const part of path) {

@@ -4,7 +4,7 @@ import { settingsFields } from "../../statemachine/settings.ts";
 import type { LogFounding } from "../../storage/named-directories.ts";
 import { voterInTurn } from "./preferred-leaders.ts";
 
-/** What the identity in the directory of this log says. */
+/** Returns the founding data that is stored in the identity file of the log's directory. */
 export function foundingOf(log: LogDescriptor, clusterId: string): LogFounding {
   const { id, name, preferred, settings, voters, clusterVersion, firstChain } = log;
   return {
@@ -13,7 +13,7 @@ export function foundingOf(log: LogDescriptor, clusterId: string): LogFounding {
   };
 }
 
-/** The preferred leader of a log that begins with these voters. */
+/** Returns the preferred leader of a new log. The voters take this role in turn. */
 export function leaderInTurn(turn: number, voters: LogDescriptor["voters"]): readonly NodeId[] {
   return voterInTurn(
     turn,

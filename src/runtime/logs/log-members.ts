@@ -8,19 +8,23 @@ import type { Replica } from "../replica/replica.ts";
 import type { NamedLogs } from "./named-logs.ts";
 import { hasMembersOf, isReplaced, nextMembers } from "./next-members.ts";
 
-/** How often the logs are looked at while their members are not the cluster's, and otherwise. */
+/**
+ * The intervals between checks of the logs: short while their members differ from the cluster's,
+ * and long otherwise.
+ */
 const CHANGING_EVERY_MS = 100;
 const SETTLED_EVERY_MS = 1000;
 
 /**
- * Keeps the members of all logs equal (docs/internals/logs.md). The default log names the members
- * of the cluster, and the leader of each named log works towards them. A node enters the default
- * log first and leaves it last, so it does not end while another log needs its vote.
+ * Keeps the members of all logs equal (docs/internals/logs.md). The default log defines the members
+ * of the cluster, and the leader of each named log changes its own members to match. A node joins
+ * the default log first and leaves it last, so it does not shut down while another log needs its
+ * vote.
  */
 export class LogMembers {
   readonly #defaultLog: LocalLog;
   readonly #named: NamedLogs;
-  /** The logs that this node is changing. */
+  /** The replicas for which this node has a membership change in progress. */
   readonly #changing = new Set<Replica>();
   #cancel: Cancel | undefined;
   #stopped = false;
@@ -30,10 +34,11 @@ export class LogMembers {
     this.#named = named;
   }
 
-  /** The members or the logs of the cluster have changed. */
+  /** Schedules a check. Call it when the members or the logs of the cluster have changed. */
   wake(): void {
     const hasLogs = this.#defaultLog.recoveredReplica?.state.catalogue.created !== 0;
-    // A member may be leaving because of a first log whose creation was lost.
+    // A member can be leaving although there is no named log, if the entry that created the first
+    // one was lost.
     if (hasLogs || this.#cluster?.leaving !== undefined) this.#lookAfter(0);
   }
 
@@ -42,7 +47,10 @@ export class LogMembers {
     this.#cancel?.();
   }
 
-  /** Names of the logs in which this node is not yet what it is in the cluster, as known here. */
+  /**
+   * Returns the names of the logs in which, as far as this node knows, `nodeId` has yet to become a
+   * voter or has yet to leave.
+   */
   awaitedBy(nodeId: NodeId): readonly string[] {
     const cluster = this.#cluster;
     if (cluster === undefined) return [];
@@ -55,12 +63,15 @@ export class LogMembers {
       const { voters = [] } = replica?.core.status().configuration.membership ?? {};
       if (replica !== undefined && voters.length > 0)
         return isDone(replica, nodeId, cluster) ? [] : [log.name];
-      // This node has nothing of the log yet, and knows only its founders.
+      // This node has no entries of the log yet, so it knows only the log's founders.
       return !isLeaving && hasFounded(log, nodeId, cluster) ? [] : [log.name];
     });
   }
 
-  /** The members by the applied entries; absent while the voters change, or are the founders. */
+  /**
+   * The members of the cluster according to the applied entries. Undefined during a joint
+   * configuration, and before any configuration entry has been applied.
+   */
   get #cluster(): Membership | undefined {
     const { membership } = this.#defaultLog.recoveredReplica?.state.configuration ?? {};
     return membership?.outgoing === undefined ? membership : undefined;
@@ -93,13 +104,16 @@ export class LogMembers {
     this.#changing.add(replica);
     change()
       .catch((thrown: unknown) => {
-        // Refused or lost: the next look shows what is still to be done.
+        // A LogError means that the change was refused or lost. The next check tries again.
         if (!(thrown instanceof LogError)) this.#defaultLog.context.fail(thrown);
       })
       .finally(() => this.#changing.delete(replica));
   }
 
-  /** Absent unless this node leads the log, and can take a step now. */
+  /**
+   * Returns the log's next membership, or undefined unless this node leads the log and can change
+   * its members now.
+   */
   #next(replica: Replica): Membership | undefined {
     const { core, members, proposals } = replica;
     const cluster = this.#cluster;
@@ -120,7 +134,8 @@ export class LogMembers {
   }
 
   async #step(replica: Replica): Promise<void> {
-    // With an old copy of the default log, this leader would undo what an earlier one did.
+    // Catch up on the default log first. With a stale copy, this leader could undo a change that an
+    // earlier leader made.
     await this.#defaultLog.replica().reader.gate.pass();
     const next = this.#next(replica);
     if (next === undefined) return;
@@ -128,12 +143,15 @@ export class LogMembers {
     const down = members.unavailable();
     const successor = members.present().voters.find((v) => next.voters.includes(v) && !down.has(v));
     const leaves = !next.voters.includes(this.#defaultLog.nodeId);
-    // The next leader makes the change, so that no client waits for an election.
+    // A leader that must leave hands over first, so that clients do not wait for an election.
     if (leaves && successor !== undefined) await transfer.request(successor);
     else await members.change(next);
   }
 
-  /** This node's replicas may be behind: each must catch up before its word counts. */
+  /**
+   * Removes a node from the default log once it has left all named logs. The local replicas may be
+   * behind, so each catches up before the decision.
+   */
   async #drop(nodeId: NodeId): Promise<void> {
     const { members, state } = this.#defaultLog.replica();
     const replicas = state.catalogue.logs.map(({ id }) => this.#named.get(id).replica());
@@ -147,7 +165,7 @@ function isSettled({ core, members }: Replica, cluster: Membership): boolean {
   return hasMembersOf(membership, cluster, (nodeId) => members.diskOf(nodeId));
 }
 
-/** The newest members of a log; absent until they are committed. */
+/** Returns the newest membership of a log, or undefined if it is not committed yet. */
 function committedOf({ core }: Replica): Membership | undefined {
   const { commitIndex, configuration } = core.status();
   return configuration.index <= commitIndex ? configuration.membership : undefined;

@@ -8,9 +8,9 @@ import type { LogApi } from "../runtime/node-api.ts";
 import { frameRecords, iterateFrames } from "../wire/records/frame-records.ts";
 import { type CommandResult, decodeCommand, StateMachines } from "./state-machines.ts";
 
-/** Bytes of frames that are read and applied together. */
+/** The number of bytes of frames that are read and applied together. */
 const READ_BYTES = 1 << 20;
-/** Interval between reads while the log cannot be read. */
+/** The interval between retries while the log cannot be read. */
 const RETRY_MS = 10;
 
 type AppliedLog = Pick<LogApi, "replica">;
@@ -29,7 +29,7 @@ export class CommandApplier {
   readonly #log: AppliedLog;
   readonly #scheduler: Scheduler;
   readonly #fail: (error: FatalError) => void;
-  /** Beginning of the ids of this process's commands; unique in the log. */
+  /** The prefix of this process's command ids. No other process in the log uses it. */
   readonly #session: string;
   readonly #expected = new Map<string, Deferred<CommandResult>>();
   readonly #recordBytes = new Map<number, number>();
@@ -60,7 +60,7 @@ export class CommandApplier {
     this.#stopped = true;
   }
 
-  /** The id for a new command, and its result, which resolves when the command is applied. */
+  /** Returns the id for a new command, and a promise that resolves when the command is applied. */
   expectCommand(): { readonly id: string; readonly result: Promise<CommandResult> } {
     const id = `${this.#session}.${this.#commands++}`;
     const result = deferred<CommandResult>();
@@ -81,7 +81,7 @@ export class CommandApplier {
     return done.promise;
   }
 
-  /** Bytes of the entries with records in the segment that begins at `firstIndex`. */
+  /** Returns the total size of the data entries in the segment that begins at `firstIndex`. */
   recordBytes(firstIndex: number): number {
     return this.#recordBytes.get(firstIndex) ?? 0;
   }

@@ -4,7 +4,8 @@
 import type { Method } from "../method.ts";
 
 /**
- * What concerns one log means the default log. NamedLogAdmin has those calls for the other logs.
+ * Calls that concern one log apply to the default log. NamedLogAdmin has the same calls for the
+ * other logs.
  */
 export interface AdminService {
   readonly GetSettings: Method<GetSettingsRequest, GetSettingsResponse>;
@@ -30,15 +31,15 @@ export interface WireLogSettings {
   readonly segmentMs?: number | undefined;
   readonly retentionMs?: number | undefined;
   readonly retentionBytes?: number | undefined;
-  /** delete | compact | compact,delete */
+  /** The policy is "delete", "compact" or "compact,delete". */
   readonly cleanupPolicy?: string | undefined;
   readonly snapshotMaxRecordBytes?: number | undefined;
   readonly snapshotMaxIntervalMs?: number | undefined;
-  /** 0.5 is 500000. */
+  /** The ratio in millionths, so that 0.5 is written as 500000. */
   readonly minCleanableDirtyRatioMillionths?: number | undefined;
   readonly deleteRetentionMs?: number | undefined;
   readonly minCompactionLagMs?: number | undefined;
-  /** key | merge | time-window | tiered */
+  /** The strategy is "key", "merge", "time-window" or "tiered". */
   readonly compactionStrategy?: string | undefined;
   readonly remoteStorageEnable?: boolean | undefined;
   readonly localRetentionMs?: number | undefined;
@@ -48,7 +49,7 @@ export interface WireLogSettings {
 export type GetSettingsRequest = object;
 
 export interface GetSettingsResponse {
-  /** Unset before the first leader has chosen them. A setting that is unset is unlimited. */
+  /** Unset until the first leader has chosen the settings. An unset setting is unlimited. */
   readonly settings: WireLogSettings | null;
 }
 
@@ -70,21 +71,22 @@ export interface TrimResponse {
 export type TriggerSnapshotRequest = object;
 
 export interface TriggerSnapshotResponse {
-  /** Raft index of the last entry in the snapshot. */
+  /** The Raft index of the last entry in the snapshot. */
   readonly index: number;
-  /** Offset after the last record in the snapshot: the log can be trimmed up to there. */
+  /** The offset after the last record in the snapshot. The log can be trimmed up to there. */
   readonly offset: number;
 }
 
 export interface RollRequest {
   /**
-   * Also end a segment that has no records, but other changes: trims, settings, commits of groups.
+   * If true, a segment is also ended if it has no records but has other changes, such as trims,
+   * settings or commits of groups.
    */
   readonly withoutRecords: boolean;
 }
 
 export interface RollResponse {
-  /** Raft index of the new segment's first entry. */
+  /** The Raft index of the new segment's first entry. */
   readonly firstIndex: number;
 }
 
@@ -95,7 +97,7 @@ export interface UpgradeResponse {
 }
 
 export interface MembersRequest {
-  /** Do not ask a majority: answer at once with what this node knows. */
+  /** If true, the node answers at once with what it knows, without asking a majority. */
   readonly local?: boolean | undefined;
 }
 
@@ -105,58 +107,64 @@ export interface MembersResponse {
 
 export interface WireMember {
   readonly nodeId: string;
-  /** voter | learner | becomes a voter | is being removed */
+  /** The role is "voter", "learner", "becomes a voter" or "is being removed". */
   readonly role: string;
-  /** Empty where only the configuration files have it. */
+  /** Empty if only the configuration files have the address. */
   readonly peerAddress: string;
   readonly clientAddress: string;
   /** Only the leader sets this, for learners. */
   readonly catchUp: WireCatchUp | null;
-  /** It becomes a voter as soon as it is close to the leader. */
+  /** True if the member becomes a voter as soon as it has nearly caught up with the leader. */
   readonly becomesVoter: boolean;
-  /** The voter whose place it takes then; may be empty. */
+  /** The voter that this member replaces when it becomes a voter, or empty. */
   readonly replaces: string;
-  /** 1: it should lead if it can; 2: if the first cannot, and so on; 0: as good as others. */
+  /**
+   * The member's rank as preferred leader: 1 is the first choice, 2 the second, and so on. It is 0
+   * if the member is not preferred.
+   */
   readonly preference: number;
-  /** The named logs in which it does not vote yet, or which it has not left yet. */
+  /** The named logs in which the member does not vote yet, or which it has not left yet. */
   readonly awaitedBy: readonly string[];
   /** No majority has confirmed the list. It may lack new members, or have removed ones. */
   readonly unconfirmed?: boolean | undefined;
 }
 
-/** How far a learner is. */
+/** A learner's progress in catching up with the leader. */
 export interface WireCatchUp {
   readonly missingEntries: number;
-  /** Estimated. */
+  /** An estimate of the bytes that the learner still lacks. */
   readonly missingBytes: number;
   readonly bytesPerSecond: number;
-  /** Unset: it does not catch up. */
+  /** The time until the learner has caught up. Unset if it is not catching up. */
   readonly remainingMs?: number | undefined;
-  /** It has answered lately. */
+  /** True if the learner has answered recently. */
   readonly connected: boolean;
-  /** It gets all new entries within an election timeout: it could vote. */
+  /** True if the learner receives new entries within an election timeout, and so could vote. */
   readonly close: boolean;
 }
 
 export interface ChangeMemberRequest {
-  /** add | update | promote | remove | replace */
+  /** The change is "add", "update", "promote", "remove" or "replace". */
   readonly change: string;
   readonly nodeId: string;
   /** Where the other nodes reach a new member, or one that has moved. */
   readonly peerAddress: string;
-  /** Of `replace`: the node that takes the place of node_id. Empty: the same one, on a new disk. */
+  /**
+   * For `replace`, the node that takes the place of node_id. If it is empty, the same node returns
+   * on a new disk.
+   */
   readonly by: string;
-  /** Of `add`: the node becomes a voter as soon as it is close to the leader. */
+  /** For `add`, whether the node becomes a voter as soon as it has nearly caught up. */
   readonly autoPromote: boolean;
-  /** Change nothing: only say what would change. */
+  /** If true, the leader only reports what would change. */
   readonly dryRun: boolean;
 }
 
 export interface ChangeMemberResponse {
-  /** False: the members are so already. */
+  /** False if the members are already as requested. */
   readonly changes: boolean;
   readonly before: WireVoters | null;
-  /** When learners that this change promotes are voters. */
+  /** The members after the change, once the learners that it promotes have become voters. */
   readonly after: WireVoters | null;
   readonly warnings: readonly string[];
 }
@@ -170,12 +178,12 @@ export interface WireVoters {
 }
 
 export interface PreferLeadersRequest {
-  /** The best one first; empty: none is preferred. */
+  /** The preferred leaders, the best one first. If the list is empty, no node is preferred. */
   readonly nodeIds: readonly string[];
 }
 
 export interface TransferLeadershipRequest {
-  /** Empty: any node that can take over. */
+  /** The node that should lead. If it is empty, any node that can take over is chosen. */
   readonly to: string;
 }
 
@@ -186,8 +194,9 @@ export interface TransferLeadershipResponse {
 
 export interface SegmentsRequest {
   /**
-   * A page of the segments: those whose first_index is at least from_index, and of these the
-   * max_segments with the lowest one. 0: all, which fails when they do not fit into a message.
+   * These two fields select a page: the first max_segments segments, by first_index, from
+   * from_index on. If max_segments is 0, all are returned, which fails if they do not fit into a
+   * message.
    */
   readonly fromIndex?: number | undefined;
   readonly maxSegments?: number | undefined;
@@ -197,13 +206,13 @@ export interface SegmentsResponse {
   readonly nodeId: string;
   readonly logStartOffset: number;
   readonly highWatermark: number;
-  /** Oldest first. */
+  /** The segments, oldest first. */
   readonly segments: readonly WireSegmentOutlook[];
 }
 
 export interface WireSegmentOutlook {
   readonly file: string;
-  /** active | closed | sealed | compacted | remote */
+  /** The state is "active", "closed", "sealed", "compacted" or "remote". */
   readonly state: string;
   readonly baseOffset: number;
   readonly nextOffset: number;
@@ -212,20 +221,20 @@ export interface WireSegmentOutlook {
   readonly bytes: number;
   readonly firstTimestamp: number;
   readonly lastTimestamp: number;
-  /** One of the reasons in docs/guide/retention.md. */
+  /** Why the segment is still kept. docs/guide/retention.md lists the possible reasons. */
   readonly reason: string;
   /** The reason as a sentence, with numbers. */
   readonly explanation: string;
-  /** When the segment will be deleted, milliseconds since 1970; unset: unknown. */
+  /** When the segment will be deleted, in milliseconds since 1970. Unset if it is not known. */
   readonly goesAt?: number | undefined;
-  /** Size on this node's disk; unset unless the file is compressed. */
+  /** The size on this node's disk. It is set only if the file is compressed. */
   readonly storedBytes?: number | undefined;
   /**
-   * Ids of the keys that its records need, and "plain" if some are not encrypted. Empty: all are
-   * plain.
+   * The ids of the keys that the segment's records need, and "plain" if some are not encrypted.
+   * The list is empty if no record is encrypted.
    */
   readonly keyIds: readonly string[];
-  /** Its object in the remote storage; empty: it has none. */
+  /** The segment's object in remote storage, or empty if it has none. */
   readonly object: string;
 }
 
@@ -233,7 +242,7 @@ export type SnapshotsRequest = object;
 
 export interface SnapshotsResponse {
   readonly nodeId: string;
-  /** Last entry of the newest snapshot; 0: none. */
+  /** The last index in the newest snapshot, or 0 if there is no snapshot. */
   readonly index: number;
   readonly checkpoints: readonly WireCheckpoint[];
   readonly transfers: readonly WireTransfer[];
@@ -243,7 +252,7 @@ export interface SnapshotsResponse {
 
 export interface WireDamagedFile {
   readonly file: string;
-  /** First corrupt byte. */
+  /** The position of the first corrupt byte. */
   readonly position: number;
   readonly what: string;
 }
@@ -252,37 +261,37 @@ export interface WireCheckpoint {
   readonly file: string;
   readonly index: number;
   readonly bytes: number;
-  /** Why the file is corrupt; empty unless it is known to be. */
+  /** Why the file is corrupt. Empty if no corruption is known. */
   readonly damage: string;
 }
 
 export interface WireTransfer {
   readonly peer: string;
-  /** sending | receiving */
+  /** The direction is "sending" or "receiving". */
   readonly direction: string;
   readonly bytes: number;
   readonly totalBytes: number;
 }
 
 export interface ReadFileRequest {
-  /** segment | checkpoint | manifest | compacted */
+  /** The kind is "segment", "checkpoint", "manifest" or "compacted". */
   readonly kind: string;
-  /** Of a segment its first entry, of a checkpoint the last entry that it covers. */
+  /** The first index of a segment, or the last index that a checkpoint covers. */
   readonly index: number;
-  /** Of a compacted segment: the SHA-256 of the file in hex, as the manifest has it. */
+  /** For a compacted segment, the SHA-256 of the file in hex, as listed in the manifest. */
   readonly sha256: string;
   readonly position: number;
   /**
-   * The caller knows that a cluster may have several logs. Without it such a cluster refuses, so
-   * that no older program takes the default log for a whole backup.
+   * True if the caller knows that a cluster may have several logs. Such a cluster refuses other
+   * callers, so that no older program mistakes the default log for a whole backup.
    */
   readonly knowsLogs: boolean;
 }
 
 export interface ReadFileResponse {
-  /** Size of the whole file. Unset: this node has no such file, or it is corrupt here. */
+  /** The size of the whole file. Unset if this node has no such file, or its copy is corrupt. */
   readonly totalBytes?: number | undefined;
-  /** Bytes from the position on; none at the end of the file. */
+  /** The bytes from the position on. Empty at the end of the file. */
   readonly content: Uint8Array;
 }
 
@@ -290,9 +299,9 @@ export type DiagnosticsRequest = object;
 
 export interface DiagnosticsResponse {
   readonly nodeId: string;
-  /** As on /metrics, in Prometheus' text format. */
+  /** The same metrics as on /metrics, in Prometheus' text format. */
   readonly metrics: string;
-  /** No setting has a secret as its value: of keys and tokens it has the paths. */
+  /** The settings contain no secrets. For keys and tokens they contain only the paths. */
   readonly configuration: readonly WireConfiguredSetting[];
 }
 
@@ -300,15 +309,15 @@ export interface DiagnosticsResponse {
 export interface WireConfiguredSetting {
   readonly key: string;
   readonly value: string;
-  /** A file and line, a variable, a flag, or "default". */
+  /** Where the value comes from: a file and line, a variable, a flag, or "default". */
   readonly origin: string;
 }
 
 export interface CreateLogRequest {
   readonly name: string;
-  /** Those that are not given are the ones in the configuration of the node. */
+  /** Settings that are not given are taken from the node's configuration. */
   readonly settings: WireLogSettings | null;
-  /** As in ChangeSettingsRequest. */
+  /** The settings that are unlimited, named as in ChangeSettingsRequest. */
   readonly unlimited: readonly string[];
   /**
    * 16 random hex digits, or empty. A request that is sent again with the same token gets the log
@@ -322,7 +331,7 @@ export interface CreateLogResponse {
 }
 
 export interface DeleteLogRequest {
-  /** From ResolveLog. A request that is sent again cannot hit a later log of the name. */
+  /** The id from ResolveLog. So a repeated request cannot delete a later log of the same name. */
   readonly id: string;
 }
 

@@ -11,13 +11,16 @@ import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { FetchRequest, PeerMessage } from "../../transport/peer-transport.ts";
 import { countRecords } from "../../wire/records/record-batch.ts";
 
-/** A message for the core, and its frames, which stay outside. */
+/** A message for the core, and its frames, which the core does not see. */
 interface ReceivedMessage {
   readonly message: Message;
   readonly frames: FrameBlock | undefined;
 }
 
-/** The sender names an entry that has another history in this log: the logs may have diverged. */
+/**
+ * The sender has an entry whose chain differs from that of the same entry in this log, so the logs
+ * may have diverged.
+ */
 export class DivergenceError extends LogError {
   /** The entry as the sender has it. */
   readonly entry: FetchRequest;
@@ -30,10 +33,11 @@ export class DivergenceError extends LogError {
 }
 
 /**
- * Checks the frames of a message before the core receives it: checksums, chain, indexes and offsets
- * without gaps, payloads that can be applied and read, and that they can follow the entries of this
- * log. After that the log can append whatever the core decides.
- * @throws LogError CORRUPT, or {@link DivergenceError}: the message is dropped.
+ * Checks the frames of a message before the core receives it. The checksums and the chain must be
+ * right, indexes and offsets must have no gaps, the payloads must be readable and applicable, and
+ * the frames must be able to follow this log's entries. The log can then append whatever the core
+ * accepts.
+ * @throws LogError CORRUPT or {@link DivergenceError}, and the message is then dropped
  */
 export function receiveFrames(
   { message, frames, prevChain }: PeerMessage,
@@ -49,7 +53,8 @@ export function receiveFrames(
     throw corrupt(`entry ${parsed.index(0)} comes after entry ${message.prevLogIndex}`);
   const configurations = checkContents(parsed);
   checkPlace(parsed, message, prevChain, log);
-  // Without a spread: V8 would give each message another shape, and look up its fields every time.
+  // The fields are copied one by one. With a spread, V8 would give each message a different shape
+  // and look up its fields every time.
   const known: AppendEntries = {
     type: message.type,
     term: message.term,
@@ -65,12 +70,13 @@ export function receiveFrames(
 }
 
 /**
- * Every node applies and reads what is in the log, for as long as the log exists.
+ * Checks that the entries can be applied and read, because every node must do so for as long as the
+ * log exists.
  * @returns the configurations among the entries
  */
 function checkContents(frames: FrameBlock): readonly Configuration[] | undefined {
   let configurations: Configuration[] | undefined;
-  // Within a block numbers only grow.
+  // The numbers only grow within a block, so it is enough to check the last frame.
   const last = frames.count - 1;
   const highest = Math.max(
     frames.index(last),
@@ -80,7 +86,8 @@ function checkContents(frames: FrameBlock): readonly Configuration[] | undefined
   );
   if (highest > MAX_RECEIVED_NUMBER) throw corrupt("a number in a frame is too large");
   for (let at = 0; at < frames.count; at++) {
-    // The leader counted its records. A node without the key cannot, and one with it need not.
+    // The leader has counted the records of an encrypted batch. A node without the key cannot count
+    // them, and a node with the key need not.
     if (frames.isData(at) && frames.flags(at) === ENCRYPTED_FLAG) {
       checkEncrypted(frames, at);
       continue;
@@ -108,8 +115,8 @@ function checkEncrypted(frames: FrameBlock, at: number): void {
 }
 
 /**
- * Index and term identify an entry: where this log has the same one, its chain must be the same.
- * The first new frame must fit behind the last one that this log has.
+ * Checks that the frames fit this log. If the log has an entry with the same index and term, the
+ * chains must be equal. The first new frame must be able to follow the last matching entry.
  */
 function checkPlace(
   frames: FrameBlock,
@@ -122,7 +129,7 @@ function checkPlace(
     const index = at < 0 ? prevLogIndex : frames.index(at);
     if (index > log.tail.last.index) break;
     const held = log.endAt(index);
-    // Committed long ago: only the term can be compared, and the core does that.
+    // The entry was committed long ago. Only its term can be compared, and the core does that.
     if (held === undefined) continue;
     const term = at < 0 ? prevLogTerm : frames.term(at);
     if (held.last.term !== term) break;

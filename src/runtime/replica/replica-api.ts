@@ -10,22 +10,24 @@ import type { KeyIndexApi, ReadApi } from "./reads/read-api.ts";
 /** One replicated log as the service sees it. All promises reject with LogError only. */
 export interface ReplicaApi {
   readonly proposals: AppendApi;
-  /** Named producers and consumer groups. */
+  /** The operations on named producers and consumer groups. */
   readonly cursors: CursorsApi;
   readonly reader: ReadApi;
   readonly keyIndex: KeyIndexApi;
-  /** Settings, segments and snapshots. */
+  /** The operations on settings, segments and snapshots. */
   readonly maintenance: MaintenanceApi;
   readonly members: MembersApi;
   readonly transfer: TransferApi;
   readonly fileServer: FileServerApi;
-  /** The terms of the whole log. */
+  /** Returns the terms of all entries in the log. */
   terms(): LogTerms;
 }
 
 /** Serves the files of a log for backups. */
 export interface FileServerApi {
-  /** Bytes of a file from `position` on; absent: this node has no such file that is intact. */
+  /**
+   * Reads a piece of a file from `position` on. Undefined if this node has no intact copy of it.
+   */
   read(file: ImmutableFile, position: number): Promise<FilePiece | undefined>;
 }
 
@@ -34,7 +36,7 @@ export type ImmutableFile = FileWanted | { readonly kind: "segment"; readonly in
 
 /** The status of one replica and, if it leads, of the others. */
 export interface LogStatus {
-  /** Absent before the log is recovered. */
+  /** Undefined until the log is recovered. */
   readonly raft: RaftStatus | undefined;
   /** Corruption that the other nodes could not repair. */
   readonly corruption?: CorruptionStatus | undefined;
@@ -44,14 +46,14 @@ export interface LogStatus {
   readonly nextOffset: Offset;
 }
 
-/** Corruption for which a node has asked all others in vain. */
+/** Corruption for which no other node has supplied an intact copy. */
 export interface CorruptionStatus {
-  /** The place and the cause, one line. */
+  /** One line with the place and the cause. */
   readonly what: string;
-  /** What the operator can do, one line. */
+  /** One line that says what the operator can do. */
   readonly fix: string;
-  /** Waiting does not help: every node has answered. */
+  /** True if every node has answered, so that waiting does not help. */
   readonly isLost: boolean;
-  /** The node can commit nothing. Otherwise only reads of that place fail. */
+  /** True if the node can commit nothing. Otherwise only reads of the corrupt data fail. */
   readonly stopsLog: boolean;
 }

@@ -16,8 +16,9 @@ import type { LogTime } from "./log-time.ts";
 import type { Unrepaired } from "./unrepaired.ts";
 
 /**
- * What all parts of a replica work with: the node's context, the consensus core, the log, and the
- * state that its committed entries make. Made once, when the log is recovered.
+ * The objects that all parts of a replica share: the node's context, the consensus core, the log,
+ * and the state that follows from its committed entries. It is created once, when the log is
+ * recovered.
  */
 export interface ReplicaContext extends NodeContext {
   readonly core: Core;
@@ -34,12 +35,15 @@ export interface ReplicaContext extends NodeContext {
 
 /** The consensus core, as the other parts of its replica use it. */
 export interface Core {
-  /** Steps `event` after those that were posted before, and then carries out its effects. */
+  /**
+   * Queues `event` for the core. After the earlier events, the core processes it and its effects
+   * are carried out.
+   */
   post(event: RaftEvent, payload?: EventPayload): void;
   status(): RaftStatus;
 }
 
-/** What belongs to an event and stays outside the core. */
+/** The data that belongs to an event but is not passed to the core. */
 export interface EventPayload {
   /** The frames of an AppendEntries message. */
   readonly frames?: FrameBlock | undefined;
@@ -51,7 +55,7 @@ export interface EventPayload {
 
 /** An entry on its way into the log. The core reads only `bytes` and `makesRoom`. */
 export interface ProposedEntry extends Proposal, StampInput {
-  /** Called once, with the outcome; absent for entries that nobody waits for. */
+  /** Called once with the outcome. Undefined for entries that nobody waits for. */
   readonly settle: Settle | undefined;
   readonly expect?: Expectation | undefined;
   readonly span?: AppendSpan | undefined;

@@ -29,23 +29,27 @@ import { remoteStorageProblem, type RemoteTier } from "./remote-tier.ts";
 import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
 import { decideRetention, type FollowerPosition, hasRecords } from "./retention.ts";
 
-/** How often the retention rules are checked without traffic; they also are at every seal. */
+/** How often the retention rules are checked. They are also checked when a segment is sealed. */
 const CHECK_EVERY_MS = 1000;
 
-/** A check reads all segments. For each of so many in the log, one seal goes without a check. */
+/**
+ * A check looks at all segments, so a long log is checked less often. For every this many segments
+ * in the log, one seal goes without a check.
+ */
 const SEGMENTS_PER_SKIPPED_CHECK = 500;
 
 /** The leader keeps old segments for a follower that it heard from within this time. */
 const FOLLOWER_LIVE_MS = 10_000;
 
-/** It may be receiving or sending files. */
+/** A part of the replica that may be sending or receiving files. */
 interface Transferring {
   transfers(): SnapshotStatus["transfers"];
 }
 
 /**
- * Decides what happens to the segments of the log: on the leader by entries, which follow from the
- * retention rules or from an operator's command. What committed entries allow, the cleaner does.
+ * Decides what happens to the segments of the log. The leader appends its decisions as entries,
+ * which follow from the retention rules or from an operator's command. The cleaner then does what
+ * the committed entries allow.
  */
 export class LogMaintenance implements MaintenanceApi {
   readonly #context: ReplicaContext;
@@ -59,7 +63,7 @@ export class LogMaintenance implements MaintenanceApi {
   #logStartOffset = Offset(0);
   #snapshotIndex = LogIndex(0);
   #periodIndex: LogIndex | undefined;
-  /** Entries of the retention rules are not applied yet. */
+  /** True while entries that the retention rules proposed are not applied yet. */
   #proposed = false;
   #sealsWithoutCheck = 0;
   #cancel: Cancel | undefined;
@@ -80,7 +84,7 @@ export class LogMaintenance implements MaintenanceApi {
     this.stateReplaced();
   }
 
-  /** Writes checkpoints again that were corrupt at the start, and begins to check the rules. */
+  /** Rewrites the checkpoints that were corrupt at the start, and begins to check the rules. */
   start({ captured, corrupt }: Pick<RestoredState, "captured" | "corrupt">): void {
     for (const { file, corruption } of corrupt)
       this.#context.tracer.trace("snapshot.damaged", { file, reason: corruption });
@@ -91,7 +95,7 @@ export class LogMaintenance implements MaintenanceApi {
     this.#cleaner.wake();
   }
 
-  /** Nothing begins from now on. Resolves when nothing is being written any more. */
+  /** Stops all maintenance, and resolves when all writes have ended. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#cancel?.();
@@ -108,14 +112,15 @@ export class LogMaintenance implements MaintenanceApi {
         this.#waiting.delete(index);
         resolve();
       }
-    // Otherwise disk use would depend on how much is written between two checks.
+    // Without a check at the seal, disk use would depend on how much is written between two timed
+    // checks.
     if (this.#sealsWithoutCheck > 0) this.#sealsWithoutCheck--;
     else this.#check();
     this.#cleaner.wake();
     this.#tier.wake();
   }
 
-  /** Entries were applied: a trim, a snapshot or a time period may be among them. */
+  /** Reacts to newly applied entries, which may include a trim, a snapshot or a time period. */
   applied(): void {
     const { state, tracer } = this.#context;
     const { logStartOffset, snapshot, period } = state;
@@ -133,7 +138,9 @@ export class LogMaintenance implements MaintenanceApi {
     this.#tier.wake();
   }
 
-  /** A snapshot replaced the state: its changes are not traced one by one. */
+  /**
+   * Notes that a snapshot has replaced the state, so that its changes are not traced one by one.
+   */
   stateReplaced(): void {
     const { logStartOffset, snapshot, period } = this.#context.state;
     this.#logStartOffset = logStartOffset;
@@ -141,7 +148,7 @@ export class LogMaintenance implements MaintenanceApi {
     this.#periodIndex = period?.index;
   }
 
-  /** This node does not lead any more: commands that wait fail. */
+  /** Fails the waiting commands after this node has lost the leadership. */
   steppedDown(): void {
     this.#abandon(this.#context.leader.lost());
   }
@@ -186,8 +193,8 @@ export class LogMaintenance implements MaintenanceApi {
     const index = LogIndex((await this.roll()) - 1);
     if (index <= Math.max(state.snapshot.index, log.start.last.index)) return state.snapshot.index;
     await this.#sealedAt(index);
-    // With remote storage the entry would let nodes delete what `local.retention` keeps. They have
-    // a checkpoint there without it.
+    // With remote storage, a snapshot entry would let nodes delete the segments that
+    // `local.retention` keeps. The nodes save a checkpoint at this index even without the entry.
     if (state.remote !== undefined && !compacts(this.#proposals.settings)) return index;
     await this.#proposals.appendMaintenance([{ control: "snapshot", index }]);
     return state.snapshot.index;
@@ -226,7 +233,7 @@ export class LogMaintenance implements MaintenanceApi {
     };
   }
 
-  /** What the metrics of the log are computed from. */
+  /** Returns the values from which the metrics of the log are computed. */
   statistics(): LogStatistics {
     const { compacted } = this.#context;
     return { input: this.#retentionInput(), snapshots: this.snapshots(), compacted };
@@ -243,7 +250,7 @@ export class LogMaintenance implements MaintenanceApi {
     await waiting.promise;
   }
 
-  /** Also true for entries that are deleted: their segments were sealed. */
+  /** Whether the entry is in a sealed segment. This is also true for deleted entries. */
   #isSealed(index: LogIndex): boolean {
     const unsealed = this.#context.log.segments().find(({ state }) => state !== "sealed");
     return unsealed === undefined || index < unsealed.firstIndex;
@@ -259,7 +266,7 @@ export class LogMaintenance implements MaintenanceApi {
     const { scheduler, leader, time } = this.#context;
     this.#cancel = scheduler.after(CHECK_EVERY_MS, () => {
       if (this.#stopped) return;
-      // What failed before may succeed now.
+      // Work that failed earlier may succeed now.
       this.#cleaner.wake();
       this.#tier.wake();
       if (leader.role === "leader") {
@@ -274,8 +281,8 @@ export class LogMaintenance implements MaintenanceApi {
   }
 
   /**
-   * On the leader, appends the entries that the retention rules ask for, one group at a time. After
-   * a failure the next check proposes them again.
+   * On the leader, appends the entries that the retention rules require, one group at a time. After
+   * a failure, the next check proposes them again.
    */
   #check(): void {
     if (this.#proposed || this.#stopped || !this.#proposals.open) return;
@@ -292,18 +299,21 @@ export class LogMaintenance implements MaintenanceApi {
     });
   }
 
-  /** Lets the log follow the majority's time: by an entry, once every member understands it. */
+  /**
+   * Makes the log follow the majority's time. It appends a `time` entry if every member understands
+   * that entry.
+   */
   #keepTime(): void {
     const { log, state, time, fail } = this.#context;
     if (!this.#proposals.open || !time.isOutdated(log.tail.timestamp)) return;
     if (state.clusterVersion < SINCE_VERSION.timePeriods) return time.follow();
     this.#proposals.appendMaintenance([{ control: "time" }]).catch((thrown: unknown) => {
-      // Refused or lost: the next check shows whether it is still needed.
+      // The entry was refused or lost. The next check shows whether it is still needed.
       if (!(thrown instanceof LogError)) fail(thrown);
     });
   }
 
-  /** Encrypts with a new key, once every member has it. */
+  /** Switches to a new encryption key once every member has it. */
   #keepKey(): void {
     const key = this.#proposals.open ? this.#proposals.nextKey() : undefined;
     if (key === undefined || key === "awaited") return;
@@ -359,7 +369,7 @@ export class LogMaintenance implements MaintenanceApi {
   }
 }
 
-/** Whether it has more than no-ops, which are the only entries without a payload. */
+/** Whether the segment holds more than no-ops, which are the only entries without a payload. */
 function hasChanges({ bytes, firstIndex, lastIndex }: SegmentStatus): boolean {
   return bytes > (lastIndex - firstIndex + 1) * FRAME_HEADER_BYTES;
 }
@@ -369,8 +379,8 @@ function entriesFor(input: RetentionStatusInput): readonly MaintenanceEntry[] {
   const entries: MaintenanceEntry[] = [];
   if (snapshot !== undefined) entries.push({ control: "snapshot", index: snapshot });
   if (trim !== undefined) entries.push({ control: "trim", logStartOffset: trim });
-  // Last: the entry behind it begins the next segment, so that this one ends at once. By
-  // `segment.ms` any entry does.
+  // The roll comes last. The no-op after it begins the next segment, so that this one ends at once.
+  // Once `segment.ms` has passed, any entry does that, so no roll is needed.
   if (roll !== undefined && roll !== "segment.ms") entries.push({ control: "roll" });
   if (roll !== undefined) entries.push("noop");
   return entries;

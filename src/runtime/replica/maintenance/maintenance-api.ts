@@ -4,39 +4,49 @@ import type { CompactedCorruption } from "../../../storage/compaction/types.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 
 /**
- * What operators can do with a log. Only the leader changes it; a change resolves when it is
- * applied. All promises reject with LogError only.
+ * The maintenance commands that operators can run on a log. Only the leader changes the log, and a
+ * change resolves when it is applied. Promises reject only with LogError.
  */
 export interface MaintenanceApi {
-  /** Replaces the given settings; answers all of them as applied. */
+  /** Changes the given settings, and returns all settings after the change. */
   changeSettings(changes: Partial<LogSettings>): Promise<LogSettings>;
-  /** The settings in force; absent until the first leader has appended them. */
+  /** Returns the current settings, or undefined until the first leader has appended them. */
   settings(): LogSettings | undefined;
-  /** Moves the log start: at most to the high watermark, never back. Answers the new one. */
+  /**
+   * Moves the log start offset forward, at most to the high watermark, and returns the new offset.
+   */
   trim(beforeOffset: Offset): Promise<Offset>;
-  /** Rolls where needed and marks the newest seal; answers its index. */
+  /**
+   * Takes a snapshot at the end of the newest sealed segment, after rolling if necessary. Returns
+   * the snapshot's index.
+   */
   triggerSnapshot(): Promise<LogIndex>;
   /**
-   * Starts a new segment unless the active one has no records; answers its first index.
-   * @param withoutRecords other changes in it are reason enough
+   * Starts a new segment unless the active one has no records. Returns the first index of the
+   * segment that is active afterwards.
+   * @param withoutRecords if true, also rolls a segment that has other changes but no records
    */
   roll(withoutRecords?: boolean): Promise<LogIndex>;
   /**
-   * Raises the cluster version to the newest that this program knows; answers the one in force.
-   * Refused while a member has not shown that it knows it. There is no way back.
+   * Raises the cluster version to the newest that this program knows, and returns the resulting
+   * version. It is refused until every member has shown that it knows that version. It cannot be
+   * undone.
    */
   upgrade(): Promise<number>;
   /** Returns the cluster version of this log, according to the applied entries. */
   clusterVersion(): number;
-  /** Compacted segments first, then those of the log, oldest first. */
+  /**
+   * Explains why each segment is kept. Compacted segments come first, then those of the log, oldest
+   * first.
+   */
   retentionStatus(select?: SegmentSelection): readonly SegmentRetention[];
   snapshots(): SnapshotStatus;
 }
 
-/** Chooses some of all segments. */
+/** A function that selects some of the segments. */
 export type SegmentSelection = (all: readonly SegmentStatus[]) => readonly SegmentStatus[];
 
-/** Why a segment still exists, as `segments info` shows it: a closed list. */
+/** All reasons why a segment may still exist, as `segments info` shows them. */
 export const SEGMENT_REASONS = [
   "active",
   "not sealed yet",
@@ -53,18 +63,20 @@ export type SegmentReason = (typeof SEGMENT_REASONS)[number];
 export interface SegmentRetention {
   readonly segment: SegmentStatus;
   readonly reason: SegmentReason;
-  /** One sentence with the numbers: `retention.bytes keeps 8 MiB, 3.1 MiB are newer`. */
+  /** One sentence with the numbers, such as `retention.bytes keeps 8 MiB, 3.1 MiB are newer`. */
   readonly explanation: string;
-  /** When it will expire by age; absent if that is not known. */
+  /** The time at which the segment will expire by age. Undefined if that is not known. */
   readonly goesAtWallMs: number | undefined;
-  /** Ids of the keys that its records need, and `plain` if some are not encrypted. */
+  /** The ids of the keys that the segment's records need, and `plain` if some are not encrypted. */
   readonly keyIds?: readonly string[];
-  /** The object in the remote store that holds it; absent: there is none. */
+  /** The object in the remote store that holds the segment, if there is one. */
   readonly object: string | undefined;
 }
 
 export interface SnapshotStatus {
-  /** The newest snapshot that this node has applied or recorded; 0: none. */
+  /**
+   * The index of the newest snapshot that this node has applied or recorded, or 0 if it has none.
+   */
   readonly index: LogIndex;
   readonly checkpoints: readonly {
     readonly file: string;
@@ -72,9 +84,12 @@ export interface SnapshotStatus {
     readonly bytes: number;
     readonly corruption: string | undefined;
   }[];
-  /** Corrupt files of the compacted log: never served, and repaired from other nodes. */
+  /**
+   * The corrupt files of the compacted log. They are never served, and are repaired from other
+   * nodes.
+   */
   readonly corrupt: readonly CompactedCorruption[];
-  /** Transfers to followers, and to this node. */
+  /** The running snapshot transfers, both to followers and to this node. */
   readonly transfers: readonly {
     readonly peer: NodeId;
     readonly direction: "sending" | "receiving";
@@ -83,7 +98,7 @@ export interface SnapshotStatus {
   }[];
 }
 
-/** What a node has before its log is recovered. */
+/** The snapshot status of a node whose log is not recovered yet. */
 export const NO_SNAPSHOTS: SnapshotStatus = {
   index: LogIndex(0),
   checkpoints: [],

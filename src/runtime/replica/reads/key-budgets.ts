@@ -1,11 +1,14 @@
 import { Budget } from "../../../common/budget.ts";
 
-/** The most keys that a node can read by key, in all its logs. They take at most 170 MB. */
+/** The maximum number of keys that a node indexes, in all its logs. They take at most 170 MB. */
 export const MAX_INDEXED_KEYS = 1 << 22;
-/** The most memory for keys in order, besides that. With more keys, a list searches the log. */
+/** The additional memory for keeping keys in order. If they need more, a list searches the log. */
 export const MAX_ORDERED_KEY_BYTES = 64 << 20;
 
-/** What the indexes of a node share. Where they have too much together, the largest gives up. */
+/**
+ * The limits that the key indexes of a node share. If they exceed a limit together, the largest
+ * index releases its memory.
+ */
 export interface KeyBudgets {
   readonly keys: Budget;
   readonly orderedBytes: Budget;

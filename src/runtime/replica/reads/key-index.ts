@@ -21,24 +21,29 @@ import type { CallOptions, KeyIndexApi, NewestRecord } from "./read-api.ts";
 import { bytesOfRun } from "./record-source.ts";
 import type { LogReader } from "./log-reader.ts";
 
-/** More keys of one prefix would take too long to look up at once, and are in most batches. */
+/**
+ * The maximum number of keys of one prefix that are looked up in the index. More keys would take
+ * too long to look up at once, and would occur in most batches anyway.
+ */
 const MAX_LISTED_KEYS = 10_000;
 
-/** So much of the log is read at once; its keys take a few milliseconds at most. */
+/**
+ * The number of bytes that are read at once. Indexing their keys takes a few milliseconds at most.
+ */
 const READ_BYTES = 512 << 10;
-/** How soon a read that failed is tried again: the entry may be repaired by then. */
+/** How soon a failed read is tried again. The entry may have been repaired by then. */
 const RETRY_MS = 200;
 
 type Reader = Pick<LogReader, "logStartOffset" | "read">;
 
 /**
- * Finds the newest record of each key of a log that is compacted by key. It reads the committed log
- * in the background, after the appends, so it never delays one. It holds no values: who asks reads
- * the record.
+ * Finds the newest record of each key in a log that is compacted by key. The index reads the
+ * committed log in the background, so it never delays an append. It holds no values, so the caller
+ * reads the record itself.
  *
- * A compaction drops deleted keys for good. So none starts before this index has read everything
- * that it covers, and the index begins again when files of another node replaced what it had not
- * read.
+ * A compaction drops deleted keys permanently. Therefore no compaction starts before the index has
+ * read everything that the compaction covers. The index is rebuilt if files from another node
+ * replace records that it had not read yet.
  */
 export class KeyIndex implements KeyIndexApi {
   readonly #context: ReplicaContext;
@@ -48,24 +53,24 @@ export class KeyIndex implements KeyIndexApi {
   readonly #ofKeys: Holder = { release: () => this.#giveUp("shared") };
   readonly #ofOrder: Holder = { release: () => (this.#ordered = undefined) };
   readonly #waiters = new HighWatermarkWaiters(Offset(0));
-  /** Absent while the log is not compacted by key, or has too many keys. */
+  /** Undefined while the log is not compacted by key, or has too many keys. */
   #records: NewestRecords | undefined;
-  /** The same keys. Absent also when they take too much memory. */
+  /** The keys of `#records` in order. Also undefined if they take too much memory. */
   #ordered: OrderedKeys | undefined;
-  /** Everything below it is in the index. */
+  /** All records below this offset are in the index. */
   #position = Offset(0);
-  /** The compaction that the index last read. */
+  /** Identifies the state of the compacted log at the index's last read. */
   #compaction = "";
-  /** Present: there were too many keys, in this log alone or in all logs of the node. */
+  /** Set if there were too many keys, in this log alone or in all logs of the node together. */
   #full: { readonly limit: "own" | "shared"; readonly departures: number } | undefined;
   #isReading = false;
-  /** A compaction waits for the index. */
+  /** True if a compaction waits for the index. */
   #isAwaited = false;
-  /** Why the record at `#position` cannot be read, if no node has it. */
+  /** The error for the record at `#position`, if no node has an intact copy of it. */
   #lost: LogError | undefined;
   #isStopped = false;
 
-  /** `caughtUp` is called when a compaction may start that {@link covers} has delayed. */
+  /** @param caughtUp called when a compaction that {@link covers} has delayed may start */
   constructor(context: ReplicaContext, reader: Reader, caughtUp: () => void) {
     this.#context = context;
     this.#reader = reader;
@@ -77,7 +82,7 @@ export class KeyIndex implements KeyIndexApi {
     return this.#position;
   }
 
-  /** More is applied: records, or other settings. */
+  /** Updates the index after more entries were applied, which may hold records or new settings. */
   applied(): void {
     const { state } = this.#context;
     if (state.settings === undefined || !compacts(state.settings)) {
@@ -117,12 +122,12 @@ export class KeyIndex implements KeyIndexApi {
     const bound = { ...options, minHighWatermark: offset };
     if (this.#lost !== undefined && this.#position < offset) throw this.#lost;
     await reachBound(this.#waiters, this.#context.scheduler, bound, notRead);
-    // The index may have ended meanwhile.
+    // The index may have been released meanwhile.
     const later = this.problem(offset);
     if (later !== undefined) throw later;
   }
 
-  /** Why `newest` does not know everything below `offset`; absent: it does. */
+  /** Returns an error if `newest` does not know all records below `offset`. */
   problem(offset: Offset): LogError | undefined {
     if (this.#records !== undefined)
       return this.#position < offset ? (this.#lost ?? notRead(offset)) : undefined;
@@ -150,7 +155,10 @@ export class KeyIndex implements KeyIndexApi {
     this.#leaveBudgets();
   }
 
-  /** A compaction may have dropped enough keys, or another log may have given its own up. */
+  /**
+   * Whether there are still too many keys. A compaction may have dropped enough keys, or another
+   * log may have released its index.
+   */
   get #isStillFull(): boolean {
     if (this.#full === undefined) return false;
     const { departures, limit } = this.#full;
@@ -178,7 +186,7 @@ export class KeyIndex implements KeyIndexApi {
       try {
         await this.#readNext(this.#records);
         this.#lost = undefined;
-        // Other events get their turn.
+        // This lets other events run between reads.
         await new Promise<void>((resolve) => scheduler.defer(resolve));
       } catch (thrown) {
         if (!(thrown instanceof LogError)) return fail(thrown);
@@ -197,7 +205,7 @@ export class KeyIndex implements KeyIndexApi {
     const { compacted } = this.#context;
     const from = Offset(Math.max(this.#position, this.#reader.logStartOffset));
     const { run, nextOffset } = await this.#reader.read(from, READ_BYTES, "local");
-    // The settings have changed twice meanwhile.
+    // The index was released or rebuilt during the read, because the settings changed.
     if (records !== this.#records || this.#isStopped) return;
     const compaction = compactionOf(compacted);
     if (compaction !== this.#compaction && from < compacted.upTo.nextOffset) return this.#begin();
@@ -219,7 +227,7 @@ export class KeyIndex implements KeyIndexApi {
     this.#budgets.orderedBytes.leave(this.#ofOrder);
   }
 
-  /** Gives the memory back. Who waits is refused; compactions do not wait any more. */
+  /** Frees the index. Waiting readers are refused, and compactions stop waiting for the index. */
   #release(): void {
     this.#records = undefined;
     this.#ordered = undefined;
@@ -228,7 +236,10 @@ export class KeyIndex implements KeyIndexApi {
   }
 }
 
-/** Changes when records are dropped. Another node may have dropped more of the same entries. */
+/**
+ * Returns a string that changes whenever compaction drops records. The index alone is not enough,
+ * because another node may have dropped more records of the same entries.
+ */
 function compactionOf({ manifest, upTo }: ReplicaContext["compacted"]): string {
   return `${upTo.index} ${manifest?.cleanTo}`;
 }
@@ -249,7 +260,7 @@ function notRead(bound: Offset): LogError {
   });
 }
 
-/** @returns false when there are too many keys */
+/** Adds the keys of `run` to the index. Returns false if there are too many keys. */
 function addRecords(
   records: NewestRecords,
   ordered: OrderedKeys | undefined,

@@ -20,20 +20,23 @@ import type {
 import { ReadGate } from "./read-gate.ts";
 import { RecordSource, type SourcedRun } from "./record-source.ts";
 
-/** Segments are deleted now and then, not again and again. */
+/** How often a read is attempted if its segment is deleted meanwhile. That happens rarely. */
 const MAX_ATTEMPTS = 3;
 
-/** Reads committed records. Nothing at or above the high watermark ever leaves it. */
+/** Reads committed records. It never returns a record at or above the high watermark. */
 export class LogReader {
-  /** Linearizable reads that wait. */
+  /** Holds linearizable reads until they may be served. */
   readonly gate: ReadGate;
   readonly #context: ReplicaContext;
   readonly #decrypter: RunDecrypter;
   readonly #source: RecordSource;
   readonly #waiters: HighWatermarkWaiters;
-  /** A commit in the current leader's own term is known: nothing here can be truncated any more. */
+  /**
+   * True once an entry of the current leader's term is known to be committed. From then on, nothing
+   * that is read here can be truncated.
+   */
   #readable = false;
-  /** What the core was last told: a reader has waited since the last commit, or for it. */
+  /** The last report to the core: whether a reader has waited for or since the last commit. */
   #readersWait = false;
 
   constructor(context: ReplicaContext) {
@@ -46,7 +49,10 @@ export class LogReader {
     this.gate.applied(state.appliedIndex);
   }
 
-  /** More entries are applied. `ownTerm`: the last of them is of the current term. */
+  /**
+   * Wakes the waiting readers after more entries were applied.
+   * @param ownTerm whether the last applied entry is from the current term
+   */
   applied(ownTerm: boolean): void {
     this.gate.applied(this.#context.state.appliedIndex);
     this.#readable ||= ownTerm;
@@ -55,7 +61,10 @@ export class LogReader {
     this.#waiters.advance(this.#context.state.highWatermark);
   }
 
-  /** The oldest offset that can be read: the log's own, or that of the oldest record kept here. */
+  /**
+   * The oldest offset that can be read: the log start offset, or the oldest record that this node
+   * holds if that is later.
+   */
   get logStartOffset(): Offset {
     return Offset(Math.max(this.#context.state.logStartOffset, this.#source.heldFrom));
   }
@@ -83,13 +92,14 @@ export class LogReader {
   async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
     await this.#pass("local", {});
     return this.#retried(() => {
-      // No record has the high watermark's offset yet: one past it is refused as `read` would.
+      // No record has the offset of the high watermark yet. Checking the next offset produces the
+      // same error as `read` would.
       this.#checkRange(Offset(offset < this.#context.state.highWatermark ? offset : offset + 1));
       return this.#source.locate(offset, trail);
     });
   }
 
-  /** As `NodeApi.explain`. */
+  /** Finds and reads a committed record as a read does, and notes each step. */
   async explain(target: LookupTarget): Promise<ExplainedLookup> {
     await this.#pass("local", {});
     const trail = new LookupTrail();
@@ -159,7 +169,10 @@ export class LogReader {
     });
   }
 
-  /** A trim may delete a remote object while it is read: the object is not lost then. */
+  /**
+   * Reads from the source. If a trim deletes a remote object during the read, the error says that
+   * the offset is trimmed and not that the object is lost.
+   */
   async #readUnlessTrimmed(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
     try {
       return await this.#source.read(from, maxBytes, upTo);
@@ -225,7 +238,7 @@ export class LogReader {
     if (signal?.aborted === true) throw LogError.from(signal.reason);
     const { lostEntry } = this.#context.leader;
     if (lostEntry !== undefined) {
-      // Only a leader that was at work when it found the entry still knows where the log ends.
+      // Only a leader that was ready when it found the lost entry still knows where the log ends.
       const mayServe = consistency === "local" ? this.#readable : this.#context.core.status().ready;
       if (!mayServe) throw lostEntry;
     }

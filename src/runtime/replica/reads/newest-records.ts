@@ -3,9 +3,9 @@ import { type Random, randomInteger } from "../../../common/ports.ts";
 import type { NewestRecord } from "./read-api.ts";
 
 /**
- * HalfSipHash-1-3: without its two random words, nobody can choose keys that collide. After the
- * standard's 32 bits it continues in the same way up to 96. The probability that two of four
- * million keys have the same hash is then about 1 in 10^16.
+ * Computes HalfSipHash-1-3. Nobody can choose colliding keys without knowing its two random words.
+ * The standard's 32-bit result is extended in the same way to 96 bits. The probability that two of
+ * four million keys have the same hash is then about 1 in 10^16.
  */
 export class KeyHash {
   readonly #k0: number;
@@ -25,7 +25,7 @@ export class KeyHash {
     let v1 = this.#k1;
     let v2 = 0x6c796765 ^ this.#k0;
     let v3 = 0x74656462 ^ this.#k1;
-    // One round for each word of the key, and three for each of the result.
+    // There is one round for each word of the key, and three for each word of the result.
     for (let round = 0; round < wordCount + 9; round++) {
       const at = 4 * round;
       let word = 0;
@@ -58,27 +58,33 @@ export class KeyHash {
   }
 }
 
-/** Many small tables, so that none takes long to grow. */
+/** The keys are spread over many small tables, so that no table takes long to grow. */
 const TABLES = 256;
 const FIRST_SLOTS = 16;
-/** Three words of the hash, and two of the offset plus one, which are 0 in a free slot. */
+/**
+ * A slot has three words for the hash and two for the offset plus one. The offset words are 0 in a
+ * free slot.
+ */
 const SLOT_WORDS = 5;
 const TOMBSTONE_BIT = 0x8000_0000;
 const TWO_32 = 0x1_0000_0000;
-/** Stands for every table that has had no key yet. It is too small for one. */
+/** The placeholder for every table that has had no key yet. It is too small to hold one. */
 const NO_TABLE = new Uint32Array(SLOT_WORDS);
 
-/** The offset of the newest record of each key, in 27 to 53 bytes a key. */
+/** Stores the offset of the newest record of each key, in 27 to 53 bytes per key. */
 export class NewestRecords {
   readonly #hash: KeyHash;
   readonly #maxKeys: number;
   readonly #isNeeded: (record: NewestRecord) => boolean;
   readonly #tables: Uint32Array[] = Array.from({ length: TABLES }, () => NO_TABLE);
-  /** Slots in use of each table. */
+  /** The number of used slots in each table. */
   readonly #used = new Uint32Array(TABLES);
   #size = 0;
 
-  /** `isNeeded` is asked when a table is full: the others are forgotten. */
+  /**
+   * @param isNeeded called for each record of a full table. The records that it rejects are
+   *   dropped.
+   */
   constructor(random: Random, maxKeys: number, isNeeded: (record: NewestRecord) => boolean) {
     const word = () => randomInteger(random, 0, TWO_32 - 1) | 0;
     this.#hash = new KeyHash(word(), word());
@@ -90,7 +96,9 @@ export class NewestRecords {
     return this.#size;
   }
 
-  /** @returns whether the key is new; `refused` when there are too many keys */
+  /**
+   * Stores the offset for `key`. Returns "refused" if the key is new and there are too many keys.
+   */
   set(key: Uint8Array, offset: number, isTombstone: boolean): "added" | "updated" | "refused" {
     this.#hash.of(key);
     const { words } = this.#hash;
@@ -123,7 +131,7 @@ export class NewestRecords {
     return isFree(table, slot) ? undefined : recordIn(table, slot);
   }
 
-  /** Makes room for another key, and forgets what is not needed. */
+  /** Makes room in a table for another key, and drops the records that are not needed. */
   #grow(number: number): Uint32Array {
     const old = this.#tables[number] as Uint32Array;
     const kept: number[] = [];
@@ -143,7 +151,7 @@ export class NewestRecords {
   }
 }
 
-/** Where the key with this hash is in `table`, or the free slot for it. */
+/** Returns the slot of the key with this hash in `table`, or the free slot where it belongs. */
 function slotOf(table: Uint32Array, hash: Uint32Array): number {
   const [first, second, third] = hash as unknown as readonly [number, number, number];
   const mask = table.length / SLOT_WORDS - 1;

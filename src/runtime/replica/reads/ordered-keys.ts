@@ -1,14 +1,14 @@
 import { countHolding } from "../../../common/binary-search.ts";
 import { ProtoReader, varintSize, writeBytes, writeVarint } from "../../../wire/codecs/protobuf.ts";
 
-/** A page is split when its keys would take more. */
+/** A page is split when its keys take more bytes than this. */
 const PAGE_BYTES = 4096;
-/** Memory of a page besides its keys. */
+/** The memory that a page takes in addition to its keys. */
 const PAGE_OVERHEAD_BYTES = 300;
 
-/** The keys from `low` up to the `low` of the next page, each after its length, in any order. */
+/** The keys from `low` up to the `low` of the next page, unsorted. Each key follows its length. */
 interface Page {
-  /** As {@link keyName} makes it. */
+  /** The lower bound of the page's keys, in the form that {@link keyName} returns. */
   readonly low: string;
   bytes: Buffer;
   used: number;
@@ -20,15 +20,16 @@ interface KnownKeys {
   get(key: Uint8Array): unknown;
 }
 
-/** One character for each byte, so that names are ordered as their keys are. */
+/** Converts a key to a string with one character per byte, so that names sort as their keys do. */
 export function keyName(key: Uint8Array): string {
   const bytes = Buffer.isBuffer(key) ? key : Buffer.from(key.buffer, key.byteOffset, key.length);
   return bytes.toString("latin1");
 }
 
 /**
- * Finds keys by prefix. Pages are in order, but the keys within one are not: an addition is a
- * search and a copy. Keys that are not known any more leave as others come.
+ * Finds keys by prefix. The pages are sorted but the keys within a page are not, so adding a key
+ * takes only a search and a copy. Keys that are not known any more are removed gradually as new
+ * keys are added.
  */
 export class OrderedKeys {
   readonly #known: KnownKeys;
@@ -43,12 +44,12 @@ export class OrderedKeys {
     this.#replace(0, 0, [pageOf("", [])]);
   }
 
-  /** The memory that it takes. */
+  /** The memory that all pages take. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** To be called whenever a key has become known. */
+  /** Adds a key. Must be called whenever a key becomes known. */
   add(key: Uint8Array): void {
     const at = this.#pageAt(keyName(key));
     const page = this.#pages[at] as Page;
@@ -62,8 +63,9 @@ export class OrderedKeys {
   }
 
   /**
-   * The keys that begin with `prefix`, in any order. Some may come twice, or not be known any more.
-   * @returns nothing if there are more than `maxKeys`
+   * Returns the keys that begin with `prefix`, unsorted. Some may appear twice, or not be known any
+   * more.
+   * @returns undefined if there are more than `maxKeys`
    */
   withPrefix(prefix: Uint8Array, maxKeys: number): Uint8Array[] | undefined {
     const name = keyName(prefix);
@@ -81,7 +83,7 @@ export class OrderedKeys {
     return this.#size > this.#known.size;
   }
 
-  /** The last page that does not begin after `name`. */
+  /** Returns the position of the last page that does not begin after `name`. */
   #pageAt(name: string): number {
     const pages = this.#pages;
     return countHolding(pages.length, (at) => (pages[at] as Page).low <= name) - 1;
@@ -94,7 +96,7 @@ export class OrderedKeys {
     page.bytes = bytes;
   }
 
-  /** Takes several pages at once, so that those with few keys become one. */
+  /** Removes unknown keys from several pages at once, so that pages with few keys are merged. */
   #sweep(): void {
     const next = this.#swept + this.#repack(this.#swept, 4);
     this.#swept = next < this.#pages.length ? next : 0;
@@ -102,7 +104,7 @@ export class OrderedKeys {
 
   /**
    * Puts the known keys of `count` pages into pages that are about half full.
-   * @returns their number
+   * @returns the number of new pages
    */
   #repack(at: number, count: number): number {
     const old = this.#pages.slice(at, at + count);
@@ -146,7 +148,7 @@ function keysOf({ bytes, used }: Page): Uint8Array[] {
   return keys;
 }
 
-/** Cuts after each name with which a part takes more than half a page. */
+/** Splits names into parts. Each part ends with the name that takes it beyond half a page. */
 function halfPages(names: readonly string[]): string[][] {
   const parts: string[][] = [];
   let bytes = Number.POSITIVE_INFINITY;
@@ -161,7 +163,7 @@ function halfPages(names: readonly string[]): string[][] {
   return parts;
 }
 
-/** It has no room to spare: where keys come in order, most pages get no more. */
+/** Creates a page without spare room, because most pages never grow if keys arrive in order. */
 function pageOf(low: string, names: readonly string[]): Page {
   const used = names.reduce((sum, { length }) => sum + storedSize(length), 0);
   const bytes = Buffer.allocUnsafeSlow(used);

@@ -5,10 +5,14 @@ import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 /** Reads committed records. */
 export interface ReadApi {
   offsets(consistency: Consistency, options?: ReadOptions): Promise<LogOffsets>;
-  /** First offset stamped at or after `timestamp`; the high watermark when there is none. */
+  /**
+   * Returns the first offset stamped at or after `timestamp`, or the high watermark if there is
+   * none.
+   */
   offsetAtTime(timestamp: number): Promise<Offset>;
   /**
-   * Committed frames from the one that holds `from`. At the high watermark the run is empty.
+   * Returns committed frames, beginning with the frame that holds `from`. At the high watermark the
+   * run is empty.
    * @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE
    */
   read(
@@ -18,15 +22,18 @@ export interface ReadApi {
     options?: ReadOptions,
   ): Promise<ReadAnswer>;
   /**
-   * Where this node keeps the committed record at `offset`.
+   * Returns where this node stores the committed record at `offset`.
    * @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE
    */
   locate(offset: Offset): Promise<RecordLocation>;
-  /** Finds and reads a committed record as a read does, and notes each step. @throws as `locate` */
+  /**
+   * Finds and reads a committed record as a read does, and notes each step.
+   * @throws LogError for the same reasons as `locate`
+   */
   explain(target: LookupTarget): Promise<ExplainedLookup>;
   /**
-   * A committed entry as its bytes lie on the disk, records or not.
-   * @throws LogError INVALID_ARGUMENT when this log has no such committed entry | UNAVAILABLE
+   * Returns a committed entry of any type, exactly as it is stored on the disk.
+   * @throws LogError INVALID_ARGUMENT if this log has no such committed entry | UNAVAILABLE
    */
   entry(index: LogIndex): Promise<StoredEntry>;
   /** Resolves once the high watermark is above `offset`. Rejects when aborted or closing. */
@@ -34,7 +41,8 @@ export interface ReadApi {
 }
 
 /**
- * `linearizable`: reflects all appends acknowledged before the call. `local`: what this node has.
+ * A `linearizable` read reflects all appends that were acknowledged before the call. A `local` read
+ * reflects what this node has.
  */
 export type Consistency = "linearizable" | "local";
 
@@ -43,7 +51,10 @@ export interface CallOptions {
 }
 
 export interface ReadOptions extends CallOptions {
-  /** No answer from before the high watermark was here: what the reader's session has seen. */
+  /**
+   * The high watermark that the reader's session has seen. The read waits until this node has
+   * reached it.
+   */
   readonly minHighWatermark?: Offset | undefined;
 }
 
@@ -54,12 +65,14 @@ export interface StoredEntry {
   readonly frame: Uint8Array;
 }
 
-/** A record: by its offset, or the first one that is stamped at or after a time. */
+/** Selects a record by its offset, or the first record that is stamped at or after a time. */
 export type LookupTarget = { readonly offset: Offset } | { readonly timestamp: number };
 
 /** Where a record is, and how the node found it. */
 export interface ExplainedLookup extends RecordLocation {
-  /** After the one that was asked for, if compaction has removed that. */
+  /**
+   * The record's offset. It is after the requested offset if compaction has removed that record.
+   */
   readonly offset: Offset;
   readonly steps: readonly LookupStep[];
 }
@@ -74,32 +87,37 @@ export interface ReadAnswer {
   readonly run: FrameRun;
   readonly logStartOffset: Offset;
   readonly highWatermark: Offset;
-  /** Offsets below it may have holes: they are compacted. Absent: none are. */
+  /** Offsets below this one are compacted and may have holes. Omitted if nothing is compacted. */
   readonly compactedTo?: Offset;
-  /** Compaction may have dropped tombstones below it. Absent: none. */
+  /** Compaction may have dropped tombstones below this offset. Omitted if it has dropped none. */
   readonly deletionsDroppedTo?: Offset;
-  /** Where to continue if offsets are missing after the run. Absent: after the run. */
+  /**
+   * The offset at which to continue if offsets are missing after the run. If omitted, the reader
+   * continues directly after the run.
+   */
   readonly nextOffset?: Offset;
 }
 
 /** The keys of a log that is compacted by key. */
 export interface KeyIndexApi {
   /**
-   * The newest record of `key`, committed and known here; absent: there is none, or it was a
-   * tombstone. The record may be gone: then the key is deleted.
+   * Returns the position of the newest committed record of `key` that the index knows. Undefined if
+   * there is none, or if it was a tombstone that the index has dropped. If the record is not in the
+   * log any more, the key is deleted.
    */
   newest(key: Uint8Array): NewestRecord | undefined;
   /**
-   * Resolves once `newest` knows everything below `offset`.
-   * @throws LogError INVALID_ARGUMENT where the log is not compacted by key, or has too many keys;
-   *   UNAVAILABLE when it takes long: another node may have read the log already
+   * Resolves once `newest` knows all records below `offset`.
+   * @throws LogError INVALID_ARGUMENT if the log is not compacted by key or has too many keys, or
+   *   UNAVAILABLE if it takes too long, because another node may have read the log already
    */
   reached(offset: Offset, options?: CallOptions): Promise<void>;
-  /** Everything below it is known. */
+  /** The index knows all records below this offset. */
   readonly position: Offset;
   /**
-   * Where the keys that begin with `prefix` have their newest records below `position`, in order
-   * and without tombstones. Absent: there are too many keys to tell, and the log must be searched.
+   * Returns the sorted offsets of the newest records, below `position`, of all keys that begin with
+   * `prefix`. Tombstones are left out. Undefined if there are too many keys, and then the caller
+   * must search the log.
    */
   offsetsOf(prefix: Uint8Array): readonly Offset[] | undefined;
 }
@@ -107,6 +125,6 @@ export interface KeyIndexApi {
 /** Where the newest record of a key is. */
 export interface NewestRecord {
   readonly offset: Offset;
-  /** It deletes the key. */
+  /** True if the record deletes the key. */
   readonly isTombstone: boolean;
 }

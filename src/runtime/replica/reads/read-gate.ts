@@ -10,8 +10,9 @@ interface Round {
 }
 
 /**
- * Lets linearizable reads pass: all that arrive before the next deferral share one read index, and
- * pass once the entries up to it are applied here (thesis 6.4).
+ * Holds linearizable reads until they may be served. All reads that arrive before the next deferred
+ * callback share one read index, and proceed once this node has applied the entries up to it
+ * (thesis 6.4).
  */
 export class ReadGate {
   readonly #core: Pick<Core, "post">;
@@ -41,7 +42,10 @@ export class ReadGate {
     return this.#gathering.done.promise;
   }
 
-  /** A majority has confirmed the leader: the reads may pass when `index` is applied. */
+  /**
+   * Lets the reads of a request proceed once `index` is applied. A majority has confirmed the
+   * leader.
+   */
   ready(requestId: number, index: LogIndex): void {
     const round = this.#asked.get(requestId);
     if (round === undefined) return;
@@ -68,7 +72,7 @@ export class ReadGate {
     this.refuse(new LogError("CLOSED", "the node is shutting down"));
   }
 
-  /** Ends all reads that wait. */
+  /** Rejects all waiting reads. */
   refuse(error: LogError): void {
     for (const round of this.#asked.values()) round.done.reject(error);
     for (const { round } of this.#ready) round.done.reject(error);

@@ -7,12 +7,12 @@ import { selectOffset } from "../../../wire/records/frame-records.ts";
 import type { CallOptions, Consistency, KeyIndexApi, ReadApi, ReadOptions } from "./read-api.ts";
 import { bytesOfRun } from "./record-source.ts";
 
-/** So many records are read at once, each with its whole batch. */
+/** The maximum number of records that are read at once. Each is read with its whole batch. */
 const MAX_READS = 8;
 
 /**
- * Bounds the memory and the turns of the event loop that the reads by key of a node take, however
- * many clients ask at once.
+ * Limits the memory and event loop time that a node spends on reads by key, however many clients
+ * ask at once.
  */
 export class KeyReads {
   readonly #scheduler: Pick<Scheduler, "defer">;
@@ -25,7 +25,7 @@ export class KeyReads {
   async run<T>(read: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
     if (!this.#permits.tryAcquire()) {
       await this.#permits.acquire(signal);
-      // Reads from memory would all follow each other in one turn.
+      // Without this pause, reads from memory would all run in one turn of the event loop.
       await new Promise<void>((resolve) => this.#scheduler.defer(resolve));
     }
     try {
@@ -37,8 +37,8 @@ export class KeyReads {
 }
 
 /**
- * The newest record of `key` as a frame of its own; absent: there is none. Of a deleted key it is
- * the tombstone, as long as the log has it.
+ * Returns the newest record of `key` as a frame of its own, or undefined if there is none. For a
+ * deleted key it returns the tombstone, as long as the log has it.
  * @throws LogError
  */
 export async function readNewest(
@@ -56,7 +56,7 @@ export async function readNewest(
   for (let before: Offset | undefined; ; ) {
     await keyIndex.reached(end, options);
     const offset = keyIndex.newest(key)?.offset;
-    // A record that is gone, and has no newer one, is a tombstone or trimmed.
+    // If the record is gone and the key has no newer one, it was a tombstone or was trimmed.
     if (offset === undefined || offset === before) return { frame: undefined, highWatermark };
     const frame = await reads.run(() => recordAt(reader, offset, options), options.signal);
     if (frame !== undefined) return { frame, highWatermark };
@@ -66,7 +66,7 @@ export async function readNewest(
   }
 }
 
-/** The record at `offset`; absent: compaction or a trim has deleted it. */
+/** Returns the record at `offset`, or undefined if compaction or a trim has deleted it. */
 async function recordAt(
   reader: Pick<ReadApi, "read">,
   offset: Offset,

@@ -11,10 +11,12 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { StoredEntry } from "./read-api.ts";
 import { segmentAtTime } from "./segment-at-time.ts";
 
-/** So many ends of recent reads are remembered: a tail continues there without a search. */
+/**
+ * The number of recent reads whose end is remembered, so that a tail continues without a search.
+ */
 const MAX_CONTINUATIONS = 64;
 
-/** Frames, and the offset to continue from: past the last of them where offsets have holes. */
+/** A run of frames and the offset to continue from, which skips any hole after the last frame. */
 export interface SourcedRun {
   readonly run: FrameRun;
   readonly nextOffset: Offset;
@@ -44,18 +46,21 @@ export class RecordSource {
     this.#state = state;
   }
 
-  /** Records below it cannot be read on this node. */
+  /** Records below this offset cannot be read on this node. */
   get heldFrom(): Offset {
     if (this.#prefix !== undefined) return this.#prefix.heldFrom;
     return this.#usesRemote ? Offset(0) : this.#log.logStartOffset;
   }
 
-  /** Offsets below it may have holes. */
+  /** Offsets below this one may have holes. */
   get compactedTo(): Offset {
     return this.#prefix?.upTo.nextOffset ?? Offset(0);
   }
 
-  /** Frames from `from` on, which is not below {@link heldFrom}; none past entry `upTo`. */
+  /**
+   * Reads frames from offset `from`, which must not be below {@link heldFrom}, up to entry `upTo`
+   * at most.
+   */
   async read(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
     const prefix = this.#prefix;
     if (prefix !== undefined && from < this.#log.logStartOffset)
@@ -68,7 +73,7 @@ export class RecordSource {
     }
     const run = await this.#readLog(from, maxBytes, upTo);
     const nextOffset = await this.#log.offsetAfter(run.last.index);
-    // The entry left the log meanwhile: only the compacted log knows now where it ended.
+    // The entry left the log meanwhile, so only the compacted log knows where it ended.
     if (run.last.index < this.#log.start.last.index) return this.read(from, maxBytes, upTo);
     this.#remember(nextOffset, LogIndex(run.last.index + 1));
     return { run, nextOffset };
@@ -86,7 +91,10 @@ export class RecordSource {
     return this.#intact(index, () => this.#log.read(index, maxBytes, upTo));
   }
 
-  /** A corrupt entry is never served. The error says whether to come again. */
+  /**
+   * Runs a read of the log. If the entry is corrupt, it throws an error that says whether a retry
+   * can help.
+   */
   async #intact<T>(index: LogIndex, read: () => T | Promise<T>): Promise<T> {
     try {
       return await read();
@@ -95,7 +103,7 @@ export class RecordSource {
     }
   }
 
-  /** The same for a compacted file. */
+  /** Like `#intact`, but for a read of a compacted file. */
   async #intactPrefix<T>(read: () => Promise<T>): Promise<T> {
     try {
       return await read();
@@ -105,8 +113,9 @@ export class RecordSource {
   }
 
   /**
-   * The entry at `index`; absent where the log does not hold it, it is after `upTo`, or all its
-   * records are trimmed: they are deleted for every reader, before their segment is.
+   * Returns the entry at `index`. Undefined if the log does not hold it, if it is after `upTo`, or
+   * if all its records are trimmed. Trimmed records are hidden from every reader even before their
+   * segment is deleted.
    */
   async entry(
     index: LogIndex,
@@ -121,7 +130,7 @@ export class RecordSource {
     return { file: place.file, position: place.position, frame: Buffer.concat(chunks) };
   }
 
-  /** The entry that holds `offset`, or the next one if compaction dropped it. */
+  /** Locates the entry that holds `offset`, or the next entry if compaction dropped that record. */
   async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
     const prefix = this.#prefix;
     const log = this.#log;
@@ -131,15 +140,18 @@ export class RecordSource {
     return found ?? log.locate(log.logStartOffset, trail);
   }
 
-  /** Reads the frame that `locate` has found. Before the log's start, `locate` has read it. */
+  /**
+   * Reads the frame that `locate` has found. If it lies before the log's start, `locate` has
+   * already read it.
+   */
   async readLocated(index: LogIndex, trail: LookupTrail): Promise<void> {
     if (index <= this.#log.start.last.index) return;
     await this.#intact(index, () => this.#log.read(index, 1, index, trail));
   }
 
   /**
-   * First offset stamped at or after `timestamp` in the newest time period that covers it (see
-   * `segmentAtTime`); absent when there is none.
+   * Returns the first offset stamped at or after `timestamp` in the newest time period that covers
+   * it (see `segmentAtTime`), or undefined if there is none.
    */
   async offsetAtTime(
     timestamp: number,
@@ -161,7 +173,7 @@ export class RecordSource {
       `each segment's last time is in memory; ${segment.file} is the first that is not older: ` +
         timeText(segment.lastTimestamp),
     );
-    // An older record may match better.
+    // A better match may be in an older segment that this node does not know about yet.
     if (remote !== undefined && segment === inLog[0]) this.#needAllBefore(log.logStartOffset);
     if (prefix !== undefined && inPrefix.includes(segment)) {
       const { baseOffset } = segment;
@@ -178,7 +190,10 @@ export class RecordSource {
     return located?.baseOffset;
   }
 
-  /** @throws LogError UNAVAILABLE where this node has not applied yet what became of the records */
+  /**
+   * @throws LogError UNAVAILABLE if this node has not yet applied the entries that say where the
+   *   records below `offset` are
+   */
   #needAllBefore(offset: Offset): void {
     const { logStartOffset, remote } = this.#state;
     const known = Math.max(logStartOffset, remote?.segments.at(-1)?.nextOffset ?? 0);
@@ -190,8 +205,8 @@ export class RecordSource {
   }
 
   /**
-   * Whether the remote store has the record, and this node's log does not.
-   * @throws LogError UNAVAILABLE where this node has not applied yet what became of the record
+   * Whether the remote store has the record and this node's log does not.
+   * @throws LogError UNAVAILABLE if this node has not yet applied the entry that says where it is
    */
   #isRemote(offset: Offset): boolean {
     const isOlder = this.#prefix === undefined && offset < this.#log.logStartOffset;
@@ -206,13 +221,16 @@ export class RecordSource {
     return index > 0 && index >= this.#log.start.last.index ? this.#compacted : undefined;
   }
 
-  /** Entries without records may follow a record; if they have left the log, it begins there. */
+  /**
+   * Returns the entry at which an earlier read that ended at offset `from` continues. Undefined if
+   * that entry has left the log, which can happen to entries without records.
+   */
   #continuation(from: Offset): LogIndex | undefined {
     const index = this.#continuations.get(from);
     return index !== undefined && index > this.#log.start.last.index ? index : undefined;
   }
 
-  /** The same where that entry has left the log for the remote store. */
+  /** Like `#continuation`, but for an entry that has moved from the log to the remote store. */
   #remoteContinuation(from: Offset): LogIndex | undefined {
     // At the log start, nodes delete segments without records that the store never gets.
     if (from <= this.#state.logStartOffset) return undefined;
@@ -232,7 +250,7 @@ export class RecordSource {
   }
 }
 
-/** The frames in one piece of memory, copied only if necessary. */
+/** Returns the frames as one contiguous array, and copies them only if necessary. */
 export function bytesOfRun({ chunks }: FrameRun): Uint8Array {
   const [only] = chunks;
   return chunks.length === 1 && only !== undefined ? only : Buffer.concat(chunks);

@@ -1,19 +1,20 @@
 import type { TimePeriod } from "../../../common/time-period.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 
-/** The segments of one time period: positions `from` up to, and without, `to`. */
+/** The segments of one time period, at the positions from `from` up to, but not including, `to`. */
 interface Stretch {
   readonly from: number;
   readonly to: number;
-  /** When the period began; its oldest records may be deleted. */
+  /** The time at which the period began. Its oldest records may have been deleted. */
   readonly sinceMs: number;
 }
 
 /**
- * The first segment that has records stamped at or after `timestamp`, in the newest time period
- * that covers it; the newest period reaches up to `nowMs`. If none covers it, the segment after the
- * newest period that ended before. Absent if no record is that new.
- * @param segments oldest first, each with an entry
+ * Returns the first segment with records stamped at or after `timestamp`, in the newest time period
+ * that covers that time. The newest period reaches up to `nowMs`. If no period covers the time, it
+ * returns the segment after the newest period that ended earlier. Undefined if no record is that
+ * new.
+ * @param segments oldest first, each with at least one entry
  */
 export function segmentAtTime(
   segments: readonly SegmentStatus[],
@@ -34,7 +35,7 @@ export function segmentAtTime(
   return segments[missed?.to ?? 0];
 }
 
-/** Newest first. */
+/** Yields the segments of each time period, newest period first. */
 function* stretchesOf(
   segments: readonly SegmentStatus[],
   periods: readonly TimePeriod[],

@@ -21,16 +21,16 @@ interface Receiving {
 }
 
 /**
- * Repairs the compacted log with another node's files. If the other node has files with the same
- * records as the corrupt ones, it fetches only those; else it takes over the other node's compacted
- * log, and fetches all files that differ.
+ * Repairs the compacted log with another node's files. If that node has files with the same records
+ * as the corrupt ones, only those are fetched. Otherwise this node adopts the other node's
+ * compacted log, and fetches all files that differ.
  */
 export class CompactedRepair {
   readonly #context: ReplicaContext;
   readonly #files: FetchedFiles;
-  /** As the node's, and notes a peer that does not answer. */
+  /** Wraps the node's transport to clear `isRefused` when a peer does not answer. */
   readonly #transport: Pieces;
-  /** Whether the peer of the latest run has answered that it cannot give what is corrupt here. */
+  /** True if the peer of the latest run answered that it cannot supply the corrupt files. */
   isRefused = false;
   #receiving: Receiving | undefined;
   #stopped = false;
@@ -57,7 +57,8 @@ export class CompactedRepair {
   }
 
   /**
-   * @returns whether no corruption is known any more
+   * Tries to repair the compacted log from `peer`.
+   * @returns true if no known corruption is left
    * @throws LogError with the reason why nothing was repaired | FatalError("io")
    */
   async run(peer: NodeId): Promise<boolean> {
@@ -66,7 +67,8 @@ export class CompactedRepair {
     const bytes = await fetchWhole(this.#transport, peer, { kind: "manifest" });
     const theirs = bytes && decodeManifest(bytes);
     if (theirs === undefined || typeof theirs === "string") return false;
-    // One of the two nodes has yet to catch up.
+    // If the manifest does not fit, one of the two nodes must catch up first. That is not a
+    // refusal.
     this.isRefused = this.#fits(theirs);
     if (!this.isRefused) return false;
     const target = this.#repairedWith(theirs) ?? theirs;
@@ -85,12 +87,17 @@ export class CompactedRepair {
     return true;
   }
 
-  /** Deletes fetched files that are not needed: a snapshot may have replaced the corrupt files. */
+  /**
+   * Deletes fetched files that were not used, because a snapshot may have replaced the corrupt
+   * ones.
+   */
   async end(): Promise<void> {
     if (this.#files.paths.size > 0) await this.#files.discard();
   }
 
-  /** Whether all its entries are applied here, and this node could compact up to its index. */
+  /**
+   * Whether this node has applied all entries of the manifest, and could compact up to its index.
+   */
   #fits({ index }: Manifest): boolean {
     const { upTo } = this.#context.compacted;
     return (
@@ -99,8 +106,8 @@ export class CompactedRepair {
   }
 
   /**
-   * This node's manifest, with the other node's files in place of the corrupt ones; absent: the
-   * other node does not have all of them.
+   * Returns this node's manifest with the other node's files in place of the corrupt ones.
+   * Undefined if the other node does not have all of them.
    */
   #repairedWith(theirs: Manifest): Manifest | undefined {
     const { compacted } = this.#context;
@@ -146,10 +153,10 @@ export class CompactedRepair {
 }
 
 /**
- * The file of `theirs` that has the records of `file`, which is one of `ours`. Encrypted files have
- * other bytes on each node. There it must cover the same offsets with as many records and bytes, in
- * a log that was compacted as far: with an equal `cleanTo`, neither node can have dropped a
- * tombstone whose older records the other one still holds.
+ * Finds the file in `theirs` that has the same records as `file`, which is in `ours`. Encrypted
+ * files have different bytes on each node. Such a file matches if it covers the same offsets with
+ * as many records and bytes, and its log was compacted equally far. With an equal `cleanTo`,
+ * neither node can have dropped a tombstone whose older records the other node still holds.
  */
 function findSame(
   file: CompactedFile,
@@ -165,13 +172,15 @@ function findSame(
   );
 }
 
-/** The first piece has less time: the peer may be down. */
+/** The first piece has a shorter timeout, because the peer may be down. */
 const FIRST_TIMEOUT_MS = 1000;
 const PIECE_TIMEOUT_MS = 5000;
-/** Largest file that is held in memory: a checkpoint, or a manifest of very many files. */
+/**
+ * The largest file that is held in memory, such as a checkpoint or a manifest of very many files.
+ */
 const MAX_WHOLE_BYTES = 64 << 20;
 
-/** Fetches the next bytes of a peer's file; absent: it does not have them, or is not reachable. */
+/** Fetches the next piece of a peer's file. Undefined if the peer lacks it or is unreachable. */
 function fetchPiece(
   transport: Pieces,
   peer: NodeId,
@@ -182,7 +191,7 @@ function fetchPiece(
   return transport.fetchPiece(peer, { file, position }, timeoutMs).catch(() => undefined);
 }
 
-/** Fetches a small file; absent: the peer does not have it, or is not reachable. */
+/** Fetches a whole small file. Undefined if the peer lacks it or is unreachable. */
 export async function fetchWhole(
   transport: Pieces,
   peer: NodeId,

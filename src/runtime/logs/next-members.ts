@@ -7,17 +7,18 @@ import { nextPreferred } from "./preferred-leaders.ts";
 export interface LeaderView {
   readonly log: Pick<LogDescriptor, "id" | "preferred">;
   readonly leader: NodeId;
-  /** The disk with which this log names a member. */
+  /** Returns the disk id that this log has recorded for a member. */
   readonly diskOf: (nodeId: NodeId) => string | undefined;
-  /** Learners that have nearly all of the log. */
+  /** The learners that have nearly caught up. */
   readonly close: ReadonlySet<NodeId>;
-  /** Members that do not answer, or whose disk does not count. */
+  /** The members that do not answer, or whose disk does not count for the majority. */
   readonly unavailable: ReadonlySet<NodeId>;
 }
 
 /**
- * The next step of a named log towards the members of the cluster; absent if there is none now. A
- * disk votes in a log only after it has that log: it is a learner first, also under an old name.
+ * Returns the next membership that brings a named log closer to the cluster's, or undefined if no
+ * step is possible now. A disk votes in a log only after it has caught up, so a node on a new disk
+ * is first a learner, even if it keeps its name.
  */
 export function nextMembers(
   present: Membership,
@@ -35,7 +36,7 @@ export function nextMembers(
   return { ...next, preferred: nextPreferred(view.log, present, next) };
 }
 
-/** Whether a log has the voters, disks and learners of the cluster. */
+/** Returns whether a log has the same voters, disks and learners as the cluster. */
 export function hasMembersOf(
   present: Membership,
   cluster: Membership,
@@ -49,7 +50,7 @@ export function hasMembersOf(
   );
 }
 
-/** Whether the cluster knows this member on another disk than the log does. */
+/** Returns whether the cluster and the log have recorded different disks for this member. */
 export function isReplaced(
   nodeId: NodeId,
   cluster: Membership,
@@ -65,7 +66,7 @@ function nextVoters(present: Membership, cluster: Membership, view: LeaderView):
   const kept = present.voters.filter(hasItsDisk);
   const ready = cluster.voters.filter((nodeId) => view.close.has(nodeId) && hasItsDisk(nodeId));
   const able = [...new Set([...kept, ...ready])];
-  // A voter that goes keeps its vote until all that come have the log.
+  // A departing voter keeps its vote until all new voters have caught up.
   const next = cluster.voters.every((nodeId) => able.includes(nodeId)) ? cluster.voters : able;
   const answering = next.filter((nodeId) => !view.unavailable.has(nodeId));
   return answering.length >= majorityOf(next) ? next : present.voters;

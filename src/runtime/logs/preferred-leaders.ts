@@ -1,18 +1,22 @@
-// Who should lead a named log: the voters take turns, unless an operator has chosen otherwise.
+// This module chooses the preferred leader of a named log. The voters take turns, unless an
+// operator has chosen otherwise.
 import type { NodeId } from "../../common/brand.ts";
 import { sequenceOf } from "../../common/log-id.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
 import type { LogDescriptor } from "../../statemachine/catalogue.ts";
 
-/** The voters take turns in the order of their names. A single one needs no preference. */
+/**
+ * Returns the voter whose turn it is, in the order of names. A single voter needs no preference.
+ */
 export function voterInTurn(turn: number, voters: readonly NodeId[]): readonly NodeId[] {
   const names = voters.toSorted();
   return names.length === 1 ? [] : names.filter((_, at) => at === turn % names.length);
 }
 
 /**
- * The choice of an operator, as a named log stores it. A single name stands twice, so that it is
- * never taken for a turn. Every release reads and passes on such a list; it would drop a new field.
+ * Encodes an operator's choice of leaders as a named log stores it. A single name is stored twice,
+ * so that it is not mistaken for a result of `voterInTurn`. A separate field would not work: older
+ * releases would drop it, but they pass this list on.
  */
 export function chosenLeaders(nodeIds: readonly NodeId[]): readonly NodeId[] {
   const names = [...new Set(nodeIds)];
@@ -20,9 +24,9 @@ export function chosenLeaders(nodeIds: readonly NodeId[]): readonly NodeId[] {
 }
 
 /**
- * The preferred leaders for the entry that changes the members of a log. Only such an entry changes
- * them, so leaders of different releases never undo each other's work. The choice of an operator
- * stays while one of its nodes is a member.
+ * Returns the preferred leaders for the entry that changes the members of a log. Only such an entry
+ * changes them, so leaders of different releases never undo each other's work. An operator's choice
+ * is kept as long as one of its nodes is a member.
  */
 export function nextPreferred(
   log: Pick<LogDescriptor, "id" | "preferred">,
@@ -33,7 +37,8 @@ export function nextPreferred(
   const turn = sequenceOf(log.id) - 1;
   const isInTurn = preferred.join() === voterInTurn(turn, present.voters).join();
   if (preferred.length === 0 && !isInTurn) return [];
-  // A restore counts the turns in another way, and an earlier release kept the first one for good.
+  // The log's initial preference is not an operator's choice either. It can differ from the turn,
+  // because a restore counts turns differently and an earlier release never updated it.
   const isChosen = !isInTurn && preferred.join() !== log.preferred.join();
   const staying = isChosen ? preferred.filter((nodeId) => membersOf(next).has(nodeId)) : [];
   return staying.length > 0 ? chosenLeaders(staying) : voterInTurn(turn, next.voters);

@@ -9,19 +9,20 @@ import type { LocalLog } from "../local-log.ts";
 const LOOK_EVERY_MS = 5000;
 
 /**
- * A node that is cut off may finish an upload after its log was deleted. It has given up by then:
- * an object is a segment, and less than as much again.
+ * How long an upload can continue after its log was deleted, on a node that is cut off. It is the
+ * upload deadline of the largest object, which is smaller than two segments.
  */
 export const LATE_UPLOAD_MS = uploadMs(2 * MAX_SEGMENT_BYTES);
 
 /**
- * Deletes the remote objects of deleted logs, while this node leads the default log: at once, and
- * again when no upload can be under way any more. Only then does the catalogue forget the log.
+ * Deletes the remote objects of deleted logs while this node leads the default log. It deletes them
+ * once immediately, and again when no upload can still be running. Only then is the log removed
+ * from the catalogue.
  */
 export class RemoteEraser {
   readonly #defaultLog: LocalLog;
   readonly #store: RemoteStore | undefined;
-  /** When this node first emptied the folder of each log. */
+  /** The time at which this node first emptied the folder of each log. */
   readonly #emptiedMs = new Map<LogId, number>();
   #delayedBy: string | undefined;
   #cancel: Cancel | undefined;
@@ -34,7 +35,7 @@ export class RemoteEraser {
     this.#store = remoteStore && withDeadlines(remoteStore, scheduler);
   }
 
-  /** The catalogue has changed. */
+  /** Starts a check. Call it when the catalogue has changed. */
   wake(): void {
     if (!this.#isAwake) this.#lookAfter(0);
   }
@@ -44,7 +45,7 @@ export class RemoteEraser {
     this.#cancel?.();
   }
 
-  /** Why the objects of a deleted log are still there. */
+  /** The reason why the objects of a deleted log could not be deleted yet, if there is one. */
   get delay(): string | undefined {
     return this.#erasing.length > 0 ? this.#delayedBy : undefined;
   }

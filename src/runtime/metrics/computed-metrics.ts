@@ -1,6 +1,9 @@
 import type { NodeMetrics, Series } from "./metrics.ts";
 
-/** Registers metrics that are computed from a view when they are read, and absent without one. */
+/**
+ * Returns functions that register metrics which are computed from `view` at each collection. The
+ * metrics have no samples while the view is undefined.
+ */
 export function readersOf<View>(metrics: NodeMetrics, view: () => View | undefined) {
   type Read = (now: View) => number | undefined | readonly Series[];
   const add = (kind: "gauge" | "counted") => (name: string, help: string, read: Read) =>

@@ -7,14 +7,14 @@ import {
 } from "../../storage/disk/file-system.ts";
 import { doublingBounds, type NodeMetrics } from "./metrics.ts";
 
-/** 50 µs, below what any disk syncs in, to 1.6 s, far above what a cluster can live with. */
+/** Buckets from 50 µs (faster than any disk syncs) to 1.6 s (far too slow for a cluster). */
 const SYNC_SECONDS = doublingBounds(50e-6, 16);
-/** 256 bytes, a record of its own, to 64 MiB, a whole segment. */
+/** Buckets from 256 bytes (a single record) to 64 MiB (a whole segment). */
 const WRITE_BYTES = doublingBounds(256, 19);
 
 /**
- * Measures the writes into the `.log` files of segments. All other calls go straight to the file
- * system beneath. Only for a real machine.
+ * Wraps a file system to measure the writes to the `.log` files of segments. All other calls are
+ * passed through. The simulator does not use this wrapper.
  */
 export function measuredFileSystem(
   beneath: FileSystem,
@@ -39,7 +39,7 @@ export function measuredFileSystem(
   const all = metrics
     .counter("balsa_wal_written_bytes_total", "Bytes written into segments' log files.")
     .series();
-  // Failed calls are not measured: they end the node.
+  // Failed calls are not measured, because they halt the node.
   const timed = async (call: Promise<void>): Promise<number> => {
     const beganMs = clock.nowMs();
     await call;

@@ -2,7 +2,7 @@ export type MetricKind = "counter" | "gauge" | "histogram";
 
 /** One value in Prometheus' text format; a histogram has several. */
 export interface MetricSample {
-  /** The family's name, or with `_bucket`, `_sum` or `_count` behind it. */
+  /** The name of the family. A histogram adds the suffix `_bucket`, `_sum` or `_count`. */
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
@@ -18,7 +18,7 @@ export interface MetricFamily {
 
 type Labels = Readonly<Record<string, string>>;
 
-/** A value under its labels. */
+/** The value of a metric for one combination of labels. */
 export interface Series {
   readonly labels: Labels;
   value: number;
@@ -32,7 +32,9 @@ export class Counter {
     this.series(labels).value += by;
   }
 
-  /** The value under `labels`. A caller that counts often keeps it and adds to it. */
+  /**
+   * Returns the series for `labels`. A caller that counts often can keep it and add to it directly.
+   */
   series(labels: Labels = {}): Series {
     const key = JSON.stringify(labels);
     let series = this.#series.get(key);
@@ -48,7 +50,7 @@ export class Counter {
   }
 }
 
-/** `count` bounds from `first` on, each twice the one before. */
+/** Returns `count` bucket bounds that start at `first` and double each time. */
 export function doublingBounds(first: number, count: number): readonly number[] {
   return Array.from({ length: count }, (_, at) => Number((first * 2 ** at).toPrecision(12)));
 }
@@ -56,7 +58,7 @@ export function doublingBounds(first: number, count: number): readonly number[] 
 /** Counts values in fixed buckets. */
 export class Histogram {
   readonly #bounds: readonly number[];
-  /** One more than bounds: the last is for values above all of them. */
+  /** The count of each bucket. An extra bucket at the end holds the values above all bounds. */
   readonly #counts: number[];
   #sum = 0;
 
@@ -110,7 +112,10 @@ export class NodeMetrics {
     return made;
   }
 
-  /** A histogram for each value of one label. */
+  /**
+   * Registers a histogram with one label. The returned function gives the histogram for a value of
+   * that label.
+   */
   histograms(
     name: string,
     help: string,
@@ -128,13 +133,13 @@ export class NodeMetrics {
     };
   }
 
-  /** `read` is called at every collection; undefined values are left out. */
+  /** Registers a gauge. `read` is called at every collection, and undefined values are left out. */
   gauge(name: string, help: string, read: () => number | undefined | readonly Series[]): void {
     const samples = () => seriesOf(read()).map((series) => ({ name, ...series }));
     this.#registered.push({ name, help, kind: "gauge", samples });
   }
 
-  /** As {@link gauge}, for a value that is counted elsewhere and only grows. */
+  /** Works like {@link gauge}, but registers a counter whose value is kept elsewhere. */
   counted(name: string, help: string, read: () => number | undefined | readonly Series[]): void {
     const samples = () => seriesOf(read()).map((series) => ({ name, ...series }));
     this.#registered.push({ name, help, kind: "counter", samples });
@@ -150,7 +155,10 @@ function seriesOf(read: number | undefined | readonly Series[]): readonly Series
   return typeof read === "number" ? [{ labels: {}, value: read }] : read;
 }
 
-/** One family for each name. The samples of a named log have its name as the label `log`. */
+/**
+ * Merges the metrics of the node and of its named logs into one family per name. The samples of a
+ * named log get the label `log` with the log's name.
+ */
 export function withNamedLogs(
   ofNode: readonly MetricFamily[],
   ofLogs: ReadonlyMap<string, readonly MetricFamily[]>,

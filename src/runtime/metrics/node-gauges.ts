@@ -5,7 +5,7 @@ import type { NodeMetrics } from "./metrics.ts";
 
 /**
  * Adds the gauges that belong to the node, not to its log.
- * @param freeBytes absent before the free space is known
+ * @param freeBytes returns undefined until the free space is known
  */
 export function addNodeGauges(
   metrics: NodeMetrics,

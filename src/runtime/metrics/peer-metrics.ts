@@ -9,10 +9,10 @@ interface Peer {
   readonly sent: Series;
   readonly received: Series;
   readonly roundTrip: Histogram;
-  /** Open streams from and to the peer. */
+  /** The number of open streams from and to the peer. */
   streams: number;
   heardMs: number | undefined;
-  /** Entries whose acknowledgement is being timed: the first of them, and when it was sent. */
+  /** The round trip that is being timed: the index of its first entry, and when that was sent. */
   timed: { readonly firstIndex: number; readonly atMs: number } | undefined;
 }
 
@@ -23,7 +23,7 @@ export class PeerMetrics {
   readonly #received: Counter;
   readonly #roundTripsOf: (peer: NodeId) => Histogram;
   readonly #peers = new Map<NodeId, Peer>();
-  /** The leader, known from the AppendEntries that this node sends and receives. */
+  /** Whether this node leads, as inferred from the AppendEntries that it sends and receives. */
   #leads = false;
   #leader: NodeId | undefined;
   #leaderHeardMs = 0;
@@ -67,7 +67,7 @@ export class PeerMetrics {
     this.#leads = true;
     if (frames.length === 0) return;
     peer.sent.value += byteLengthOf(frames);
-    // The core leaves `entries` empty: the frames beside it are the entries.
+    // The core leaves `entries` empty, because the entries travel as `frames`.
     peer.timed ??= { firstIndex: message.prevLogIndex + 1, atMs: this.#clock.nowMs() };
   }
 
@@ -98,14 +98,17 @@ export class PeerMetrics {
     peer.timed = undefined;
   }
 
-  /** This node does not lead any more. */
+  /** Records that this node has stopped leading. */
   steppedDown(): void {
     if (this.#leads) this.#leader = undefined;
     this.#leads = false;
     for (const peer of this.#peers.values()) peer.timed = undefined;
   }
 
-  /** The peers that should have a stream: all for a leader, the leader for a follower. */
+  /**
+   * Returns the peers that should have a stream: all peers on a leader, and the leader on a
+   * follower.
+   */
   #watched(): readonly (readonly [NodeId, Peer])[] {
     return [...this.#peers].filter(([id]) => this.#leads || id === this.#leader);
   }

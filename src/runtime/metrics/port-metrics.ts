@@ -2,13 +2,15 @@ import type { PortCalls } from "../../wire/ports/port-calls.ts";
 import type { Connections } from "../../wire/ports/connections.ts";
 import type { NodeMetrics, Series } from "./metrics.ts";
 
-/** The limits of a port, as far as they are counted; a port for HTTP has no calls. */
+/** The usage counters of a listening port. An HTTP port has no `calls`. */
 export interface CountedPort {
   readonly connections: Connections;
   readonly calls?: PortCalls;
 }
 
-/** Adds what is in use of each port's limits, and what was refused because of them. */
+/**
+ * Adds metrics for each port's usage, and for the connections and calls that its limits refused.
+ */
 export function addPortMetrics(
   metrics: NodeMetrics,
   ports: Readonly<Record<string, CountedPort>>,

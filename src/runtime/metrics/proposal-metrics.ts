@@ -2,10 +2,13 @@ import type { LogIndex } from "../../common/brand.ts";
 import type { Clock } from "../../common/ports.ts";
 import { type Counter, doublingBounds, type Histogram, type NodeMetrics } from "./metrics.ts";
 
-/** 100 µs, less than a sync, to 3.3 s, longer than an election. */
+/** Buckets from 100 µs (less than a sync) to 3.3 s (longer than an election). */
 export const COMMIT_SECONDS = doublingBounds(100e-6, 16);
 
-/** 10 µs: applying mostly is an addition. To 0.3 s: a look at the disk, or at a corrupt entry. */
+/**
+ * Buckets from 10 µs (applying is usually just an addition) to 0.3 s (it may have to read the disk,
+ * or meet a corrupt entry).
+ */
 const APPLY_SECONDS = doublingBounds(10e-6, 16);
 
 interface Proposed {
@@ -13,15 +16,15 @@ interface Proposed {
   readonly atMs: number;
 }
 
-/** Measures how long groups of entries wait for their majority, and counts those that got none. */
+/** Measures how long groups of entries take to commit, and counts the entries that fail. */
 export class ProposalMetrics {
   readonly #clock: Clock;
   readonly #latency: Histogram;
   readonly #applying: Histogram;
   readonly #failed: Counter;
-  /** Groups that this leader stamped and that are not committed. */
+  /** The groups that this leader has proposed and that are not committed yet. */
   #waiting: Proposed[] = [];
-  /** A commit that this node learned of and has not applied; one is measured at a time. */
+  /** A commit that this node has learned of but not applied. Only one is timed at a time. */
   #unapplied: Proposed | undefined;
 
   constructor(metrics: NodeMetrics, clock: Clock) {
@@ -43,7 +46,7 @@ export class ProposalMetrics {
     this.#failed.add(0, { reason: "LOST" });
   }
 
-  /** A group that ends with `last` was stamped. */
+  /** Records that the leader has proposed a group of entries that ends at `last`. */
   proposed(last: LogIndex): void {
     this.#waiting.push({ last, atMs: this.#clock.nowMs() });
   }
@@ -64,12 +67,12 @@ export class ProposalMetrics {
     this.#unapplied = undefined;
   }
 
-  /** `reason`: the code of the error that their callers received. */
+  /** Counts failed entries. `reason` is the code of the error that their callers received. */
   failed(count: number, reason: string): void {
     if (count > 0) this.#failed.add(count, { reason });
   }
 
-  /** This node stopped leading, and cannot know what became of so many stamped entries. */
+  /** Records that this node has stopped leading, so the outcome of `count` entries is unknown. */
   lost(count: number): void {
     this.#waiting = [];
     this.failed(count, "LOST");

@@ -4,7 +4,7 @@ import { PeerMetrics } from "./peer-metrics.ts";
 import { ProposalMetrics } from "./proposal-metrics.ts";
 import { TraceMetrics } from "./trace-metrics.ts";
 
-/** What the parts of a node count and measure while they work. */
+/** The metrics that the parts of a node update while they work. */
 export class RuntimeMetrics {
   readonly trace: TraceMetrics;
   readonly proposals: ProposalMetrics;

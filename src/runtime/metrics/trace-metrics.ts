@@ -1,10 +1,10 @@
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Counter, Histogram, NodeMetrics } from "./metrics.ts";
 
-/** A disk answers in milliseconds, a compaction of gigabytes takes minutes. */
+/** The buckets range from a disk write (milliseconds) to a compaction of gigabytes (minutes). */
 const DURATION_BOUNDS_SECONDS = [0.001, 0.005, 0.02, 0.1, 0.5, 2, 10, 60, 300] as const;
 
-/** Trace events that are counted: name (`balsa_…`) and help of the metric. */
+/** The trace events that are counted, each with its metric's name (without `balsa_`) and help. */
 const COUNTED: Partial<Record<TraceEventName, readonly [name: string, help: string]>> = {
   "segment.rolled": ["segment_rolls_total", "Segments begun since this node started."],
   "segment.sealed": ["segments_sealed_total", "Segments sealed since this node started."],
@@ -24,7 +24,7 @@ const COUNTED: Partial<Record<TraceEventName, readonly [name: string, help: stri
   "upkeep.delayed": ["upkeep_delays_total", "Times segments could not be deleted or compacted."],
 };
 
-/** Counts and measures what the node's own trace reports. */
+/** Derives metrics from the node's trace events. */
 export class TraceMetrics {
   readonly #counters = new Map<string, Counter>();
   readonly #removed: Counter;
@@ -37,7 +37,8 @@ export class TraceMetrics {
   #diskLow = 0;
 
   constructor(metrics: NodeMetrics) {
-    // An alert on the growth of a counter needs its value before the first time: all begin at 0.
+    // All counters start at 0, because an alert on a counter's growth needs a value from before the
+    // first event.
     const counter = (name: string, help: string, label?: string, values: string[] = []) => {
       const made = metrics.counter(`balsa_${name}`, help);
       if (label === undefined) made.add(0);
@@ -74,7 +75,7 @@ export class TraceMetrics {
     });
   }
 
-  /** A checkpoint became durable, which is not traced. */
+  /** Records how long a checkpoint took to become durable. There is no trace event for that. */
   checkpointed(durationMs: number): void {
     this.#checkpointing.observe(durationMs / 1000);
   }

@@ -13,24 +13,25 @@ import type { PeerValidation } from "./peer-validation.ts";
 /** How often the voters are asked, and how long each may take to answer. */
 const ASK_EVERY_MS = 50;
 const ASK_TIMEOUT_MS = 1000;
-/** A node that joins may wait for hours until somebody adds it. */
+/** A joining node asks less often, because it may wait for hours until an operator adds it. */
 const JOIN_EVERY_MS = 500;
 
 type BootstrapContext = NodeContext & Pick<NodePorts, "transport">;
 
-/** What came of the question to an address: the node there, or why there is none. */
+/** The result of contacting an address: the reply of the node there, or an error. */
 export type Contact =
   | { readonly address: string; readonly reply: Handshake }
   | { readonly address: string; readonly error: string };
 
 /**
- * Founds or joins the cluster, once in the life of a disk. An empty node may found a cluster only
- * when every other voter is empty, too: otherwise a wiped node could vote a second time in a term,
- * or outvote the others on entries that it has forgotten. The voter with the smallest name draws
- * the cluster id; the others take it over when they ask. Elections begin once every voter has it.
+ * Founds or joins the cluster, which happens once for each disk. An empty node may found a cluster
+ * only when every other voter is empty too. Otherwise a wiped node could vote a second time in a
+ * term, or outvote the others on entries that it has lost. The voter with the smallest name
+ * generates the cluster id, and the others adopt it when they ask. Elections begin once every voter
+ * has the id.
  *
- * A node that joins later asks any member until it was added, and that member has reached it at the
- * address with which it was added.
+ * A node that joins later keeps asking a member until it has been added, and until that member has
+ * reached it at the address with which it was added.
  */
 export class ClusterBootstrap {
   readonly #context: BootstrapContext;
@@ -52,7 +53,8 @@ export class ClusterBootstrap {
   }
 
   /**
-   * Resolves with the cluster once this node knows that it is formed; with nothing after `stop`.
+   * Resolves with the cluster's identity once this node knows that the cluster is formed, or with
+   * undefined after `stop`.
    * @param waiting called with the reason each time that the node has to wait
    */
   async join(waiting: (reason: string) => void): Promise<ClusterIdentity | undefined> {
@@ -66,7 +68,8 @@ export class ClusterBootstrap {
         options.join === undefined
           ? decide(this.#voters, identity.current, await this.#ask(), random)
           : joinCluster(options, await this.#contact(options.join));
-      // What hinders a node that joins often passes by itself, when the member has called back.
+      // A joining node reports a reason only if it occurs twice in a row, because the obstacle
+      // often disappears once the member has called back.
       if (typeof next !== "string") await identity.save({ ...identity.current, cluster: next });
       else if (options.join === undefined || next === last) waiting(next);
       last = next;
@@ -77,8 +80,8 @@ export class ClusterBootstrap {
   }
 
   /**
-   * Learns the members' names from those that the options name. A node that has joined does not
-   * know them before it has a log, and all that an old log names may have been replaced.
+   * Learns the names of the members from the nodes in `options.join`. A node that has just joined
+   * has no log to read them from, and all members in an old log may have been replaced.
    */
   async introduce({ clusterId }: ClusterIdentity): Promise<void> {
     const { members, options } = this.#context;
@@ -88,7 +91,7 @@ export class ClusterBootstrap {
         const { identity, isMember, members: named = [] } = contact.reply;
         if (identity.clusterId !== clusterId) continue;
         members.introduced(identity.nodeId, named, true);
-        // Another node without a log names only itself.
+        // A node that has no log either names only itself, so its answer is not enough.
         isKnown ||= isMember === true || named.length > 1;
       }
       if (!isKnown) await this.#pause(JOIN_EVERY_MS);
@@ -133,7 +136,7 @@ export class ClusterBootstrap {
 }
 
 /**
- * The next cluster identity of this node, or why it has to wait.
+ * Returns the next cluster identity of this node, or the reason why it has to wait.
  * @throws FatalError("config") when the configuration and the cluster name different voters.
  */
 export function decide(
@@ -182,8 +185,8 @@ function confirm(
 }
 
 /**
- * The cluster of a node that joins, or why it has to wait: a member must know it, and must have
- * reached it at the address in its log.
+ * Returns the cluster identity for a joining node, or the reason why it has to wait. A member must
+ * know the node, and must have reached it at the address recorded in the log.
  */
 export function joinCluster(
   { nodeId, peerAddress = "HOST:PORT" }: Pick<NodeOptions, "nodeId" | "peerAddress">,
@@ -217,8 +220,8 @@ export function joinCluster(
 }
 
 /**
- * What grpc-js reports about a connection that was not made, shorter. Without times, because only a
- * reason that stays the same is reported.
+ * Shortens a connection error of grpc-js. The result contains no timestamps, because a reason is
+ * reported only if it stays the same.
  */
 function inPlainWords(error: string): string {
   if (/ECONNREFUSED/.test(error)) return "connection refused";

@@ -8,18 +8,21 @@ import type { KnownDisks } from "../../storage/types.ts";
 import type { Handshake, PeerIdentity } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
 
-/** Answers of one peer that may wait to be counted. More are lost, as on any network. */
+/**
+ * The limit on a peer's answers that wait to be counted. Further answers are dropped, which the
+ * network could do as well.
+ */
 const MAX_WAITING_ANSWERS = 1024;
 
 export interface MarkEvents {
-  /** What `peer` says counts from now on, or does not count any more. */
+  /** Called when the answers of `peer` start or stop counting. */
   readonly admissionChanged: (peer: NodeId, admitted: boolean) => void;
-  /** This node's own disk forgot something; `reason` is the proof. */
+  /** Called when this node's own disk has lost data. `reason` describes the evidence. */
   readonly diskForgot: (reason: string) => void;
 }
 
 interface MarkListener extends MarkEvents {
-  /** A handshake with `peer` is due. */
+  /** Requests a handshake with `peer`. */
   readonly askSoon: (peer: NodeId) => void;
 }
 
@@ -29,17 +32,21 @@ interface WaitingAnswer {
 }
 
 /**
- * Decides whose answers count.
+ * Decides which peers' answers count.
  *
- * A disk that forgot what it had acknowledged must not count: it could vote a second time in a
- * term, or vote for a log that lacks committed entries. Each voter therefore keeps a mark of every
- * other voter's disk, its term and its number of starts, and stores it before it counts an answer
- * that was given under them. A node that starts asks all others for their marks. If one is above
- * what its disk held before the start, the disk forgot something, and gets a new id, which no
- * cluster knows. Until a node has compared its disk with a mark, and has synced that it did, its
- * answers do not count and no new mark of it is stored; otherwise the next start would be accused
- * without a reason. Marks are accepted only from connections that this node opened itself to the
- * address of the member. (docs/internals/repair.md, "A disk that forgot")
+ * A disk that has lost what it acknowledged must not count: it could vote a second time in a term,
+ * or vote for a log that lacks committed entries. Each voter therefore keeps a mark of every other
+ * voter's disk, which holds that disk's term and number of starts. The voter stores the mark before
+ * it counts an answer from that term and start.
+ *
+ * At startup, a node asks all others for their marks of its disk. If a mark is ahead of what the
+ * disk held before the start, the disk has lost data, and it gets a new id that no cluster knows.
+ * Until a node has compared its disk with a peer's mark and has synced that fact, the peer neither
+ * counts its answers nor stores a new mark. Otherwise the node's next start could be wrongly
+ * accused of losing data.
+ *
+ * A node accepts marks only on connections that it opened itself to the member's address. See
+ * docs/internals/repair.md, "A disk that forgot".
  */
 export class DiskMarks {
   readonly #context: NodeContext;
@@ -50,11 +57,11 @@ export class DiskMarks {
   readonly #answering: ReadonlyMap<NodeId, PeerIdentity>;
   readonly #events: MarkListener;
   readonly #admitted = new Map<NodeId, boolean>();
-  /** The peers with whose marks this node has compared its disk, and has synced that it did. */
+  /** The peers whose mark this node has compared with its disk. The comparison has been synced. */
   readonly #comparedWith = new Set<NodeId>();
-  /** Boot ids of the peers that have compared their disks with this node's marks. */
+  /** The boot ids of the peers that have compared their disks with this node's marks. */
   readonly #compared = new Map<NodeId, string | undefined>();
-  /** Answers that may not be counted yet, in order. */
+  /** The answers of each peer that cannot be counted yet, in the order of their arrival. */
   readonly #waiting = new Map<NodeId, WaitingAnswer[]>();
 
   /** @param answering the process that answered last at each member's address */
@@ -78,25 +85,28 @@ export class DiskMarks {
   }
 
   /**
-   * As {@link ownDiskIsVoter}. But if the newest configuration removes this node, the one before it
-   * says which disk counts: the removal may not be committed, and the others may need this vote.
+   * Works like {@link ownDiskIsVoter}, except that if the newest configuration removes this node,
+   * the previous configuration decides. The removal may not be committed yet, and the others may
+   * need this node's vote.
    */
   mayVoteAtStart(configurations: readonly Configuration[]): boolean {
     const { diskId, nodeId } = this.#identity.current;
     const before = configurations.at(-2)?.membership.nodes?.find((one) => one.nodeId === nodeId);
     const { members } = this.#context;
-    // The entry of a restore names its voters without their disks, and removes none of them.
+    // The configuration entry of a restore lists voters without disks, which is not a removal.
     const isNamed = members.node(nodeId) !== undefined || members.voters.includes(nodeId);
     const isRemoved = before !== undefined && !isNamed;
     return isRemoved ? before.diskId === diskId : this.ownDiskIsVoter;
   }
 
-  /** The mark that this node keeps of the peer's disk. */
+  /** Returns the mark that this node keeps of the peer's disk. */
   of(peer: NodeId): DiskMark | undefined {
     return this.#disks.current.marks.get(peer);
   }
 
-  /** Whether this node has compared its disk with the peer's mark, and has synced that it did. */
+  /**
+   * Returns whether this node has compared its disk with the peer's mark and has synced that fact.
+   */
   hasComparedWith(peer: NodeId): boolean {
     return this.#comparedWith.has(peer);
   }
@@ -110,19 +120,20 @@ export class DiskMarks {
     const { identity: peer, mark } = theirs;
     const ours = this.#identity.current;
     const held = this.#heldBefore(peer.nodeId);
-    // The peer has counted this disk. It does not matter whether this log names it: the log may not
-    // be recovered yet, or be the older copy itself.
+    // The peer has counted this disk, so the mark applies even if the local log does not name the
+    // disk. That log may not be recovered yet, or may itself be the outdated copy.
     if (mark?.diskId === ours.diskId) {
       const behind = held !== undefined && isBehind(held, mark);
       if (behind || mark.forgot !== undefined) {
-        // Before the whole cluster follows this rule, the numbers are kept for when it does.
+        // Until the cluster version enforces this rule, the node only keeps the numbers for later.
         if (!this.#enforced) return;
         const reason = mark.forgot ?? accusation(peer.nodeId, mark, held ?? mark);
         return this.#events.diskForgot(reason);
       }
     }
-    // This log may be too old to name the peer's disk. It keeps no mark of that disk then. But the
-    // peer may lead, and counts no answer, and sends no entry, before the disks are compared.
+    // The local log may be too old to name the peer's disk, and then no mark of that disk is kept.
+    // The comparison is still needed: the peer may be the leader, which counts no answers and sends
+    // no entries until the disks are compared.
     const isKnown = this.#isVotersDisk(peer);
     if (!isKnown && theirs.isMember !== true) return;
     await this.#disks.update((known) => afterComparison(known, theirs, isKnown));
@@ -133,13 +144,15 @@ export class DiskMarks {
     this.#deliverWaiting(peer.nodeId);
   }
 
-  /** Another process answers at the peer's address: answers of the earlier one do not count. */
+  /**
+   * Handles a new process at the peer's address. Waiting answers of the old process are dropped.
+   */
   processChanged(nodeId: NodeId): void {
     this.#waiting.delete(nodeId);
     this.reviewAdmission(nodeId);
   }
 
-  /** Reports it if the peer has become admitted, or has ceased to be. */
+  /** Calls `admissionChanged` if the peer's answers have started or stopped counting. */
   reviewAdmission(nodeId: NodeId): void {
     const admitted = this.isAdmitted(nodeId);
     if ((this.#admitted.get(nodeId) ?? true) === admitted) return;
@@ -147,7 +160,9 @@ export class DiskMarks {
     this.#events.admissionChanged(nodeId, admitted);
   }
 
-  /** Whether the peer is on the disk that the cluster knows, as far as this node can tell. */
+  /**
+   * Returns whether the peer is on the disk that the cluster knows, as far as this node can tell.
+   */
   isAdmitted(nodeId: NodeId): boolean {
     const peer = this.#answering.get(nodeId);
     if (peer === undefined) return true;
@@ -156,19 +171,19 @@ export class DiskMarks {
     return !this.#enforced || mark?.diskId !== peer.diskId || mark.forgot === undefined;
   }
 
-  /** Whether nothing remains to be compared between this node and the peer. */
+  /** Returns whether this node and the peer have finished comparing their disks. */
   isSettled(nodeId: NodeId): boolean {
     const peer = this.#answering.get(nodeId);
     if (peer === undefined) return false;
     if (!this.#isVotersDisk(peer)) return true;
-    // An older program has no boot id, and compares nothing.
+    // An older release has no boot id and does not compare disks.
     const hasCompared = peer.bootId === undefined || this.#compared.get(nodeId) === peer.bootId;
     return hasCompared && this.#comparedWith.has(nodeId);
   }
 
   /**
-   * Delivers what the peer answered in `term` once it may be counted: both have compared their
-   * disks, and the mark of the peer's disk has reached the term. Answers stay in order.
+   * Delivers a peer's answer from `term` as soon as it may be counted: both nodes have compared
+   * their disks, and the mark of the peer's disk has reached the term. Answers stay in order.
    */
   whenMarked(nodeId: NodeId, term: Term, deliver: () => void): void {
     const waiting = this.#waiting.get(nodeId);
@@ -181,7 +196,9 @@ export class DiskMarks {
     }
   }
 
-  /** The peer lacks the entry at `index`, and this node has its acknowledgement of it. */
+  /**
+   * Records that the peer has lost the entry at `index`, which it had acknowledged to this node.
+   */
   async provenForgetful(nodeId: NodeId, index: number): Promise<void> {
     const ours = this.#context.nodeId;
     const reason = `${ours} has its acknowledgement of entry ${index}, which it lacks`;
@@ -201,7 +218,7 @@ export class DiskMarks {
     const kept = membersOf(membership);
     for (const { nodeId } of founders) kept.add(nodeId);
     await this.#disks.update((disks) => onlyOf(kept, disks));
-    // One that was added again meanwhile has no mark now, and must show its disk once more.
+    // A node that was added again in the meantime has lost its mark, so it needs a new handshake.
     for (const nodeId of this.#compared.keys()) {
       if (kept.has(nodeId)) continue;
       this.#compared.delete(nodeId);
@@ -209,7 +226,10 @@ export class DiskMarks {
     }
   }
 
-  /** What this disk held before it was last compared with the peer's mark; absent once it is. */
+  /**
+   * Returns the state that this disk had at startup, or at an earlier start that was never compared
+   * with the peer's mark. Returns undefined after the comparison.
+   */
   #heldBefore(nodeId: NodeId): DiskProgress | undefined {
     if (this.#comparedWith.has(nodeId)) return undefined;
     return this.#disks.current.before.get(nodeId) ?? this.#held;
@@ -226,7 +246,10 @@ export class DiskMarks {
     return known?.diskId === diskId;
   }
 
-  /** The core ignores the answers of a peer that is not admitted: they need no mark. */
+  /**
+   * Returns whether an answer from `term` may be delivered. A peer that is not admitted needs no
+   * mark, because the core ignores its answers.
+   */
   #isMarked(nodeId: NodeId, term: Term): boolean {
     if (!this.#enforced || !this.isAdmitted(nodeId)) return true;
     return this.isSettled(nodeId) && (this.#disks.current.marks.get(nodeId)?.term ?? 0) >= term;
@@ -256,8 +279,9 @@ export class DiskMarks {
 }
 
 /**
- * This node has compared its disk with the peer's mark. If the peer has done the same, and is on
- * the disk that the cluster knows, its mark becomes that of its present process.
+ * Returns the known disks after this node has compared its disk with the peer's mark. If the peer
+ * has done the same and is on the disk that the cluster knows, the mark of the peer's disk advances
+ * to the peer's current term and incarnation.
  */
 function afterComparison(disks: KnownDisks, theirs: Handshake, isKnown: boolean): KnownDisks {
   const { nodeId } = theirs.identity;
@@ -277,7 +301,7 @@ function withProgressOf({ identity, term }: Handshake, disks: KnownDisks): Known
   return withMark(disks, nodeId, { ...mark, diskId, term, incarnation });
 }
 
-/** Marks only grow. */
+/** Returns whether the mark has already reached this progress. Marks never move back. */
 function covers(mark: DiskMark, { term, incarnation }: DiskProgress): boolean {
   return mark.incarnation > incarnation || (mark.incarnation === incarnation && mark.term >= term);
 }

@@ -5,37 +5,43 @@ import type { Handshake } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
 import type { DiskMarks } from "./disk-marks.ts";
 
-/** What is said at a handshake, and what follows from the answer (`PeerValidation`). */
+/** The part of `PeerValidation` that builds a handshake and handles the answer. */
 interface Validation {
   handshake(peer: NodeId): Handshake;
   handshakeAnswered(theirs: Handshake): Promise<void>;
 }
 
-/** How often every voter is asked without a reason. */
+/** The interval between routine handshakes with each member. */
 const HANDSHAKE_EVERY_MS = 10_000;
-/** How often while the answers of one of the two do not count: soon at first, then less often. */
+/**
+ * The retry delay while two nodes have not finished comparing their disks. It doubles from the
+ * minimum to the maximum.
+ */
 const RETRY_MS_MIN = 50;
 const RETRY_MS_MAX = 1000;
-/** Anybody can send a hint; it causes at most one question in this time. */
+/** The minimum interval between handshakes that hints cause, because anybody can send a hint. */
 const HINT_MS = 10;
 const ASK_TIMEOUT_MS = 1000;
-/** A busy node may answer one question too late. */
+/** A peer is unreachable only after two misses, because a busy node may answer late once. */
 const MISSES_OF_UNREACHABLE = 2;
 
 interface PeerSchedule {
-  /** By this node's log. One that is added again may be another machine. */
+  /**
+   * Whether this node's log names the peer as a member. The schedule restarts when that changes,
+   * because a node that is added again may be another machine.
+   */
   readonly isPeer: boolean;
   cancel: Cancel | undefined;
   isAsking: boolean;
-  /** A hint came: ask again as soon as the present question is answered. */
+  /** True if a hint arrived during a handshake, so that another handshake must follow it. */
   again: boolean;
   askedMs: number;
   readonly retryDelay: DoublingDelay;
-  /** Questions in a row that this member has not answered. */
+  /** The number of consecutive handshakes that this member has not answered. */
   misses: number;
 }
 
-/** Asks every other member, at its address, for its mark of this node's disk. */
+/** Regularly calls every other member at its address and asks for its mark of this node's disk. */
 export class Handshakes {
   readonly #context: NodeContext;
   readonly #validation: Validation;
@@ -50,13 +56,13 @@ export class Handshakes {
     context.members.onChange(() => this.#follow());
   }
 
-  /** To be called when the cluster is known. */
+  /** Starts the handshakes. Call it once the node knows its cluster. */
   start(): void {
     this.#running = true;
     this.#follow();
   }
 
-  /** Begins to ask new members, and ends it for removed ones. */
+  /** Starts handshakes with new members and stops them for removed members. */
   #follow(): void {
     if (!this.#running) return;
     const { contacts, peers } = this.#context.members;
@@ -81,12 +87,15 @@ export class Handshakes {
     }
   }
 
-  /** A node called that this log does not name: a newer one may, and the others know it. */
+  /**
+   * Asks all peers soon. It is used when a node calls that the local log does not name, because the
+   * peers may know that node from a newer log.
+   */
   askAll(): void {
     for (const peer of this.#peers.keys()) this.soon(peer);
   }
 
-  /** The peer may have something new to say. */
+  /** Schedules an early handshake, because the peer's state may have changed. */
   soon(peer: NodeId): void {
     const schedule = this.#peers.get(peer);
     if (schedule === undefined || !this.#running) return;
@@ -98,7 +107,7 @@ export class Handshakes {
     }
   }
 
-  /** Whether each other member answers at its address. */
+  /** Returns, for each other member, whether it answers at its address. */
   reachable(): ReadonlyMap<NodeId, boolean> {
     const members = [...this.#peers].filter(([, { isPeer }]) => isPeer);
     return new Map(members.map(([peer, { misses }]) => [peer, misses < MISSES_OF_UNREACHABLE]));
@@ -126,7 +135,7 @@ export class Handshakes {
       .meet(peer, sent, ASK_TIMEOUT_MS)
       .catch(() => undefined)
       .then(async (answer) => {
-        // A node that was removed meanwhile may come back on another disk.
+        // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
         const isCurrent = this.#running && this.#peers.get(peer) === schedule;
         if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);
         const isThere =
@@ -134,7 +143,7 @@ export class Handshakes {
         if (!isThere && !this.#marks.isSettled(peer)) members.missed(peer);
         schedule.misses = isThere ? 0 : schedule.misses + 1;
         schedule.isAsking = false;
-        // The peer waits to hear that this node has compared its disk.
+        // The peer is waiting to hear that this node has compared its disk, so tell it soon.
         const hasNews = this.#validation.handshake(peer).compared !== sent.compared;
         this.#askAfter(peer, schedule, this.#delayMs(peer, schedule, schedule.again || hasNews));
       })

@@ -12,21 +12,27 @@ import { versionRefusal } from "./peer-versions.ts";
 
 const BOOT_ID_BYTES = 8;
 
-/** A peer calls back at once. After so long this node is not where the cluster looks for it. */
+/**
+ * A peer normally calls back at once. If it has not after this time, the cluster has a wrong
+ * address for this node.
+ */
 const UNREACHED_MS = 3000;
 
 export interface ValidationEvents extends MarkEvents {
-  /** This node is no member any more, as `leader` of `term` says at its address. */
+  /** Called when `leader` of `term`, asked at its address, says that this node was removed. */
   readonly removed: (leader: NodeId, term: Term) => void;
-  /** `peer` answers, and has not reached this node for a while at its address in the log. */
+  /**
+   * Called when `peer` answers, but has been unable for a while to reach this node at the address
+   * recorded in the log.
+   */
   readonly unreached: (peer: NodeId) => void;
-  /** A member has this catalogue, as it says at its address. */
+  /** Called with the catalogue that a member reported when it was asked at its address. */
   readonly catalogueHeard: (catalogue: CatalogueIds) => void;
 }
 
 /**
- * Decides which nodes may talk to this one, and knows which process answers at the address of each
- * member. Whose answers count is the rule of {@link DiskMarks}.
+ * Decides which nodes may talk to this node, and tracks which process answers at the address of
+ * each member. {@link DiskMarks} decides whose answers count.
  */
 export class PeerValidation {
   readonly handshakes: Handshakes;
@@ -36,15 +42,15 @@ export class PeerValidation {
   readonly #hardState: LogDirectory["hardState"];
   readonly #disks: LogDirectory["disks"];
   readonly #events: ValidationEvents;
-  /** Tells this process from every other one on the same disk. */
+  /** A random id that distinguishes this process from every other process on the same disk. */
   readonly #bootId: string;
-  /** The peers when they were last reviewed. */
+  /** The peers at the time of the last call of `#reviewPeers`. */
   #reviewed: readonly NodeId[];
   /** The node that answered last at each voter's address. */
   readonly #answering = new Map<NodeId, PeerIdentity>();
-  /** What it said when it was last asked, and the address at which it was asked. */
+  /** The last handshake answer of each member, with the address at which it was asked. */
   readonly #answers = new Map<NodeId, Handshake & { readonly at: string | undefined }>();
-  /** Peers that have not reached this process yet, and since when. */
+  /** The peers that have not reached this process yet, with the time when that was first seen. */
   readonly #unreachedSinceMs = new Map<NodeId, number>();
   /** The last reason for which each peer was refused, so that it is traced only once. */
   readonly #refused = new Map<NodeId, string>();
@@ -69,7 +75,7 @@ export class PeerValidation {
     context.members.onChange(() => this.#reviewPeers());
   }
 
-  /** The identity that this node sends with everything. */
+  /** Returns the identity that this node sends with every call. */
   ours(): PeerIdentity {
     const { nodeId, diskId, cluster } = this.#identity.current;
     return {
@@ -83,7 +89,7 @@ export class PeerValidation {
     };
   }
 
-  /** What this node says to `peer` when one of them asks the other. */
+  /** Builds the handshake that this node sends to `peer`, as a request or as an answer. */
   handshake(peer: NodeId): Handshake {
     const { cluster } = this.#identity.current;
     const { members, nodeId: self } = this.#context;
@@ -103,13 +109,16 @@ export class PeerValidation {
     };
   }
 
-  /** What the process with this identity is in the cluster, as far as this log says. */
+  /** Returns the standing of a process in the cluster, according to the local log. */
   standing({ bootId, nodeId }: PeerIdentity): Standing {
     if (!this.#context.members.isMember(nodeId)) return "stranger";
     return this.#answers.get(nodeId)?.identity.bootId === bootId ? "member" : "unreached";
   }
 
-  /** What the node says of itself that answered last at the address of `nodeId`. */
+  /**
+   * Returns the disk id and client address of the node that last answered at the address of
+   * `nodeId`.
+   */
   details(nodeId: NodeId): Pick<Member, "clientAddress" | "diskId"> {
     return {
       diskId: this.#answering.get(nodeId)?.diskId,
@@ -118,8 +127,9 @@ export class PeerValidation {
   }
 
   /**
-   * Why this node refuses to talk to `peer`; undefined if it may. A node of the same cluster may,
-   * even if this log does not name it: the peer may have a newer configuration.
+   * Returns why this node refuses to talk to `peer`, or undefined if it does not refuse. A node of
+   * the same cluster is accepted even if the local log does not name it, because the peer may have
+   * a newer configuration.
    */
   refusal(peer: PeerIdentity): string | undefined {
     const { nodeId, cluster } = this.#identity.current;
@@ -134,7 +144,7 @@ export class PeerValidation {
     return versionRefusal(peer, this.clusterVersion);
   }
 
-  /** Whether the peer was last refused for another reason, or never. */
+  /** Records a refusal, and returns whether it differs from the last refusal of this peer. */
   isNews(peer: PeerIdentity, refusal: string): boolean {
     if (this.#refused.get(peer.nodeId) === refusal) return false;
     this.#refused.set(peer.nodeId, refusal);
@@ -142,8 +152,9 @@ export class PeerValidation {
   }
 
   /**
-   * A node that may talk to this one did.
-   * @param answered it answered at its configured address; otherwise its word is only a hint
+   * Records that an accepted peer has talked to this node.
+   * @param answered true if the peer answered at its configured address; otherwise its identity is
+   *   only a hint
    */
   heard(peer: PeerIdentity, answered: boolean): void {
     const { nodeId } = peer;
@@ -152,12 +163,15 @@ export class PeerValidation {
     if (!answered) return this.handshakes.soon(nodeId);
     this.#answering.set(nodeId, peer);
     this.marks.processChanged(nodeId);
-    // A new process may serve clients elsewhere, and waits to hear that it was reached.
+    // A new process may have another client address, and it waits to hear that it was reached.
     const hasAnswered = this.#answers.get(nodeId)?.identity.bootId === peer.bootId;
     if (!hasAnswered || !this.marks.isSettled(nodeId)) this.handshakes.soon(nodeId);
   }
 
-  /** The peer called this node. What it says of disks is only a reason to ask it at its address. */
+  /**
+   * Handles a handshake that the peer started. Its claims about disks are not trusted: they only
+   * make this node ask the peer at its address.
+   */
   called({ identity, compared, mark }: Handshake): void {
     const { nodeId } = identity;
     const isNew = this.#answering.get(nodeId)?.bootId !== identity.bootId;
@@ -165,7 +179,10 @@ export class PeerValidation {
     if (isNew || mayCount || mark?.forgot !== undefined) this.handshakes.soon(nodeId);
   }
 
-  /** The peer answered at its address. Resolves when the disks are compared, if they can be. */
+  /**
+   * Handles the answer that a peer gave at its address. Resolves after the disks have been
+   * compared, if that is possible.
+   */
   handshakeAnswered(theirs: Handshake): Promise<void> {
     const { identity: peer, term = 0 as Term } = theirs;
     const { members } = this.#context;
@@ -188,14 +205,20 @@ export class PeerValidation {
     if (nowMs - sinceMs >= UNREACHED_MS) this.#events.unreached(peer);
   }
 
-  /** The log has reached this cluster version. From 2 on, marks decide whose answers count. */
+  /**
+   * Records that the log has reached this cluster version. From version 2 on, disk marks decide
+   * whose answers count.
+   */
   async reachedVersion(clusterVersion: number): Promise<void> {
     if (clusterVersion <= this.#disks.current.clusterVersion) return;
     await this.#disks.update((disks) => ({ ...disks, clusterVersion }));
     this.#reviewPeers();
   }
 
-  /** A rule or the members changed: other disks may count, once they are compared. */
+  /**
+   * Checks all peers again after the cluster version or the members have changed. Other disks may
+   * count now, once they have been compared.
+   */
   #reviewPeers(): void {
     const { members } = this.#context;
     const before = this.#reviewed;
@@ -203,7 +226,7 @@ export class PeerValidation {
     for (const [peer, { at }] of this.#answers)
       if (!members.isMember(peer) || members.peerAddress(peer) !== at) this.#answers.delete(peer);
     for (const peer of members.peers) {
-      // One that is added again may be another machine.
+      // A node that is added again may be another machine.
       if (!before.includes(peer)) {
         this.#answering.delete(peer);
         this.#answers.delete(peer);
@@ -213,7 +236,7 @@ export class PeerValidation {
     }
   }
 
-  /** What the present process of each other member has shown. */
+  /** The identity of each other member's current process, or undefined if it has not answered. */
   get peerIdentities(): ReadonlyMap<NodeId, PeerIdentity | undefined> {
     return new Map(this.#context.members.peers.map((peer) => [peer, this.#answering.get(peer)]));
   }

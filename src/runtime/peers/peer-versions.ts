@@ -2,7 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import { CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import type { PeerIdentity } from "../../transport/peer-transport.ts";
 
-/** Why `peer` is too old for a cluster that has reached `clusterVersion`; absent if it is not. */
+/** Returns why `peer` is too old for a cluster at `clusterVersion`, or undefined if it is not. */
 export function versionRefusal(peer: PeerIdentity, clusterVersion: number): string | undefined {
   const version = versionOf(peer);
   if (version >= clusterVersion) return undefined;
@@ -12,7 +12,10 @@ export function versionRefusal(peer: PeerIdentity, clusterVersion: number): stri
   );
 }
 
-/** Why the cluster cannot be raised to the newest version now; absent when every peer knows it. */
+/**
+ * Returns why the cluster cannot be upgraded to the newest version, or undefined if every peer
+ * supports that version.
+ */
 export function upgradeProblem(
   peerIdentities: ReadonlyMap<NodeId, PeerIdentity | undefined>,
 ): string | undefined {

@@ -13,7 +13,10 @@ export async function identityIn(fileSystem: FileSystem, path: string): Promise<
   throw new FatalError("config", `${path} ${why}: leave it out`);
 }
 
-/** @throws FatalError("config") when they belong to several clusters */
+/**
+ * Returns the id of the cluster to which all the directories belong.
+ * @throws FatalError("config") if they belong to several clusters
+ */
 export function clusterOfAll(identities: ReadonlyMap<string, JoinedIdentity>): string {
   const [first, ...others] = [...identities].map(([path, { cluster, retired }]) => ({
     id: cluster.clusterId,
@@ -27,12 +30,15 @@ export function clusterOfAll(identities: ReadonlyMap<string, JoinedIdentity>): s
   );
 }
 
-/** The reason without the next step. */
+/** Returns the reason why a directory was retired, without the advice that follows it. */
 export function factOf(retired: string): string {
   return retired.split("; next: ", 1).join("");
 }
 
-/** The founders stay as they are, for the first checkpoints tell of them; `node` is one now. */
+/**
+ * Builds the identity of a new cluster. The old founders are kept, because the first checkpoints
+ * refer to them, and the given node becomes a founder too.
+ */
 export function newCluster(
   cluster: ClusterIdentity,
   clusterId: string,

@@ -14,7 +14,7 @@ import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { CompactedRepair, fetchWhole } from "./compacted-repair.ts";
 
-/** Pause after all peers were asked in vain; it doubles each time, up to the maximum. */
+/** The pause after no peer could supply the files. It doubles each time, up to the maximum. */
 const RETRY_MS = 1000;
 const RETRY_MS_MAX = 30_000;
 
@@ -25,9 +25,9 @@ const RETRY_MS_MAX = 30_000;
 export class FileRepair {
   readonly #context: ReplicaContext;
   readonly #compactedRepair: CompactedRepair;
-  /** Continues after a repair. */
+  /** The cleaner is woken after a repair, so that it continues its work. */
   readonly #cleaner: Pick<Cleaner, "wake">;
-  /** What was traced since the repair began: each fact is traced once. */
+  /** The facts that were traced since the repair began, so that each is traced only once. */
   readonly #traced = new Set<string>();
   #wasRefusedByAll = false;
   #running = false;
@@ -57,7 +57,7 @@ export class FileRepair {
     this.#endPause?.();
   }
 
-  /** Resolves when nothing is written any more, after `stop`. */
+  /** Resolves when all writes have ended. Must be called after `stop`. */
   close(): Promise<void> {
     return this.#ended;
   }
@@ -66,7 +66,10 @@ export class FileRepair {
     return this.#compactedRepair.transfers();
   }
 
-  /** Names a file that waits for its repair. Once no node has it, the status has a corruption. */
+  /**
+   * A message that names a file that waits for its repair. Undefined once it is known that no node
+   * has the file, because the status then reports the corruption.
+   */
   get awaited(): string | undefined {
     const { compacted, unrepaired } = this.#context;
     if (!this.#running || !this.#isNeeded() || unrepaired.areFilesLost) return undefined;
@@ -97,7 +100,7 @@ export class FileRepair {
     this.#traced.clear();
   }
 
-  /** @returns whether anything was repaired */
+  /** Asks the peers in turn, and returns whether anything was repaired. */
   async #askPeers(): Promise<boolean> {
     const { log, compacted, directory, members } = this.#context;
     const { checkpoints } = directory;
@@ -122,7 +125,10 @@ export class FileRepair {
     return false;
   }
 
-  /** One round proves nothing: a peer may be about to finish the same compaction. */
+  /**
+   * Marks the files as lost if all peers refused in two rounds in a row. One round proves nothing,
+   * because a peer may be about to finish the same compaction.
+   */
   #noteRefusals(byAll: boolean): void {
     this.#context.unrepaired.areFilesLost = byAll && this.#wasRefusedByAll;
     this.#wasRefusedByAll = byAll;
@@ -149,7 +155,9 @@ export class FileRepair {
   }
 }
 
-/** How often a start asks all peers for a checkpoint: they may be starting as well. */
+/**
+ * How many times a starting node asks all peers for a checkpoint. The peers may be starting too.
+ */
 const START_ROUNDS = 10;
 const START_PAUSE_MS = 1000;
 
@@ -174,8 +182,9 @@ export async function fetchStartCheckpoint(
 }
 
 /**
- * The index at which the log starts, if its checkpoint is absent or corrupt. This node cannot write
- * it again, because the entries before it are deleted, and sends no snapshot without it.
+ * Returns the index at which the log starts if the checkpoint there is missing or corrupt. This
+ * node cannot compute it again, because the entries before it are deleted, and cannot send a
+ * snapshot without it.
  */
 function missingCheckpoint(
   log: Pick<WriteAheadLog, "start">,
@@ -185,7 +194,10 @@ function missingCheckpoint(
   return index === 0 || isIntact(checkpoints, index) ? undefined : index;
 }
 
-/** A checkpoint is a function of the log, so all nodes have the same. @returns whether it came */
+/**
+ * Fetches a checkpoint from a peer, and returns whether that succeeded. A checkpoint follows from
+ * the log alone, so it is the same on all nodes.
+ */
 async function fetchCheckpoint(
   { transport, tracer }: NodeContext,
   log: Pick<WriteAheadLog, "start">,
@@ -197,14 +209,14 @@ async function fetchCheckpoint(
   const decoded = bytes && decodeCheckpoint(bytes);
   if (decoded?.kind !== "valid") return false;
   const { checkpoint } = decoded;
-  // The log may start later by now.
+  // The start of the log may have moved during the fetch.
   if (!isSame(checkpoint.start, log.start)) return false;
   await checkpoints.save(checkpoint);
   tracer.trace("snapshot.mended", { from: peer, lastIndex: index });
   return true;
 }
 
-/** Equal chains mean equal histories. */
+/** Whether two log starts are equal. Equal chains mean equal logs up to that point. */
 function isSame(one: LogStart, other: LogStart): boolean {
   return (
     one.last.index === other.last.index &&

@@ -14,10 +14,10 @@ import type { FilePiece, FileWanted, PieceRequest } from "../../../transport/pee
 import type { ImmutableFile } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
-/** How long exported files stay after a peer's last request. */
+/** How long exported files are kept after a peer's last request. */
 const KEPT_MS = 30_000;
 
-/** Whoever makes a backup reads like a peer. No node has this name. */
+/** The name under which a backup reads files as if it were a peer. No node has this name. */
 const BACKUP_READER = "(backup)" as NodeId;
 
 /** The compacted files that one peer reads. */
@@ -27,8 +27,9 @@ interface Session {
 }
 
 /**
- * Serves pieces of this node's checkpoints and compacted files to peers whose own are corrupt, and
- * of its sealed segments, too, to backups. It verifies nothing: the reader knows the SHA-256.
+ * Serves pieces of this node's checkpoints and compacted files to peers whose own copies are
+ * corrupt. Backups can also read sealed segments. The server verifies nothing, because the reader
+ * knows the SHA-256.
  */
 export class FileServer {
   readonly #context: ReplicaContext;
@@ -39,7 +40,7 @@ export class FileServer {
     this.#context = context;
   }
 
-  /** Absent: this node does not have the file, or knows that it is corrupt. */
+  /** Reads a piece of a file. Undefined if this node lacks the file or knows that it is corrupt. */
   async piece(from: NodeId, { file, position }: PieceRequest): Promise<FilePiece | undefined> {
     if (this.#stopped) return undefined;
     try {
@@ -50,15 +51,16 @@ export class FileServer {
       const filled = bytes.length === 0 ? 0 : await found.read(bytes, position);
       return { totalBytes: found.bytes, bytes: bytes.subarray(0, filled) };
     } catch (thrown) {
-      // Mostly corruption, which this node then repairs itself. A file may also be deleted while
-      // it is opened: another backup that asks for the manifest releases the files of this one.
+      // The usual cause is corruption, which this node then repairs. A file may also be deleted
+      // while it is being opened, because a second backup that requests the manifest releases the
+      // files of the first.
       if (thrown instanceof LogError || isAbsent(thrown)) return undefined;
       this.#context.fail(thrown);
       throw thrown;
     }
   }
 
-  /** As {@link piece}, for a backup. */
+  /** Like {@link piece}, but for a backup. */
   read(file: ImmutableFile, position: number): Promise<FilePiece | undefined> {
     return file.kind === "segment"
       ? this.#segmentPiece(file.index, position)
@@ -85,7 +87,7 @@ export class FileServer {
     }
   }
 
-  /** A piece of a segment that only the remote store has. */
+  /** Reads a piece of a segment that only the remote store has. */
   async #remotePiece(firstIndex: LogIndex, position: number): Promise<FilePiece | undefined> {
     const { remote, state } = this.#context;
     const found = state.remote?.segments.find((segment) => segment.firstIndex === firstIndex);

@@ -33,18 +33,18 @@ interface Verified {
   readonly compacted: readonly StagedFile[];
 }
 
-/** Rebuilds what was made of the entries that a snapshot replaced. */
+/** Rebuilds everything that was derived from the entries that a snapshot has replaced. */
 type Restore = (checkpoint: Checkpoint, keepSuffix: boolean) => void;
 
 /**
- * Receives snapshots: stages and verifies one at a time, posts it to the core as InstallSnapshot,
- * and replaces the log by it when the core says so.
+ * Receives snapshots, one at a time. It stages and verifies a snapshot, posts it to the core as
+ * InstallSnapshot, and replaces the log with it when the core says so.
  */
 export class SnapshotReceiver {
   readonly #context: ReplicaContext;
   readonly #cleaner: Pick<Cleaner, "suspend" | "resume">;
   readonly #restore: Restore;
-  /** Everything that touches the staged files, one job after the other. */
+  /** Runs all jobs that touch the staged files, one at a time. */
   readonly #jobs = new Sequencer();
   #incoming: IncomingSnapshot | undefined;
   #receiving: Receiving | undefined;
@@ -53,8 +53,8 @@ export class SnapshotReceiver {
   #stopped = false;
 
   /**
-   * @param restore called in the moment in which readers see the new log; with `keepSuffix` the
-   *   entries after the checkpoint stay
+   * @param restore called at the moment when readers see the new log. With `keepSuffix`, the
+   *   entries after the checkpoint are kept.
    */
   constructor(
     context: ReplicaContext,
@@ -66,7 +66,7 @@ export class SnapshotReceiver {
     this.#restore = restore;
   }
 
-  /** Deletes what an earlier process staged, if the log has it by now. */
+  /** Deletes a snapshot that an earlier process staged, if the log already has its entries. */
   start(): void {
     this.#run(async (incoming) => {
       const { staged } = incoming;
@@ -75,8 +75,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * What an earlier transfer has staged, so that the next one can continue.
-   * @throws LogError (rejects) with the reason why none may come
+   * Returns what an earlier transfer has staged, so that the next transfer can continue from there.
+   * @throws LogError (rejects) if this node cannot receive a snapshot now
    */
   async staged(): Promise<StagedSnapshot | undefined> {
     this.#checkFree();
@@ -85,14 +85,18 @@ export class SnapshotReceiver {
     });
   }
 
-  /** Accepts an offer, and ends the transfer before it. @throws LogError (rejects) */
+  /**
+   * Accepts an offer, and ends the previous transfer.
+   * @throws LogError (rejects) if the offer is refused
+   */
   async offered(from: NodeId, offer: SnapshotOffer): Promise<SnapshotSink> {
     this.#checkFree();
     const { currentTerm } = this.#context.core.status();
     if (offer.term < currentTerm)
       throw this.#refused(from, new LogError("ABORTED", `term ${offer.term} is over`));
     if (this.#holds(offer.last)) return this.#needless(from, offer);
-    // A follower's snapshot, which this node needs as leader, does not end a leader's transfer.
+    // A follower may offer a snapshot to repair its leader. Such an offer does not replace a
+    // running transfer.
     if (offer.leaderId !== from && this.#receiving !== undefined)
       throw this.#refused(from, new LogError("BACKPRESSURE", "another one is on its way"));
     return this.#run(async (incoming) => {
@@ -104,7 +108,7 @@ export class SnapshotReceiver {
     });
   }
 
-  /** Installs the snapshot that was posted to the core last; posts `snapshotInstalled`. */
+  /** Installs the snapshot that was last posted to the core, and then posts `snapshotInstalled`. */
   install({ last, keepSuffix }: { readonly last: EntryId; readonly keepSuffix: boolean }): void {
     const verified = this.#verified;
     assert(
@@ -125,7 +129,7 @@ export class SnapshotReceiver {
     });
   }
 
-  /** Discards the snapshot that was posted to the core last, but no transfer under way. */
+  /** Discards the snapshot that was last posted to the core. A running transfer is not affected. */
   discard(): void {
     if (this.#installing) return;
     this.#verified = undefined;
@@ -139,7 +143,7 @@ export class SnapshotReceiver {
     this.#receiving = undefined;
   }
 
-  /** Resolves when nothing touches the disk any more, after `stop`. */
+  /** Resolves when all disk work has ended. Must be called after `stop`. */
   async close(): Promise<void> {
     await this.#jobs.run(async () => this.#incoming?.close());
   }
@@ -157,7 +161,10 @@ export class SnapshotReceiver {
     return index <= this.#context.core.status().commitIndex && isIntact;
   }
 
-  /** Takes no bytes: the core answers with what this log already holds. */
+  /**
+   * Returns a sink that takes no bytes, for a snapshot whose entries this log already has. The core
+   * answers from the log.
+   */
   #needless(from: NodeId, offer: SnapshotOffer): SnapshotSink {
     return {
       position: offer.totalBytes,
@@ -200,7 +207,8 @@ export class SnapshotReceiver {
       return discardCorrupt(incoming, "the snapshot holds no checkpoint of what was offered");
     const fault = checkpointFault(this.#context.state, checkpoint);
     if (fault !== undefined) return discardCorrupt(incoming, fault);
-    // Before the core hears of it: once it decides to install the snapshot, nothing may fail.
+    // The files are extracted before the core is told, because nothing may fail once it decides to
+    // install the snapshot.
     const compacted = await incoming.extract(rest);
     if (this.#stopped) return;
     this.#receiving = undefined;
@@ -222,15 +230,15 @@ export class SnapshotReceiver {
   }
 
   /**
-   * In the order of docs/internals/crash-safety.md: a crash in between leaves the old log or the
-   * new one.
+   * Replaces the whole log with the snapshot. The steps follow the order in
+   * docs/internals/crash-safety.md, so that a crash leaves either the old log or the new one.
    */
   async #replaceLog({ checkpoint, compacted }: Verified): Promise<void> {
     const { start } = checkpoint;
     await this.#context.directory.checkpoints.save(checkpoint);
     const prepared = await this.#context.compacted.install(compacted);
     const durable = this.#context.log.reset(start, { compactedTo: prepared.index });
-    // Readers see both new logs in the same moment, so that they find no gap.
+    // Readers see the new log and the new compacted log at the same moment, so they find no gap.
     prepared.show();
     this.#restore(checkpoint, false);
     await durable;
@@ -294,7 +302,10 @@ export class SnapshotReceiver {
     return error;
   }
 
-  /** A LogError ends the transfer; every other error ends the node. */
+  /**
+   * Queues a job on the staged files. A LogError ends the transfer, and any other error stops the
+   * node.
+   */
   #run<T>(work: (incoming: IncomingSnapshot) => Promise<T>): Promise<T> {
     return this.#jobs.run(async () => {
       const { fileSystem, options, fail } = this.#context;
@@ -321,8 +332,8 @@ function isSame(one: EntryId, other: EntryId): boolean {
 }
 
 /**
- * Why a received checkpoint cannot belong to the log of `state`; absent: it can. Checked before the
- * core hears of the snapshot, because there is no way back afterwards.
+ * Returns the reason if a received checkpoint cannot belong to the log with this state. This is
+ * checked before the core learns of the snapshot, because an installation cannot be undone.
  */
 function checkpointFault(
   { appliedIndex, highWatermark }: LogState,

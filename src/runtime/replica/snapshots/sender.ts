@@ -16,9 +16,14 @@ import type { TransferPins } from "../maintenance/transfer-pins.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "./file-repair.ts";
 
-/** How often the leader must ask for an entry before it gets a snapshot: others may have it. */
+/**
+ * How many times the leader must request an entry before it gets a snapshot. Until then, another
+ * node may supply the entry.
+ */
 const REQUESTS_BEFORE_SNAPSHOT = 3;
-/** Requested entries that are counted; a leader asks for far fewer at a time. */
+/**
+ * The maximum number of entries whose requests are counted. A leader requests far fewer at a time.
+ */
 const MAX_COUNTED = 256;
 
 interface Transfer {
@@ -34,7 +39,7 @@ export class SnapshotSender {
   readonly #context: ReplicaContext;
   readonly #pins: TransferPins;
   readonly #repair: Pick<FileRepair, "repairIfCorrupt">;
-  /** By receiver. */
+  /** The running transfers, by receiver. */
   readonly #transfers = new Map<NodeId, Transfer>();
   /** How often `#requestedBy` has asked for each entry. */
   readonly #requests = new Map<LogIndex, number>();
@@ -52,7 +57,7 @@ export class SnapshotSender {
 
   /** Carries out the core's `sendSnapshot`. Posts `snapshotSent` once, also after a failure. */
   send({ to, term }: { readonly to: NodeId; readonly term: Term }): void {
-    // The core sends one for each follower and term, so one under way is of an older term.
+    // The core requests one transfer per follower and term, so a running one is from an older term.
     this.#transfers.get(to)?.abort.abort();
     this.#transfer(to, term, this.#context.nodeId).then(
       (last) => this.#context.core.post({ type: "snapshotSent", to, term, last }),
@@ -61,9 +66,10 @@ export class SnapshotSender {
   }
 
   /**
-   * Counts that `from` asked for the entry at `index`, which is corrupt there. If `from` leads and
-   * keeps asking, and this log begins later, it gets a snapshot: where the leader has the longest
-   * log of all nodes that are up, no other node can become leader and send it one.
+   * Counts a request for the entry at `index`, which is corrupt on the node `from`. If that node is
+   * the leader and keeps asking, and this log begins after the entry, it gets a snapshot. This is
+   * needed when the leader has the longest log of all running nodes, because then no other node can
+   * become leader and send it a snapshot.
    */
   requested(from: NodeId, index: LogIndex): void {
     if (index > this.#context.log.start.last.index) return;
@@ -78,7 +84,7 @@ export class SnapshotSender {
     if (!this.#transfers.has(from)) this.#transfer(from, term, from).catch(this.#context.fail);
   }
 
-  /** Ends all transfers: this node no longer leads, or stops. */
+  /** Aborts all transfers, because this node has lost the leadership or is stopping. */
   abort(): void {
     for (const { abort } of this.#transfers.values()) abort.abort();
   }
@@ -92,12 +98,12 @@ export class SnapshotSender {
     }));
   }
 
-  /** @returns the last entry of the snapshot; absent: it was not sent */
+  /** Sends a snapshot. Returns its last entry, or undefined if it was not sent. */
   async #transfer(to: NodeId, term: Term, leaderId: NodeId): Promise<EntryId | undefined> {
     const transfer: Transfer = { abort: new AbortController(), source: undefined };
     this.#transfers.set(to, transfer);
     const permits = this.#context.budgets.snapshotsTo(to);
-    // A transfer that waits holds back no segments.
+    // The log is pinned only after this wait, so a waiting transfer holds back no segments.
     const isPermitted =
       permits.tryAcquire() || (await permits.acquireUnless(transfer.abort.signal));
     try {
@@ -140,9 +146,10 @@ export class SnapshotSender {
   }
 
   /**
-   * Opens the checkpoint at the start of the log; or, where the compacted log reaches as far, its
-   * files and the checkpoint at its end.
-   * @throws LogError CORRUPT naming the file | UNAVAILABLE when there is none
+   * Opens the files of the snapshot. If the compacted log reaches the start of the log, these are
+   * its files and the checkpoint at its end. Otherwise the snapshot is only the checkpoint at the
+   * start of the log.
+   * @throws LogError CORRUPT naming the file | UNAVAILABLE if there is no checkpoint
    */
   async #openContent(): Promise<SnapshotContent> {
     const { index } = this.#context.log.start.last;
@@ -168,7 +175,7 @@ export class SnapshotSender {
 
 /** The files of a snapshot, the checkpoint first. */
 export interface SnapshotContent {
-  /** The last entry that it covers. */
+  /** The last entry that the snapshot covers. */
   readonly last: EntryId;
   readonly files: readonly ExportedFile[];
   /** Lets the files be deleted. A second call does nothing. */

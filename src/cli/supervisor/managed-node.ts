@@ -38,7 +38,7 @@ export class ManagedNode {
   #reason: string | undefined;
   #ending: Ending | undefined;
   #expected = false;
-  /** First line on stderr that is no log line. */
+  /** The first line on stderr that is not a JSON log line. */
   #firstError = "";
   #role: ProcessReport["role"] = "unknown";
   #term = 0;
@@ -65,12 +65,12 @@ export class ManagedNode {
     return this.#child !== undefined;
   }
 
-  /** Whether it ended by itself. */
+  /** Whether the node ended by itself. */
   get failed(): boolean {
     return !this.isUp && !this.#expected;
   }
 
-  /** Whether it has printed an event. It never does if its line redirects the output. */
+  /** Whether the node has printed an event. It never does if its line redirects the output. */
   hasLogged = false;
 
   /** Exit code of the last process, when it ended by itself. */
@@ -82,9 +82,9 @@ export class ManagedNode {
   start(): void {
     const child = spawn("/bin/sh", ["-c", this.spec.command], {
       cwd: this.#directory,
-      // In a group of its own, so that Ctrl-C reaches it only through its supervisor.
+      // The node has its own process group, so that Ctrl-C reaches it only through the supervisor.
       detached: true,
-      // It stops when its stdin closes, so it does not outlive a killed supervisor.
+      // The node stops when its stdin closes, so it does not outlive a killed supervisor.
       stdio: ["pipe", "pipe", "pipe"],
       env: shellEnvironment(),
     });
@@ -180,7 +180,8 @@ export class ManagedNode {
   #read(stream: Readable | null, onText?: (line: string) => void): void {
     // A process that could not be started for lack of file descriptors has no streams.
     if (!stream) return;
-    // The interface takes the errors of its input. The end of the process is handled elsewhere.
+    // The readline interface emits the errors of its input. `#watch` handles the end of the
+    // process.
     const lines = createInterface({ input: stream }).on("error", () => {});
     lines.on("line", (raw) => {
       this.#log.write(raw);
@@ -220,7 +221,7 @@ export class ManagedNode {
     }
     this.#ending ??= signalCode === null ? "exited" : "killed";
     const how = signalCode === null ? `exit code ${exitCode}` : `killed by ${signalCode}`;
-    // SIGKILL comes from outside: what the node has printed, such as a warning, is not its cause.
+    // SIGKILL comes from outside, so whatever the node has printed is not the cause of its end.
     const error = signalCode === "SIGKILL" ? "" : this.#firstError.replace(/^balsa: /, "");
     this.#reason ??= error === "" ? how : `${how}: ${error}`;
     this.#enter("down");

@@ -92,7 +92,7 @@ export class Supervisor {
     );
   }
 
-  /** Its own nodes, and members that were started elsewhere. */
+  /** Returns the supervisor's own nodes, and the members that were started elsewhere. */
   async #liveNodes(): Promise<readonly LiveNode[]> {
     const own = this.#nodes.map(liveNodeOf);
     const members = await this.#connection
@@ -212,7 +212,7 @@ export class Supervisor {
     return this.#answer(lines);
   }
 
-  /** The cluster does not need its page: it starts without one, too. */
+  /** Starts the page's server. The cluster runs without a page if that fails. */
   async #servePage(): Promise<void> {
     try {
       this.#page = await ViewServer.start({
@@ -239,14 +239,14 @@ export class Supervisor {
     return this.#nodes.find(({ spec }) => spec.nodeId === nodeId);
   }
 
-  /** The lines of the Procfile now. A new one becomes a node when it is among `names`. */
+  /** Reads the Procfile again. A new line becomes a node if the request names it. */
   async #readProcfile({ nodes: names, rolling }: ControlRequest): Promise<readonly NodeProcess[]> {
     const now = await this.#readAgain().catch((thrown: unknown) => {
       // A node that is down should not wait until somebody has finished an edit.
       if (rolling === true || names.length > 0) throw thrown;
       this.#narrator.say(`the Procfile is not read again: ${(thrown as Error).message}`);
     });
-    // Without its Procfile, the cluster does not become the one that comes with Balsa.
+    // If the Procfile is gone, the cluster must not turn into the one that comes with Balsa.
     if (now === undefined || now.isBuiltIn) return [];
     const { processes } = now;
     for (const spec of processes) {
@@ -258,7 +258,10 @@ export class Supervisor {
     return processes;
   }
 
-  /** If its line has changed, the node is stopped, and one that is not started takes its place. */
+  /**
+   * If the node's line has changed, this stops the node and returns a new one that is not started
+   * yet.
+   */
   async #renewed(old: ManagedNode, specs: readonly NodeProcess[]): Promise<ManagedNode> {
     const spec = specs.find(({ name }) => name === old.name) ?? old.spec;
     if (old.spec.command === spec.command && old.spec.dataDirectory === spec.dataDirectory)
@@ -316,7 +319,7 @@ export class Supervisor {
   }
 }
 
-/** The node for its page. What the supervisor knows of the process need not be asked. */
+/** Adapts a node for the page, which then gets the state of the process from the supervisor. */
 function liveNodeOf(node: ManagedNode): LiveNode {
   const { nodeId, listenClient: address } = node.spec;
   const process: LiveNode["process"] = () => {

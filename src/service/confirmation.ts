@@ -1,15 +1,19 @@
-// A node that is behind, or a leader that was replaced, does not know what exists. So an answer
-// that something is absent needs a majority, and a list says whether it has one.
+// A node that lags behind, or a leader that was replaced, may not know everything that exists. So a
+// node needs a majority's confirmation before it answers that something does not exist, and a list
+// says whether it was confirmed.
 import type { Scheduler } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 
-/** A list is wanted most when something is wrong, so it waits no longer for a majority. */
+/**
+ * How long a list waits for a majority. The wait is short, because operators need lists most when
+ * the cluster is in trouble.
+ */
 const LIST_PATIENCE_MS = 300;
 
 /**
- * Waits a moment for this node to have all that the logs have acknowledged.
- * @returns the logs for which a majority has confirmed it
+ * Waits briefly until this node has every acknowledged entry of the given logs.
+ * @returns the logs for which a majority confirmed this in time
  */
 export async function confirmedLogs(
   logs: readonly LogApi[],
@@ -28,9 +32,9 @@ export async function confirmedLogs(
 }
 
 /**
- * Makes sure that a leader was not replaced, before it decides by what it knows. Other nodes pass,
- * because they refuse such calls anyway.
- * @throws LogError when no majority follows this leader
+ * Confirms that this leader has not been replaced, before it decides from its own state. It does
+ * nothing on other nodes, because they refuse such calls anyway.
+ * @throws LogError if no majority follows this leader
  */
 export async function confirmLeader(log: LogApi): Promise<void> {
   if (log.status().raft?.role === "leader") await log.replica().reader.offsets("linearizable");

@@ -22,7 +22,7 @@ import { checkedSource, describeSources } from "./group-sources.ts";
 const MIN_LEASE_MS = 100;
 const MAX_LEASE_MS = 3_600_000;
 
-/** `OpenName`: the program gets the name, and where it continues. */
+/** Handles `OpenName`: gives the caller the producer name and the sequence to continue with. */
 export async function openName(
   { log }: ServiceContext,
   { holder, name, resumes }: OpenNameRequest,
@@ -32,7 +32,7 @@ export async function openName(
   return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier };
 }
 
-/** `Names`: the producers and groups, and the log's offsets, from which a group's lag follows. */
+/** Handles `Names`: lists the producers and groups, with the log's offsets for computing lag. */
 export async function names(
   { node, log, scheduler }: ServiceContext,
   { local = false }: NamesRequest,
@@ -60,7 +60,7 @@ export async function names(
   };
 }
 
-/** `SeekGroup`. */
+/** Handles `SeekGroup`: sets the position of a consumer group. */
 export async function seekGroup(
   context: ServiceContext,
   { group, nextOffset, sourceId }: SeekGroupRequest,
@@ -72,7 +72,7 @@ export async function seekGroup(
   return {};
 }
 
-/** `ForgetName`. */
+/** Handles `ForgetName`: deletes a named producer or a consumer group. */
 export async function forgetName(
   { log }: ServiceContext,
   { kind, name }: ForgetNameRequest,
@@ -86,7 +86,7 @@ export async function forgetName(
 
 type Call = ServerDuplex<JoinGroupRequest, JoinGroupResponse>;
 
-/** `JoinGroup`: one member for as long as the stream is open. */
+/** Handles `JoinGroup`. The caller is a member of the group for as long as the stream is open. */
 export function joinGroup(context: ServiceContext, call: Call): void {
   new GroupStream(context, call).start();
 }
@@ -97,7 +97,7 @@ class GroupStream {
   #place: GroupPlace | undefined;
   #opened: CursorOpened | undefined;
   #committing = false;
-  /** Where to commit next, when the entry on its way is applied. */
+  /** The position to commit next, once the commit in progress has been applied. */
   #wanted: { readonly next: Offset; readonly mayGoBack: boolean } | undefined;
   #ended = false;
 
@@ -156,7 +156,8 @@ class GroupStream {
   }
 
   /**
-   * Commits by one entry at a time: a member that commits often writes no more than the log takes.
+   * Commits a position. Only one entry is in flight at a time, so a member that commits often
+   * cannot write faster than the log accepts entries.
    */
   #commit(next: Offset, mayGoBack: boolean): void {
     if (this.#opened === undefined)

@@ -4,7 +4,7 @@ import type { Received } from "../wire/method.ts";
 import type { ServiceContext } from "./context.ts";
 import { getKey } from "./keys.ts";
 
-/** `GetStream`: one `Get` after the other. The first one that fails ends the stream. */
+/** Handles `GetStream`: serves `Get` requests one at a time. The first failure ends the stream. */
 export function getStream(
   context: ServiceContext,
   call: ServerDuplex<GetRequest, GetResponse>,
@@ -18,7 +18,7 @@ export function getStream(
   };
   const answer = async (request: Received<GetRequest>): Promise<void> => {
     const response = await getKey(context, accept(request), signal);
-    // Nothing more is read while the caller leaves answers unread.
+    // The node reads no further request while the caller leaves answers unread.
     if (!isOver && call.write(response)) call.resume();
   };
   call.listen({

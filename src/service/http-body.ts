@@ -6,14 +6,17 @@ import { invalid } from "./http-query.ts";
 
 type Decoder = (chunks: AsyncIterable<Buffer>) => AsyncIterable<Buffer>;
 
-/** So much of a compressed body is decoded whatever its ratio, and before any of it is used. */
+/** The bytes that are decompressed regardless of the ratio, and before any of them are used. */
 const FREE_BYTES = 4 << 20;
-/** Beyond that, it may grow by this factor. Logs grow by 5 to 50, and a bomb by 1000. */
+/**
+ * The highest compression ratio that is accepted beyond `FREE_BYTES`. Log text expands by a factor
+ * of 5 to 50, and a decompression bomb by 1000.
+ */
 const MAX_EXPANSION = 200;
 
 /**
- * The decoder for a request with this `Content-Encoding`.
- * @throws HttpError 415
+ * Returns the decoder for a request with this `Content-Encoding`.
+ * @throws HttpError 415 if the encoding is not supported
  */
 export function bodyDecoder(contentEncoding = ""): Decoder {
   const encoding = contentEncoding.toLowerCase();
@@ -27,7 +30,10 @@ export function bodyDecoder(contentEncoding = ""): Decoder {
   throw new HttpError(415, { code: "INVALID_ARGUMENT", message, hint }, accepted);
 }
 
-/** A gzip file would be cut into records wherever it has the byte of a newline. */
+/**
+ * Passes on a body without a declared encoding, but refuses one that looks like gzip. A gzip file
+ * would be split into records at every newline byte.
+ */
 async function* undeclared(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let isFirst = true;
   for await (const chunk of withHead(chunks, 3)) {
@@ -41,7 +47,10 @@ async function* undeclared(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer
   }
 }
 
-/** Holds back the start, so that nothing is appended of a bomb, or of a small corrupt body. */
+/**
+ * Decompresses a body. It holds back the first `FREE_BYTES`, so that no part of a decompression
+ * bomb or of a small corrupt body is appended.
+ */
 async function* inflated(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   using inflater = new Inflater();
   const held: Buffer[] = [];
@@ -52,7 +61,10 @@ async function* inflated(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
   yield* held;
 }
 
-/** Drives zlib by hand: a pipeline would read ahead, and destroy the request before its answer. */
+/**
+ * Drives zlib directly, because a pipeline would read ahead and would destroy the request before it
+ * is answered.
+ */
 class Inflater implements Disposable {
   readonly #zlib = createUnzip();
   #wake = (): void => {};

@@ -3,7 +3,7 @@ import { type ErrorCode, LogError } from "../common/errors.ts";
 
 /* What the method and the headers of a request for records ask for, as RFC 9110 defines them. */
 
-/** An error for which HTTP has a more exact status than its code has. */
+/** An error that has a more specific HTTP status than the one that its code maps to. */
 export class HttpError extends LogError {
   readonly status: number;
   /** The headers that belong to this status. */
@@ -23,7 +23,7 @@ export class HttpError extends LogError {
 const METHODS = ["GET", "HEAD", "POST", "OPTIONS"];
 export const ALLOW = { allow: METHODS.join(", ") } as const;
 
-/** @throws HttpError 405 */
+/** @throws HttpError 405 if the method is not supported */
 export function checkMethod({ method = "" }: IncomingMessage): void {
   if (METHODS.includes(method)) return;
   const hint =
@@ -54,7 +54,9 @@ export function meetsConditions({ headers, method }: IncomingMessage): boolean {
   throw failed("If-None-Match: * does not hold, because the log exists");
 }
 
-/** Headers with which a client expects a safer append than it gets, and what to do instead. */
+/**
+ * The ignored headers that make a client expect a safer append than it gets, with advice for each.
+ */
 const IGNORED_HEADERS: Readonly<Record<string, string>> = {
   "Idempotency-Key": "?producer=NAME writes each line once",
   "Content-Range": "to continue an upload, send all of it again with ?producer=NAME",
@@ -63,27 +65,27 @@ const IGNORED_HEADERS: Readonly<Record<string, string>> = {
   "Content-Digest": "the body was not checked",
 };
 
-/** A warning for each header of an append that has no effect here. */
+/** Returns a warning for each header of an append that has no effect here. */
 export function ignoredHeaders(headers: IncomingHttpHeaders): readonly string[] {
   return Object.entries(IGNORED_HEADERS)
     .filter(([name]) => headers[name.toLowerCase()] !== undefined)
     .map(([name, advice]) => `ignored the header ${name}: ${advice}`);
 }
 
-/** The warning for a read with a body, as `curl -X GET -d from=3` sends it. */
+/** Returns a warning if a read has a body, such as `curl -X GET -d from=3` sends. */
 export function ignoredBody(headers: IncomingHttpHeaders): string | undefined {
   const hasBody = Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
   return hasBody ? "ignored the body; a read takes its parameters in the URL: ?from=3" : undefined;
 }
 
 interface MediaType {
-  /** In lower case, such as `text/plain`. */
+  /** The media type in lower case, such as `text/plain`. */
   readonly type: string;
-  /** Names and values are in lower case, and without quotes. */
+  /** The parameters. Their names and values are in lower case and without quotes. */
   readonly parameters: ReadonlyMap<string, string>;
 }
 
-/** Reads a `Content-Type`, or one range of `Accept`. */
+/** Parses a `Content-Type`, or one range of `Accept`. */
 export function mediaTypeIn(text = ""): MediaType {
   const [type = "", ...rest] = text.toLowerCase().split(";");
   const parameters = rest.map((parameter) => {
@@ -97,8 +99,9 @@ export const LINES_TYPE = "application/x-ndjson";
 export const EVENTS_TYPE = "text/event-stream";
 
 /**
- * Whether a read names event streams in `Accept`, and does not prefer lines of JSON. Every other
- * read gets the lines and never 406, because many clients ask for `application/json` by default.
+ * Returns whether a read lists event streams in `Accept` and does not prefer JSON lines. Every
+ * other read gets JSON lines and never 406, because many clients ask for `application/json` by
+ * default.
  */
 export function acceptsEvents({ accept = "" }: IncomingHttpHeaders): boolean {
   const ranges = accept.split(",").map((range) => mediaTypeIn(range));
@@ -109,7 +112,7 @@ export function acceptsEvents({ accept = "" }: IncomingHttpHeaders): boolean {
   return weightOf(EVENTS_TYPE) > 0 && weightOf(EVENTS_TYPE) >= weightOf(LINES_TYPE);
 }
 
-/** What a request does. Each kind has its own share of the port. */
+/** The kinds of request. Each kind has its own share of the port's capacity. */
 export type RequestKind = "appends" | "reads" | "event streams";
 
 export function kindOf({ headers, method }: IncomingMessage): RequestKind {
@@ -117,7 +120,7 @@ export function kindOf({ headers, method }: IncomingMessage): RequestKind {
   return method === "GET" && acceptsEvents(headers) ? "event streams" : "reads";
 }
 
-/** Whether the client waits for `100 Continue`, which HTTP/1.0 does not know. */
+/** Returns whether the client waits for `100 Continue`, which does not exist in HTTP/1.0. */
 export function awaitsContinue({ headers, httpVersion }: IncomingMessage): boolean {
   return headers.expect !== undefined && httpVersion !== "1.0";
 }

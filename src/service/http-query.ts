@@ -4,12 +4,12 @@ import { LogError } from "../common/errors.ts";
 import type { Consistency } from "../runtime/replica/reads/read-api.ts";
 import { type ReadFrom, readFromIn } from "../wire/read-from.ts";
 
-/** What a reader asks for. */
+/** The parameters of a read over HTTP. */
 interface Query {
   readonly from: ReadFrom;
   readonly limit: number;
   readonly consistency: Consistency;
-  /** The named log in which the reader got its last event. */
+  /** The id of the named log from which the reader received its last event. */
   readonly logId: string | undefined;
 }
 
@@ -33,13 +33,17 @@ export function queryOf(request: IncomingMessage): Query {
   return { from, limit, consistency, logId };
 }
 
-/** @throws LogError INVALID_ARGUMENT when there are others than `known`, or they are ambiguous */
+/**
+ * Returns the query parameters of a request.
+ * @throws LogError INVALID_ARGUMENT if a parameter is not in `known`, has several values or is not
+ *   UTF-8
+ */
 export function parametersOf(
   { url = "" }: IncomingMessage,
   known: readonly string[],
 ): URLSearchParams {
   const query = url.replace(/^[^?]*/, "");
-  // The parser would replace such bytes, and two names would become one.
+  // The parser would replace invalid UTF-8, so two different names could become the same.
   for (const [escaped] of query.matchAll(/(?:%[\da-f]{2})+/gi))
     if (!isUtf8(Buffer.from(escaped.replaceAll("%", ""), "hex")))
       throw invalid(`${escaped} in the address is not UTF-8`, "ü is %C3%BC, and % is %25");
@@ -55,7 +59,9 @@ export function parametersOf(
   return given;
 }
 
-/** The id of an event is the offset of its record; -1 stands before the first one. */
+/**
+ * Returns the position after an event. An event's id is its record's offset, or -1 before offset 0.
+ */
 function afterEvent(id: string): ReadFrom | undefined {
   return /^(-1|\d{1,15})$/.test(id) ? { offset: Number(id) + 1 } : undefined;
 }

@@ -21,22 +21,22 @@ import {
   whyBetter,
 } from "./survivors.ts";
 
-/** The copy with which a log goes on. */
+/** The choice of the copy from which a log continues. */
 export interface LogChoice {
-  /** All copies. */
+  /** All copies of the log, including the best one. */
   readonly survivors: readonly Survivor[];
   readonly best: UsableSurvivor;
-  /** Why it is the best one. */
+  /** The reason why `best` was chosen, for the operator. */
   readonly why: string;
   readonly log: RescuedLog;
 }
 
-/** The rescue of one log, from all copies that are left of it. */
+/** Rescues one log from its surviving copies. */
 export class LogRescue {
   readonly choice: LogChoice;
-  /** Where the best copy was found. */
+  /** The directory in which the best copy was found. */
   readonly place: LogPlace;
-  /** After the last entry that stays. */
+  /** The state of the log after the last entry that is kept. */
   readonly state: LogState;
   readonly #ports: RescuePorts;
   /** The other usable copies. */
@@ -56,9 +56,9 @@ export class LogRescue {
   }
 
   /**
-   * Chooses the copy that would win an election; of equal ones, that with less corruption, then the
-   * first. Writes nothing.
-   * @returns absent: no copy can be used
+   * Chooses the copy that would win an election. A tie goes to the copy with less corruption, and
+   * then to the first one. Writes nothing.
+   * @returns undefined if no copy can be used
    */
   static async plan(ports: RescuePorts, trials: readonly Trial[]): Promise<LogRescue | undefined> {
     const usable = trials.flatMap(({ place, survivor }) =>
@@ -81,7 +81,7 @@ export class LogRescue {
     }
   }
 
-  /** Voters that could elect a leader of this log; absent: there are too few. */
+  /** The surviving voters, if they are enough to elect a leader of this log, or else undefined. */
   get majority(): readonly NodeId[] | undefined {
     const { best, survivors } = this.choice;
     const { members } = best.log;
@@ -91,15 +91,16 @@ export class LogRescue {
     return [...names].filter((nodeId) => members.voters.includes(nodeId));
   }
 
-  /** One of the other copies has got another path. */
+  /** Records that one of the other copies has moved to another path. */
   moved(from: string, to: string): void {
     this.#others = this.#others.map((one) => (one.path === from ? { ...one, path: to } : one));
   }
 
   /**
-   * Carries out the plan on the best copy, which is at `place` now, except for its identity.
-   * @param controlsFor the entries that come before the last one
-   * @returns the node whose disk has it
+   * Carries out the plan on the best copy, which has been put at `place`. The caller writes the new
+   * identity afterwards.
+   * @param controlsFor returns the control entries to append before the final membership entry
+   * @returns the node whose disk holds the copy
    */
   async renew(
     place: LogPlace,
@@ -128,7 +129,10 @@ export class LogRescue {
   }
 }
 
-/** The other copies are open only while they are needed: there may be a hundred logs. */
+/**
+ * Repairs the corrupt entries of the best copy. The other copies are open only during the repair,
+ * because there may be a hundred logs.
+ */
 async function repairFromCopies(
   ports: RescuePorts,
   others: readonly LogPlace[],

@@ -12,13 +12,13 @@ import { LogRescue } from "./log-rescue.ts";
 import type { RescuePorts } from "./opened-log.ts";
 import { type Trial, tryStart } from "./survivors.ts";
 
-/** The copies of each named log that a data directory has, or lists. */
+/** The copies of each named log that any of the data directories contains or lists. */
 export type NamedCopies = ReadonlyMap<LogId, readonly Trial[]>;
 
 export interface KeptLog extends NamedLog {
-  /** Its name before the rescue, if a newer log has that one, too. */
+  /** The log's name before the rescue, if it is renamed because a newer log has the same name. */
   readonly formerName: string | undefined;
-  /** The rescued catalogue lacks it. */
+  /** True if the rescued catalogue does not list the log yet. */
   readonly isAdopted: boolean;
   readonly rescue: LogRescue;
 }
@@ -27,7 +27,7 @@ export interface LeftOutLog extends NamedLog {
   readonly why: string;
 }
 
-/** Each list is in the order of the sequences. */
+/** The plan for the named logs. Each list is in the order of the logs' creation. */
 export interface NamedPlan {
   readonly kept: readonly KeptLog[];
   readonly lost: readonly LeftOutLog[];
@@ -35,8 +35,8 @@ export interface NamedPlan {
 }
 
 /**
- * Reads every directory in `logs` that holds a log of the cluster, listed or not: the list may be
- * lost, and an interrupted rescue may have moved a copy aside.
+ * Reads every directory in `logs` that holds a log of the cluster, even if it is not listed. The
+ * list may be lost, and an interrupted rescue may have moved a copy aside.
  */
 export async function findNamedCopies(
   ports: RescuePorts,
@@ -61,14 +61,17 @@ async function tryCopy(
   const { place: root } = ofRoot;
   const { cluster, log } = identity ?? {};
   if (identity === undefined || cluster === undefined || log === undefined) return undefined;
-  // An interrupted rescue has given some logs the id of a cluster that never came to be.
+  // An interrupted rescue may have given some logs the id of a cluster that was never completed.
   const isOurs = cluster.clusterId === root.identity.cluster.clusterId || root.identity.retired;
   const hasBegun = (await ports.fileSystem.list(join(path, LOG_DIRECTORY))) !== undefined;
   if (!isOurs || !hasBegun || state === "deleting") return undefined;
   return tryStart(ports, { path, identity: { ...identity, cluster } }, ofRoot);
 }
 
-/** Decides on every log that the catalogue of `main` names, or that a directory has. */
+/**
+ * Decides whether each named log is kept, lost or deleted. It considers the logs in the catalogue
+ * of `main` and those found in the directories.
+ */
 export async function planNamedLogs(
   ports: RescuePorts,
   main: LogRescue,
@@ -83,13 +86,14 @@ export async function planNamedLogs(
     const trials = copies.get(id) ?? [];
     const known = catalogue.logs.find((log) => log.id === id);
     const name = known?.name ?? trials[0]?.place.identity.log?.name ?? id;
-    // Of two logs with one sequence, only one can be in a catalogue.
+    // If two logs have the same sequence number, a catalogue can hold only one of them.
     const last = kept.at(-1)?.id;
     if (hasDeleted(catalogue, id) || (last !== undefined && sequenceOf(last) === sequenceOf(id))) {
       deleted.push({ id, name, why: "the best default log has deleted it" });
       continue;
     }
-    // A copy without entries says nothing about the log. Of equal ones, none has to be copied.
+    // Copies without entries are ignored. Among equal copies, the one in the chosen data directory
+    // is preferred, because it does not have to be copied.
     const isOwn = ({ place }: Trial) => Number(place.path === namedLogPath(main.place.path, id));
     const begun = trials.filter(({ survivor }) => survivor.log?.last.index !== 0);
     const rescue = await LogRescue.plan(
@@ -108,8 +112,8 @@ function whyLost(trials: readonly Trial[]): string {
 }
 
 /**
- * Two logs have one name if the deletion of the older one was lost. Programs mean the newer one, so
- * the older one gets its id into its name.
+ * Makes the names unique. Two logs share a name if the deletion of the older one was lost. Clients
+ * expect the newer log, so the older one gets its id appended to its name.
  */
 function withOwnNames(logs: readonly KeptLog[]): readonly KeptLog[] {
   return logs.map((log) => {
@@ -120,7 +124,7 @@ function withOwnNames(logs: readonly KeptLog[]): readonly KeptLog[] {
   });
 }
 
-/** The log as the new catalogue has it: `node` is among its founders. */
+/** Returns the log's descriptor for the new catalogue, with `node` among its founders. */
 export function descriptorOf({ id, name, rescue }: KeptLog, node: Voter): LogDescriptor {
   const { identity, path } = rescue.place;
   const settings = settingsOf(identity.log?.settings ?? {});

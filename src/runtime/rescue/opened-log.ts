@@ -17,10 +17,10 @@ export interface RescuePorts {
   readonly random: Random;
 }
 
-/** The directory of a log: a data directory, or one in its `logs`. */
+/** The directory of a log: a data directory, or a subdirectory of its `logs` folder. */
 export interface LogPlace {
   readonly path: string;
-  /** As it was found. */
+  /** The identity that the directory had before the rescue. */
   readonly identity: JoinedIdentity;
 }
 
@@ -29,7 +29,7 @@ export interface OpenedLog {
   data: LogDirectory;
   log: WriteAheadLog;
   events: LogFailure;
-  /** To open it again. */
+  /** The ports and the place are kept so that the log can be reopened. */
   readonly ports: RescuePorts;
   readonly place: LogPlace;
 }
@@ -77,7 +77,7 @@ class LogFailure implements LogListener {
   segmentSealed(): void {}
 }
 
-/** The state after the last entry, whether it was committed or not. */
+/** Returns the state after the last entry, whether or not that entry was committed. */
 export async function stateAtEnd({ data, log }: Pick<OpenedLog, "data" | "log">) {
   const origin = originOf(data.identity.current);
   const { changes, committed, state } = await restoreState(log, data.checkpoints, origin);

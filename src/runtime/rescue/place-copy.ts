@@ -22,8 +22,9 @@ import type { LogPlace } from "./opened-log.ts";
 const RECORD_FILES = [...pairOf(HARD_STATE_FILE), ...pairOf(KNOWN_DISKS_FILE), JOURNAL_FILE];
 
 /**
- * Makes `path`, on the disk of `node`, the best copy of a named log. What is there now gets another
- * name. The identity comes last, so that an unfinished copy is never taken for a short log.
+ * Copies the best copy of a named log to `path`, on the disk of `node`. An existing directory there
+ * is renamed. The identity is written last, so that an unfinished copy is never mistaken for a
+ * short log.
  */
 export async function placeCopy(
   fileSystem: FileSystem,
@@ -48,7 +49,7 @@ function isSnapshotFile(name: string): boolean {
   return (parseCheckpointName(name) ?? manifestIndex(name)) !== undefined || isCompactedName(name);
 }
 
-/** @returns its new path */
+/** Renames a directory to a free name, and returns the new path. */
 async function moveAside(fileSystem: FileSystem, path: string): Promise<string> {
   for (let number = 1; ; number++) {
     const aside = `${path}.replaced-${number}`;

@@ -15,29 +15,29 @@ import { controlEntry, membersEntry } from "../offline-entries.ts";
 import { checkpointBefore } from "../replica/maintenance/checkpoints.ts";
 import { type LogPlace, type OpenedLog, openLog, stateAtEnd } from "./opened-log.ts";
 
-/** What becomes of the log with which the cluster goes on. */
+/** The result of repairing the copy from which the new cluster continues. */
 export interface RescuedLog {
   readonly nextOffset: Offset;
-  /** Its corrupt entries of which another directory has an intact copy. */
+  /** The corrupt entries that are repaired from an intact copy in another directory. */
   readonly repaired: readonly FaultyEntry[];
-  /** The others. */
+  /** The corrupt entries of which no directory has an intact copy. */
   readonly unreadable: readonly FaultyEntry[];
-  /** It ends before this one of them: no leader could begin with it. */
+  /** The unreadable entry at which the log is truncated, because no leader could start with it. */
   readonly cutAt: FaultyEntry | undefined;
 }
 
-/** A log that is whole, as far as the survivors can make it so. */
+/** A log that has been repaired as far as the surviving copies allow. */
 export interface RepairedLog {
   readonly result: RescuedLog;
-  /** After its last entry. */
+  /** The state after the log's last entry. */
   readonly state: LogState;
-  /** Ends it with `controls`, and with an entry that names `nodeId` alone. */
+  /** Appends `controls`, and then an entry that makes `nodeId` the only member. */
   end(term: Term, nodeId: NodeId, controls: readonly Control[]): void;
 }
 
 /**
- * Repairs the `corrupt` entries of the log from the others, and cuts it where it must end.
- * @throws FatalError("corruption") when no node could go on with the result
+ * Repairs the `corrupt` entries from the other copies, and truncates the log if it has to.
+ * @throws FatalError("corruption") if no node could continue with the result
  */
 export async function repairEntries(
   opened: OpenedLog,
@@ -60,22 +60,22 @@ export async function repairEntries(
     ({ index }) => index > committed && index <= log.tail.last.index,
   );
   if (unapplied !== undefined) throw cannotApply(opened, unapplied);
-  // A segment that was sealed keeps its end.
+  // A segment that was sealed must not grow, so the new entries go into a new segment.
   const rolling = { segmentBytes: wasSealed ? 1 : Number.MAX_SAFE_INTEGER, segmentMs: undefined };
   return {
     result: { nextOffset: log.tail.nextOffset, repaired, unreadable, cutAt },
     state,
     end(term, nodeId, controls) {
-      // The clock of this machine may be wrong; the log's last time is not.
+      // Time 0 keeps the log's last timestamp, because the clock of this machine may be wrong.
       log.append(stampBlock(log.tail, rolling, term, 0, lastEntries(state, nodeId, controls)));
     },
   };
 }
 
 /**
- * Saves the state at the end of the sealed segments, if their corrupt entries do not change it. A
- * node applies nothing after a corrupt entry that no checkpoint covers, and it may find that entry
- * before it has written a checkpoint itself.
+ * Saves a checkpoint at the end of the sealed segments, if their corrupt entries do not affect the
+ * state. A node cannot apply past a corrupt entry that no checkpoint covers, and it may find that
+ * entry before it has written a checkpoint itself.
  */
 async function checkpointSealed({ data, log }: OpenedLog): Promise<void> {
   const next = log.segments().find(({ state }) => state !== "sealed");
@@ -106,8 +106,9 @@ function corruptText({ identity, path }: LogPlace, { file, index }: FaultyEntry)
 }
 
 /**
- * The corrupt entry before which the log has to end. A sealed segment may keep one: readers stop
- * there, and the log goes on. With any other a leader cannot begin.
+ * Returns the first unreadable entry outside the sealed segments. The log must end before it,
+ * because a leader cannot start with such an entry. A sealed segment may keep a corrupt entry:
+ * readers stop there, but the log continues.
  */
 function lostEnd(log: WriteAheadLog, unreadable: readonly FaultyEntry[]): FaultyEntry | undefined {
   const open = log.segments().filter(({ state }) => state !== "sealed");
@@ -115,10 +116,10 @@ function lostEnd(log: WriteAheadLog, unreadable: readonly FaultyEntry[]): Faulty
 }
 
 /**
- * A footer proves that the next entry was committed. So that the log can end before `entry`, this
- * removes the footer before it, and its checkpoint. A node writes both again.
+ * Removes the footer just before `entry` and its checkpoint, so that the log can be truncated
+ * there. A footer would prove that the next entry was committed. A node writes both again later.
  * @returns whether there was such a footer
- * @throws FatalError("corruption") when the log cannot end there
+ * @throws FatalError("corruption") if the log cannot end there
  */
 async function unsealBefore(
   opened: OpenedLog,
@@ -157,7 +158,7 @@ async function repairFrom(
   for (const other of others) {
     const found = await other.possession(entry);
     if (found.kind !== "have") continue;
-    // A log repairs only what it knows to be corrupt, and notices it by reading.
+    // A log repairs only entries that it knows to be corrupt, and it finds that out by reading.
     await Promise.resolve(log.read(index, 1, index)).catch(unlessCorrupt);
     await log.repair(found.frame);
     return true;
@@ -170,7 +171,10 @@ function unlessCorrupt(thrown: unknown): undefined {
   return undefined;
 }
 
-/** The last one names no address: the node may start on another machine. */
+/**
+ * Builds the entries that a rescue appends. The final membership entry contains no address, because
+ * the node may start on another machine.
+ */
 function lastEntries(
   { clusterVersion }: LogState,
   nodeId: NodeId,

@@ -17,42 +17,45 @@ import {
   stateAtEnd,
 } from "./opened-log.ts";
 
-/** What the log in a directory holds, as the next start of its node would find it. */
+/** A summary of the log in a directory, as its node would find it at the next start. */
 export interface SurvivingLog {
   readonly last: EntryId;
-  /** Offset after its last record. */
+  /** The offset after the last record. */
   readonly nextOffset: Offset;
-  /** Entries up to here are known to be committed; later ones may be. */
+  /** The index up to which entries are known to be committed. Later ones may be committed too. */
   readonly committed: LogIndex;
-  /** When its newest record was appended; absent: it has none. */
+  /** The time at which the newest record was appended, or undefined if there is no record. */
   readonly newestRecordMs: number | undefined;
   readonly corrupt: readonly FaultyEntry[];
-  /** Corrupt files of the compacted log. */
+  /** The corrupt files of the compacted log. */
   readonly corruptFiles: readonly string[];
   readonly currentTerm: Term;
   readonly members: Membership;
 }
 
-/** A data directory that is left of a cluster, or the directory of a named log in it. */
+/** A surviving data directory of a cluster, or the directory of a named log in it. */
 export interface Survivor {
   readonly path: string;
   readonly nodeId: NodeId;
-  /** Absent: no node could start with it, for the reason in `note`. */
+  /** Undefined if no node could start with this log. `note` then gives the reason. */
   readonly log: SurvivingLog | undefined;
   readonly note: string | undefined;
 }
 
 export type UsableSurvivor = Survivor & { readonly log: SurvivingLog };
 
-/** A survivor, and what it takes to open its log. */
+/** The result of a trial start: the survivor, and the information needed to open its log again. */
 export interface Trial {
   readonly survivor: Survivor;
   readonly place: LogPlace;
-  /** Of the data directory; absent: its default log cannot be used. */
+  /** The identity of the data directory, or undefined if its default log cannot be used. */
   readonly disk?: Pick<DiskIdentity, "diskId" | "forgot" | "retired"> | undefined;
 }
 
-/** A start that leaves the disk as it is. A named log gets the trial of its `root`. */
+/**
+ * Opens a log as a starting node would, but without changing the disk. For a named log, `root` is
+ * the trial of its data directory.
+ */
 export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial): Promise<Trial> {
   const { path, identity } = place;
   const { nodeId, retired } = identity;
@@ -73,7 +76,10 @@ export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial
   }
 }
 
-/** Why the disk does not count in this log. One that forgot does once the log names its new id. */
+/**
+ * Returns why the disk does not count as a member of this log, or undefined if it counts. A disk
+ * that lost data counts again once the log names its new id.
+ */
 function noteOn(
   disk: Trial["disk"],
   { members }: SurvivingLog,
@@ -95,7 +101,7 @@ async function describe(
   path: string,
   { data, log }: OpenedLog,
 ): Promise<SurvivingLog> {
-  // Sealed segments are not read at a start.
+  // Opening a log does not read its sealed segments, so scrub them to find all corruption.
   for (let isRead = false; !isRead; ) isRead = (await log.scrub(SCRUB_BYTES)).roundEnded;
   const { last, nextOffset } = log.tail;
   const { committed, state } = await stateAtEnd({ data, log });
@@ -121,7 +127,10 @@ async function newestRecordMs(log: WriteAheadLog): Promise<number | undefined> {
   return (await log.locate(Offset(nextOffset - 1))).timestamp;
 }
 
-/** The highest commit index that an index entry contains. Sealed segments are committed, too. */
+/**
+ * Returns the highest commit index that an index entry records. Sealed segments count as committed
+ * too.
+ */
 async function knownCommit(
   fileSystem: FileSystem,
   path: string,
@@ -140,7 +149,10 @@ async function knownCommit(
   return known;
 }
 
-/** By the rule of an election (section 5.4.1); positive: `one` is better. */
+/**
+ * Compares two logs as an election does (Raft paper, section 5.4.1), and then by their corruption.
+ * The result is positive if `one` is better.
+ */
 export function compare(one: SurvivingLog, other: SurvivingLog): number {
   const byEnd = one.last.term - other.last.term || one.last.index - other.last.index;
   return byEnd || countCorrupt(other) - countCorrupt(one);

@@ -18,15 +18,15 @@ import { byCreation, type PlannedLog, type RestorePlan } from "./restore-plan.ts
  * nodes will do after the start.
  */
 
-/** The cluster that a restore makes. */
+/** The cluster that a restore creates. */
 export interface NewCluster {
   readonly voters: readonly Voter[];
   readonly clusterVersion: number;
-  /** Turns retention off. */
+  /** If true, retention is turned off in all logs. */
   readonly keepAll: boolean;
 }
 
-/** The named logs of the plan, with the new nodes as founders. */
+/** Returns the descriptors of the plan's named logs, with the new nodes as founders. */
 export function descriptorsOf(
   { logs: [main, ...named] }: RestorePlan,
   { voters, clusterVersion, keepAll }: NewCluster,
@@ -40,7 +40,7 @@ export function descriptorsOf(
   });
 }
 
-/** The entries that give the restored catalogue these logs and no other. */
+/** Returns the entries that make the restored catalogue list exactly these logs. */
 export function catalogueChanges(
   { logs }: RestorePlan,
   descriptors: readonly LogDescriptor[],
@@ -49,8 +49,8 @@ export function catalogueChanges(
   const [{ state, settings }] = logs;
   const { created, logs: listed } = state.catalogue;
   const isGone = (id: LogId) => !logs.some((log) => log.id === id);
-  // A log counts as deleted once the catalogue has passed its number. Until then a group would
-  // wait for such a source, and not fail.
+  // A log counts as deleted only once the catalogue has passed its sequence number. Until then, a
+  // group that reads it would wait instead of failing, so such a source is created and deleted.
   const sources = logs.flatMap((log) => log.state.cursors.all().map(({ source }) => source ?? ""));
   const unknown = [...new Set(sources)].filter((id) => isGone(id) && sequenceOf(id) > created);
   const placeholder = { name: "deleted", voters, preferred: [], settings, clusterVersion };
@@ -68,7 +68,7 @@ function deletionOf({ id }: LogDescriptor): CatalogueControl {
   return { control: "deleteLog", id };
 }
 
-/** What follows the last restored entry of `log`. */
+/** Returns the entries to append after the last restored entry of `log`. */
 export function addedEntries(
   plan: RestorePlan,
   log: PlannedLog,
@@ -81,14 +81,15 @@ export function addedEntries(
     ...(preferred.length > 0 && { preferred }),
   };
   const controls: Control[] = [];
-  // The trim that let the first segments go may come after the end. With remote storage the log
-  // names objects of the old cluster, which may be deleted by now.
+  // A trim is needed in two cases. The trim that deleted the first segments may lie after the
+  // restored end. And with remote storage, the log refers to objects of the old cluster, which may
+  // have been deleted.
   if (firstOffsetOf(log) > logStartOffset || remote !== undefined)
     controls.push({ control: "trim", logStartOffset: Offset(firstOffsetOf(log)) });
   if (keepAll && settings !== undefined)
     controls.push({ control: "settings", settings: unlimited(settings) });
   return [
-    // The log may name members of the old cluster.
+    // The new members replace those of the old cluster, if the log names any.
     ...(configuration === undefined ? [] : [membersEntry(members)]),
     ...[...controls, ...stopsOf(plan, log)].map(controlEntry),
   ];
@@ -103,7 +104,7 @@ function stopsOf({ logs }: RestorePlan, { state }: PlannedLog): readonly Control
   return stopsOfGroups(state.cursors, endOf);
 }
 
-/** What the operator must know of the groups in the new cluster, one sentence each. */
+/** Returns warnings about consumer groups that are stopped or whose next records are missing. */
 export function groupWarnings(plan: RestorePlan): readonly string[] {
   return plan.logs.flatMap((log) => {
     const { id, name, state } = log;
@@ -124,7 +125,7 @@ export function groupWarnings(plan: RestorePlan): readonly string[] {
   });
 }
 
-/** Records that are older than a log's settings allow are deleted soon after the start. */
+/** Returns a warning for each log with records that retention will delete soon after the start. */
 export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readonly string[] {
   return logs.flatMap(({ contents: { segments, end, activeBytes }, name, state }) => {
     const { retentionMs = Number.POSITIVE_INFINITY } = state.settings ?? {};

@@ -30,29 +30,28 @@ interface RestoreOptions extends RestoreRequest {
   /** The members of the new cluster, and their data directories, which must be empty. */
   readonly nodes: readonly { readonly nodeId: NodeId; readonly path: string }[];
   readonly random: Random;
-  /** Turns retention off. */
+  /** If true, retention is turned off in all logs. */
   readonly keepAll?: boolean;
-  /** Only makes the plan. */
+  /** If true, the restore only makes the plan and writes nothing. */
   readonly dryRun?: boolean;
-  /** The time, for a warning about records that retention is going to delete. */
+  /** The current time, which is used to warn about records that retention will delete. */
   readonly wallMs?: number;
 }
 
 export interface Restored extends RestorePlan {
-  /** Absent after a dry run. */
+  /** The id of the new cluster, or undefined after a dry run. */
   readonly clusterId: string | undefined;
-  /** What the operator must know besides the plan, one sentence each. */
+  /** Warnings for the operator in addition to the plan, one sentence each. */
   readonly notes: readonly string[];
 }
 
 /**
- * Makes the data directories of a new cluster that begins with the logs of backups. All entries
- * keep index, offset, term and time, and all logs their ids and first chain values. The cluster has
- * a new id and new disk ids, so that no node of the old one can join it
- * (docs/internals/formats.md).
+ * Creates the data directories of a new cluster from backups. All entries keep their index, offset,
+ * term and time, and all logs keep their id and first chain value. The cluster gets a new id and
+ * new disk ids, so that no node of the old cluster can join it (docs/internals/formats.md).
  *
- * A directory gets its identity last: a node refuses to start in one that is not complete.
- * @throws FatalError("config") when a directory is not empty, and as {@link planRestore}
+ * The identity of a directory is written last, so a node refuses to start in an incomplete one.
+ * @throws FatalError("config") if a directory is not empty, and the errors of {@link planRestore}
  */
 export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
   const { fileSystem, nodes, dryRun = false, keepAll = false, wallMs = 0 } = options;
@@ -66,7 +65,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   return { ...plan, notes, clusterId: dryRun ? undefined : await writeCluster(options, plan) };
 }
 
-/** @returns the id of the new cluster */
+/** Writes the directories of all nodes, and returns the id of the new cluster. */
 async function writeCluster(options: RestoreOptions, plan: RestorePlan): Promise<string> {
   const { backups, fileSystem, nodes, random, keepAll = false } = options;
   const clusterVersion = Math.max(...backups.map((backup) => backup.clusterVersion));
@@ -87,7 +86,7 @@ async function writeCluster(options: RestoreOptions, plan: RestorePlan): Promise
   return clusterId;
 }
 
-/** Every node gets the same entries, because they follow from the plan alone. */
+/** Writes one data directory. All nodes get the same entries, which depend only on the plan. */
 async function writeNode(
   options: RestoreOptions,
   plan: RestorePlan,

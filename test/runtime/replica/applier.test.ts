@@ -53,7 +53,7 @@ describe("an applier", () => {
 
   // Found by the first simulation with checkpoints: one append at a time is applied before the
   // next.
-  it("captures it when the segment ends after all of it was applied", () => {
+  it("captures the state of a segment that ends after all its entries were applied", () => {
     const { applier, captured } = applierOf();
     applier.appending(trims(1, 3));
     applier.commit(LogIndex(3), Term(1));
@@ -70,7 +70,7 @@ describe("an applier", () => {
     expect(captured).toEqual([]);
   });
 
-  it("forgets what waited when a snapshot replaces it", async () => {
+  it("forgets unapplied entries when a snapshot replaces them", async () => {
     const { promise, resolve } = deferred<Offset>();
     const { applier, state, captured } = applierOf(() => promise);
     applier.appending(trims(1, 5));
@@ -87,7 +87,7 @@ describe("an applier", () => {
 
 describe("an applier whose log is corrupt", () => {
   // The frame of an entry that becomes corrupt while the node runs is still in memory.
-  it("applies an entry once that waited in memory while its bytes were corrupt", () => {
+  it("applies an entry only once if it waited in memory while its bytes were corrupt", () => {
     const { applier, log, state } = applierOf();
     const applied: number[] = [];
     const once = state.apply.bind(state);

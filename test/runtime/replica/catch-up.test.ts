@@ -5,7 +5,7 @@ import { SmallCluster } from "./maintenance/small-cluster.ts";
 const MESSAGE_BYTES = 1024;
 
 describe("a follower that was restarted", () => {
-  it.each([1, 2, 3])("receives what it lacks once (seed %i)", async (seed) => {
+  it.each([1, 2, 3])("receives each missing entry only once (seed %i)", async (seed) => {
     const options = { maxAppendEntriesBytes: MESSAGE_BYTES, maxInflightMessages: 64 };
     const cluster = await SmallCluster.started(seed, {}, options);
     await cluster.fill(1);

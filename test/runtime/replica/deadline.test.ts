@@ -35,7 +35,7 @@ describe("the deadline", () => {
     expect(reachedAtMs).toEqual([100]);
   });
 
-  it("can move in both directions; only the last one counts", () => {
+  it("can be moved earlier or later, and only the last setting counts", () => {
     const { deadline: it, reachedAtMs, runAll } = deadline();
     for (const atMs of [100, 300, 50, 200]) it.set(atMs);
     runAll();

@@ -100,7 +100,7 @@ class Bench {
 }
 
 describe("the repair of corrupt entries", () => {
-  it("writes back what any peer has, and reports to the core what is still corrupt", async () => {
+  it("writes back a copy from any peer, and tells the core what is still corrupt", async () => {
     const bench = new Bench([4, 9], (peer, index) =>
       Promise.resolve(peer === "n3" ? have(frameAt(index)) : dontHave),
     );
@@ -111,7 +111,7 @@ describe("the repair of corrupt entries", () => {
     expect(bench.firstFaulty[0]).toBe(4);
   });
 
-  it("asks a leader that it does not know yet, and reports whom the entry names", async () => {
+  it("asks a leader that is not a known member, and reports the entry's members", async () => {
     const membership = { voters: ["n1", "n4"], nodes: [] };
     const stamp = { ...frameAt(4).header, type: "config" as const, recordCount: 0 };
     const frame = encodeFrame(stamp, encodeMembers(membership), 4);
@@ -124,7 +124,7 @@ describe("the repair of corrupt entries", () => {
     expect(read).toMatchObject({ index: 4, membership });
   });
 
-  it("does not take another entry of the same index", async () => {
+  it("rejects a different entry with the same index", async () => {
     const bench = new Bench([4], () => Promise.resolve(have(frameAt(4, "something else"))));
     bench.repair.start();
     await until(() => bench.asked > 6);
@@ -134,7 +134,7 @@ describe("the repair of corrupt entries", () => {
     await until(() => bench.repaired.length === 1);
   });
 
-  it("takes no corrupt bytes from a peer", async () => {
+  it("rejects corrupt bytes from a peer", async () => {
     const rotten = frameAt(4);
     rotten.bytes[rotten.bytes.length - 1] = 0;
     const bench = new Bench([4], () => Promise.resolve(have(rotten)));
@@ -180,7 +180,7 @@ describe("the repair of corrupt entries", () => {
   });
 
   // It waited a second for a peer that was still starting, although another one had answered.
-  it("does not wait for a peer that does not answer once another one has", async () => {
+  it("does not wait for a silent peer once another peer has answered", async () => {
     const silent = new Promise<FetchAnswer>(() => undefined);
     const bench = new Bench([4, 9], (peer, index) =>
       peer === "n2" ? silent : Promise.resolve(have(frameAt(index))),
@@ -189,7 +189,7 @@ describe("the repair of corrupt entries", () => {
     await until(() => bench.faulty.length === 0);
   });
 
-  it("continues when the entry was truncated and another one is corrupt there", async () => {
+  it("continues if the entry was truncated and its replacement is corrupt too", async () => {
     const bench = new Bench([4], () => Promise.resolve(have(frameAt(4))));
     bench.refuses = true;
     bench.repair.start();

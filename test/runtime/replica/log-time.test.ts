@@ -81,7 +81,7 @@ describe("the time that a leader stamps with", () => {
     expect(clocks.lead(60)).toBe(0);
   });
 
-  it("is not its own clock just because it leads, when it is no voter any more", () => {
+  it("ignores its own clock when it is not a voter any more", () => {
     clocks.skews = { n1: DAY_MS, n2: 0 };
     clocks.lastMs = clocks.today;
     clocks.started(["n2"]);
@@ -108,7 +108,7 @@ describe("the time that a leader stamps with", () => {
     expect(clocks.lastMs).toBe(clocks.today);
   });
 
-  it("is that of the two others where a new leader's own clock is wrong", () => {
+  it("is the time of the two other nodes if a new leader's own clock is wrong", () => {
     clocks.skews["n1"] = 300 * DAY_MS;
     clocks.hear();
     expect(clocks.time.nowMs(clocks.today - DAY_MS)).toBe(clocks.today);
@@ -126,7 +126,7 @@ describe("the time that a leader stamps with", () => {
 });
 
 describe("records that are stamped before a majority of clocks is known", () => {
-  it("do not count as old as the log's last entry", () => {
+  it("do not count as being as old as the log's last entry", () => {
     clocks.lastMs = clocks.today - DAY_MS;
     clocks.skews = { n1: 0, n2: undefined, n3: undefined };
     clocks.lastMs = clocks.time.stampMs(clocks.lastMs);
@@ -136,14 +136,14 @@ describe("records that are stamped before a majority of clocks is known", () => 
     expect(clocks.lastMs).toBe(clocks.today);
   });
 
-  it("have this node's time where the log is empty", () => {
+  it("get this node's time if the log is empty", () => {
     clocks.skews = { n1: 5, n2: undefined, n3: undefined };
     expect(clocks.time.stampMs(0)).toBe(clocks.today + 5);
   });
 });
 
-describe("ages", () => {
-  it("count once a majority has confirmed the log's time for ten seconds", () => {
+describe("the age of records", () => {
+  it("counts once a majority has confirmed the log time for ten seconds", () => {
     clocks.lastMs = clocks.today - DAY_MS;
     clocks.run(10);
     expect(clocks.time.confirmedMs(clocks.lastMs)).toBeUndefined();
@@ -157,7 +157,7 @@ describe("a time period", () => {
     ["ahead", 30 * DAY_MS],
     ["back", -30 * DAY_MS],
     ["a little more than a minute ahead", MINUTE_MS + 1000],
-  ])("starts when all clocks go %s, after ten seconds", (_what, jump) => {
+  ])("starts ten seconds after all clocks go %s", (_what, jump) => {
     clocks.run(3);
     clocks.skews = { n1: jump, n2: jump, n3: jump };
     expect(clocks.lead(9)).toBe(0);
@@ -174,7 +174,7 @@ describe("a time period", () => {
     expect(clocks.lastMs).toBe(clocks.today);
   });
 
-  it("starts for a new leader, too, that knows the log's time from the last leader", () => {
+  it("also starts under a new leader that has the log time from the previous one", () => {
     clocks.time.received(clocks.today - 30 * DAY_MS);
     clocks.lastMs = clocks.today - 31 * DAY_MS;
     clocks.hear();
@@ -182,7 +182,7 @@ describe("a time period", () => {
     expect(clocks.lead(60)).toBe(1);
   });
 
-  it("does not start because nobody wrote for a long time, whichever node leads next", () => {
+  it("does not start after a long idle time, whichever node leads next", () => {
     clocks.time.received(clocks.today);
     clocks.lastMs = clocks.today - 30 * DAY_MS;
     expect(clocks.lead(60)).toBe(0);
@@ -193,14 +193,14 @@ describe("a time period", () => {
     expect(clocks.lastMs).toBe(clocks.today);
   });
 
-  it("does not start because a leader sent a time that no clock confirms", () => {
+  it("does not start when a leader sent a time that no clock confirms", () => {
     clocks.time.received(Number.MAX_SAFE_INTEGER);
     clocks.lastMs = clocks.today - 5000;
     expect(clocks.lead(60)).toBe(0);
     expect(clocks.lastMs).toBe(clocks.today);
   });
 
-  it("does not start for each jump of clocks that jump again and again", () => {
+  it("does not start at every jump when the clocks keep jumping", () => {
     clocks.run(3);
     let periods = 0;
     for (let at = 0; at < 300; at++) {
@@ -223,7 +223,7 @@ describe("a time period", () => {
     expect(clocks.lastMs).toBe(clocks.today - DAY_MS);
   });
 
-  it("does not start below cluster version 2: timestamps wait for the clocks", () => {
+  it("does not start below cluster version 2, where timestamps wait for the clocks", () => {
     clocks.lastMs = clocks.today + DAY_MS;
     clocks.run(20);
     expect(clocks.time.isOutdated(clocks.lastMs)).toBe(true);

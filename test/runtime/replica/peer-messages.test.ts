@@ -134,7 +134,7 @@ describe("frames from a peer", () => {
     expect(() => receive(3, [other])).toThrow("offsets have no gaps");
   });
 
-  it("name the entry that has another history here", () => {
+  it("cause an error that names the entry whose chain differs here", () => {
     const end = endAt(3);
     if (end === undefined) throw new Error("there are four frames");
     const twin = frameAfter(end, { timestamp: 51 });
@@ -235,7 +235,7 @@ describe("a term far above the node's own", () => {
     expect(events).toEqual([]);
   });
 
-  it("is asked for once a second, however often somebody claims it", async () => {
+  it("is checked at most once a second, however often somebody claims it", async () => {
     const { confirmations, handshakes, scheduler, settle } = asking({});
     for (let claims = 0; claims < 100; claims++) confirmations.confirmTerm("n2", Term(7_000_000));
     await settle();
@@ -247,7 +247,7 @@ describe("a term far above the node's own", () => {
 });
 
 describe("a divergence", () => {
-  it("that the peer does not confirm has no effect", async () => {
+  it("has no effect if the peer does not confirm it", async () => {
     const { confirmations, asked, failures, scheduler, settle } = asking({});
     confirmations.confirmDivergence("n2", named(THEIRS));
     await settle();
@@ -256,7 +256,7 @@ describe("a divergence", () => {
     expect(failures).toEqual([]);
   });
 
-  it("ends the node when the peer has the other entry, and was asked for the same", async () => {
+  it("stops the node if the peer confirms it, after asking the peer in turn", async () => {
     const has = { entry: { kind: "have" as const, frame: THEIRS.bytes } };
     const { confirmations, asked, failures, scheduler, settle } = asking(has);
     confirmations.confirmDivergence("n2", named(THEIRS));
@@ -267,7 +267,7 @@ describe("a divergence", () => {
     expect(failures).toEqual([expect.stringContaining("entry 5 of term 2 has another history")]);
   });
 
-  it("is not proved by bytes that are another entry", async () => {
+  it("is not confirmed by the bytes of a different entry", async () => {
     const has = { entry: { kind: "have" as const, frame: OURS.bytes } };
     const { confirmations, failures, scheduler, settle } = asking(has);
     confirmations.confirmDivergence("n2", named(THEIRS));

@@ -134,7 +134,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     for (const node of bench.nodes) expect(await bench.records(node)).toHaveLength(61);
   });
 
-  it("is not called lost while a node is down, and the others take appends", async () => {
+  it("is not reported as lost while a node is down, and appends continue", async () => {
     const bench = await withSealedEntry(3);
     await bench.startAll([bench.host("n1"), bench.host("n2")]);
     await bench.until("both have asked", () =>
@@ -148,7 +148,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     });
   });
 
-  it("lets appends go on when there are more of them than are asked for at once", async () => {
+  it("does not stop appends, even with more such entries than one round requests", async () => {
     const bench = await Bench.of(2);
     await bench.fill(60);
     const first = await bench.indexOf(0);
@@ -178,7 +178,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     await bench.whole();
   });
 
-  it("of a named producer keeps its sequence, and is deleted by a trim", async () => {
+  it("does not lose a named producer's sequence, and is deleted by a trim", async () => {
     const bench = await Bench.of(1);
     let leader = await bench.leader();
     const { id, epoch } = await bench.result(
@@ -198,7 +198,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     });
   });
 
-  it("fails reads by key with its place, until it is trimmed", async () => {
+  it("fails reads by key with an error that names its place, until it is trimmed", async () => {
     const bench = await withSealedEntry(1, { cleanupPolicy: "compact" });
     await bench.startAll();
     await bench.lost();
@@ -217,32 +217,35 @@ describe("an entry of a sealed segment that no node has intact", () => {
 });
 
 describe("an entry after the last checkpoint that no node has intact", () => {
-  it.each(SIZES)("stops the log with its cause, in a cluster of %i", async (nodes) => {
-    const bench = await Bench.of(nodes);
-    await bench.fill(4);
-    await bench.corrupt([await bench.indexOf(2)]);
-    await bench.startAll();
-    await bench.lost();
-    // Leaders come and go: the answer must be the same in every role.
-    for (let round = 0; round < 10; round++) {
-      for (const node of bench.nodes) {
-        expect(node.defaultLog.healthy).toBe(false);
-        expect(node.defaultLog.status().waiting).toMatch(/offset 2 is corrupt.*balsa rescue/);
-        expect(await bench.appendOnce(node)).toMatchObject(CORRUPT);
-        await expect(bench.read(node, 0)).rejects.toMatchObject(CORRUPT);
+  it.each(SIZES)(
+    "stops the log with an error that names the cause, in a cluster of %i",
+    async (nodes) => {
+      const bench = await Bench.of(nodes);
+      await bench.fill(4);
+      await bench.corrupt([await bench.indexOf(2)]);
+      await bench.startAll();
+      await bench.lost();
+      // Leaders come and go: the answer must be the same in every role.
+      for (let round = 0; round < 10; round++) {
+        for (const node of bench.nodes) {
+          expect(node.defaultLog.healthy).toBe(false);
+          expect(node.defaultLog.status().waiting).toMatch(/offset 2 is corrupt.*balsa rescue/);
+          expect(await bench.appendOnce(node)).toMatchObject(CORRUPT);
+          await expect(bench.read(node, 0)).rejects.toMatchObject(CORRUPT);
+        }
+        await bench.simulation.runFor(300);
       }
-      await bench.simulation.runFor(300);
-    }
-    bench.simulation.kill(bench.host("n1"));
-    bench.flip("n1");
-    await bench.restarted(bench.host("n1"));
-    expect(await bench.append("k", "v")).toMatchObject({ offset: 4 });
-    await bench.until("all are healthy", () =>
-      bench.nodes.every((node) => node.defaultLog.healthy),
-    );
-  });
+      bench.simulation.kill(bench.host("n1"));
+      bench.flip("n1");
+      await bench.restarted(bench.host("n1"));
+      expect(await bench.append("k", "v")).toMatchObject({ offset: 4 });
+      await bench.until("all are healthy", () =>
+        bench.nodes.every((node) => node.defaultLog.healthy),
+      );
+    },
+  );
 
-  it("names the node that is down, and is not called lost", async () => {
+  it("is not reported as lost while a node is down, and the error names that node", async () => {
     const bench = await Bench.of(3);
     await bench.fill(4);
     await bench.corrupt([await bench.indexOf(2)]);
@@ -296,7 +299,7 @@ describe("a last entry with a corrupt header that only one of two voters has", (
     expect(await bench.append("k", "v")).toMatchObject({ offset: 0 });
   });
 
-  it("stops the log with the way out if it may name other members", async () => {
+  it("stops the log and says what to do if it may change the membership", async () => {
     const { bench, node } = await withLastEntry((leader) => {
       leader.defaultLog
         .replica()

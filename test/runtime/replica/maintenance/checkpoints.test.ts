@@ -11,7 +11,7 @@ import type { SegmentStatus } from "../../../../src/storage/types.ts";
 import { checkpointsAt, ControlLog, trimBy } from "./control-log.ts";
 
 describe("the state that a start restores", () => {
-  it("is that of the newest checkpoint, and a corrupt one is to be saved again", async () => {
+  it("comes from the newest checkpoint, and lists corrupt ones to be saved again", async () => {
     const restored = await restoreState(
       new ControlLog(14).store,
       checkpointsAt([3, 9], [6]),
@@ -25,7 +25,7 @@ describe("the state that a start restores", () => {
   // Found by reading: sealed segments are not read at boot, so the replay from before a corrupt
   // checkpoint may be the first to meet corruption. It went on without that entry: state and
   // checkpoint lacked its word.
-  it("is that of the newest checkpoint alone when an earlier entry turns out corrupt", async () => {
+  it("comes from the newest checkpoint alone if an earlier entry is corrupt", async () => {
     const log = new ControlLog(14, 9);
     const restored = await restoreState(log.store, checkpointsAt([3, 9], [6]), FIRST_ORIGIN);
     expect(restored.state.logStartOffset).toBe(trimBy(9));
@@ -43,7 +43,7 @@ describe("the state that a start restores", () => {
 });
 
 describe("the state at the end of a segment", () => {
-  it("is computed from the checkpoint before it and the controls between", async () => {
+  it("is computed from the previous checkpoint and the control entries since", async () => {
     const image = await deriveImage(
       new ControlLog(12).store,
       checkpointsAt([3]),
@@ -53,7 +53,7 @@ describe("the state at the end of a segment", () => {
     expect(image.logStartOffset).toBe(trimBy(9));
   });
 
-  it("is not computed while an entry between is corrupt", async () => {
+  it("is not computed while one of those entries is corrupt", async () => {
     const log = new ControlLog(12, 9);
     const made = deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
     await expect(made).rejects.toMatchObject({ code: "CORRUPT" });
@@ -68,7 +68,7 @@ describe("the state at the end of a segment", () => {
   });
 
   // Found by reading: controls of the deleted segments were missing in the checkpoint of an object.
-  it("is found again for an object when segments were deleted meanwhile", async () => {
+  it("is computed again for an upload if segments were deleted meanwhile", async () => {
     const log = new ControlLog(12);
     const directory = { checkpoints: checkpointsAt([3]), identity: { current: {} } };
     const context = { directory, log } as unknown as Parameters<typeof checkpointBefore>[0];
@@ -81,7 +81,7 @@ describe("the state at the end of a segment", () => {
     expect(state?.logStartOffset).toBe(trimBy(9));
   });
 
-  it("does not read entries after it", async () => {
+  it("is computed without reading later entries", async () => {
     const log = new ControlLog(12, 10);
     const image = await deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
     expect(image.logStartOffset).toBe(trimBy(9));

@@ -56,7 +56,7 @@ describe("the cleaner", () => {
 
   // Found by reading: the checkpoint of a snapshot that is about to be installed was being saved
   // while this was decided, and was removed as soon as it was there. The log then began at it.
-  it("keeps a checkpoint that is being saved while it decides", async () => {
+  it("keeps a checkpoint that is being saved during the pruning", async () => {
     const store = new TurnsOfCheckpoints([3, 6, 9, 12]);
     store.before = () => void store.indexes.push(40);
     const cleaner = cleanerWith(store);
@@ -128,7 +128,7 @@ function trimmedWhileCompacting(space = { spareBytes: 1e9, check: async () => {}
 }
 
 describe("a compaction", () => {
-  it("gets the room that the disk has when it begins", async () => {
+  it("may use the disk space that is free when it begins", async () => {
     const space = { spareBytes: 9000, check: async () => void (space.spareBytes = 4000) };
     const { cleaner, runs } = trimmedWhileCompacting(space);
     cleaner.wake();
@@ -138,10 +138,10 @@ describe("a compaction", () => {
   });
 });
 
-describe("a compaction that segments wait for", () => {
+describe("a compaction that delays the deletion of segments", () => {
   // Found by reading: where trims were faster than a run, every run was given up for eight
   // segments, and none ever ended.
-  it("is aborted for them, but the next one may keep twice as many", async () => {
+  it("is aborted, but the next one may delay twice as many segments", async () => {
     const { cleaner, trim, runs, segments } = trimmedWhileCompacting();
     cleaner.wake();
     await turns(20);

@@ -12,7 +12,7 @@ describe("compaction", () => {
     deleteRetentionMs: 0,
   };
 
-  it("keeps on every node the newest record of every key", async () => {
+  it("keeps the newest record of every key on every node", async () => {
     const cluster = await SmallCluster.started(11, settings);
     const map = new Map<string, string>();
     for (let i = 0; i < 150; i++) {
@@ -58,7 +58,7 @@ describe("compaction", () => {
     });
   });
 
-  it("waits for room on a disk that is low, and then goes on", async () => {
+  it("waits while the disk is low on space, and then continues", async () => {
     const cluster = await SmallCluster.started(17, { ...settings, minCleanableDirtyRatio: 0.01 });
     const { maintenance } = (await cluster.leader()).defaultLog.replica();
     await cluster.result(maintenance.changeSettings({ snapshotMaxRecordBytes: 1e9 }));
@@ -87,7 +87,7 @@ describe("compaction", () => {
   });
 
   /** An operator who wants it compacted now lowers the ratio; that alone must do. */
-  it("does not compact below the dirty ratio, until that is lowered", async () => {
+  it("does not run below the dirty ratio, until the ratio is lowered", async () => {
     const cluster = await SmallCluster.started(16, { ...settings, snapshotMaxRecordBytes: 1e6 });
     const leader = await cluster.leader();
     await cluster.fill(100);
@@ -133,7 +133,7 @@ describe("compaction", () => {
     expect([...starts]).toEqual([0]);
   });
 
-  it("finds records by offset and by time", async () => {
+  it("leaves records that can be found by offset and by time", async () => {
     const cluster = await SmallCluster.started(13, settings);
     await cluster.fill(150);
     await cluster.agreed();

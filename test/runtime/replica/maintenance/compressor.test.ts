@@ -104,7 +104,7 @@ describe("the compression of cold files", () => {
     expect(names()).toEqual([second?.file]);
   });
 
-  it("does not try a file again that gets no smaller or is corrupt", async () => {
+  it("does not retry a file that does not shrink or is corrupt", async () => {
     for (const kind of ["larger", "corrupt"] as const) {
       const { log, traced, untilDone, names } = bench(() => ({ kind }));
       await untilDone();

@@ -17,7 +17,7 @@ function startCheckpoint(host: SimHost, prev: number): string {
 describe("a node whose checkpoint at the log's start is corrupt", () => {
   // The state at a later start is made of that one, unless a newer checkpoint is there: they stay
   // as long as nothing can go.
-  it("deletes segments nevertheless", async () => {
+  it("still deletes segments", async () => {
     const cluster = await SmallCluster.started(31, { retentionBytes: 12_000 });
     await cluster.fill(120);
     await cluster.agreed();

@@ -40,13 +40,16 @@ async function filled(segmentBytes: number, settings: Partial<LogSettings>) {
 }
 
 describe("a log without appends", () => {
-  it.each(CASES)("comes to rest with segments of %i bytes and %j", async (bytes, settings) => {
-    const { simulation, lastIndex } = await filled(bytes, settings);
-    await simulation.runFor(20_000);
-    const before = lastIndex();
-    await simulation.runFor(20_000);
-    expect(lastIndex()).toBe(before);
-  });
+  it.each(CASES)(
+    "stops adding entries, with segments of %i bytes and %j",
+    async (bytes, settings) => {
+      const { simulation, lastIndex } = await filled(bytes, settings);
+      await simulation.runFor(20_000);
+      const before = lastIndex();
+      await simulation.runFor(20_000);
+      expect(lastIndex()).toBe(before);
+    },
+  );
 
   it("is read from the record at its start, not from older entries in the store", async () => {
     const options = { nodes: 1, segmentBytes: 256, remoteStorage: true };

@@ -107,7 +107,7 @@ describe("segments without records, before the first record", () => {
 });
 
 describe("retention by age", () => {
-  it("empties a log without appends, and starts a new segment for that", async () => {
+  it("empties an idle log, and starts a new segment to do so", async () => {
     const cluster = await SmallCluster.started(3, { retentionMs: 30_000 });
     await cluster.fill(15);
     await cluster.simulation.runFor(20_000);
@@ -137,7 +137,7 @@ describe("a leader whose clock is wrong", () => {
 });
 
 describe("an active segment", () => {
-  it("ends at its age although nobody appends, once", async () => {
+  it("is rolled once when it is old enough, even without appends", async () => {
     const cluster = await SmallCluster.started(4, { segmentMs: 10_000 });
     await cluster.fill(3);
     await cluster.simulation.runFor(60_000);
@@ -171,7 +171,7 @@ describe("a restart", () => {
     await cluster.until("all start at the same offset", () => new Set(cluster.starts).size === 1);
   });
 
-  it("of all nodes at once loses no committed decision", async () => {
+  it("loses no committed decision if all nodes restart at once", async () => {
     const cluster = await SmallCluster.started(6, { retentionBytes: 6000 });
     await cluster.fill(80);
     await cluster.agreed();
@@ -213,7 +213,7 @@ describe("a corrupt checkpoint", () => {
   });
 });
 
-describe("a follower that was away while the log shrank", () => {
+describe("a follower that was down while old segments were deleted", () => {
   it("receives a snapshot and ends with the same bytes", async () => {
     const cluster = await SmallCluster.started(9, { retentionBytes: 6000 });
     await cluster.fill(20);
@@ -236,7 +236,7 @@ describe("a follower that was away while the log shrank", () => {
     expect(Object.keys(logFiles(host)).length).toBeGreaterThan(2);
   });
 
-  it("keeps back segments while it is live, up to the limit", async () => {
+  it("holds back the deletion of segments while it is live, up to the limit", async () => {
     const cluster = await SmallCluster.started(10, { retentionBytes: 4096 });
     await cluster.fill(20);
     const host = await cluster.follower();

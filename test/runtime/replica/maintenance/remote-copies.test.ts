@@ -60,7 +60,7 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
 }
 
 describe("a log whose old part is in the remote storage", () => {
-  it("is whole in a backup, and a restored cluster makes its own copies", async () => {
+  it("is complete in a backup, and a restored cluster makes its own copies", async () => {
     const old = await filled(1, 100);
     const { clusterId } = (await old.leader()).defaultLog.status();
     const disk = new SimDisk();
@@ -94,7 +94,7 @@ describe("a log whose old part is in the remote storage", () => {
     for (const node of restored.nodes) expect(await restored.offsetsOf(node)).toEqual(upTo(110));
   });
 
-  it("is whole after a rescue, which copies what only the old cluster had stored", async () => {
+  it("is complete after a rescue, which copies the old cluster's objects", async () => {
     const cluster = await filled(3, 100);
     const { clusterId } = (await cluster.leader()).defaultLog.status();
     const { hosts } = cluster.simulation;

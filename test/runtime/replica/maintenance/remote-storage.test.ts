@@ -38,7 +38,7 @@ describe("a log with remote storage", () => {
     }
   });
 
-  it("goes on after crashes of its leaders, and gives up what they had begun", async () => {
+  it("continues after its leaders crash, and abandons their unfinished uploads", async () => {
     const cluster = await RemoteCluster.with(3);
     for (let round = 0; round < 8; round++) {
       await cluster.fill(20);
@@ -61,7 +61,7 @@ describe("a log with remote storage", () => {
 
   // Found by reading: a copy of a cluster, or one whose disks were set back, deleted what only the
   // store had of the newer log.
-  it("reports objects that it does not name, and leaves them alone", async () => {
+  it("reports unknown objects, and does not delete them", async () => {
     const cluster = await RemoteCluster.with(12);
     const leader = await cluster.leader();
     const { clusterId } = leader.defaultLog.status();
@@ -102,7 +102,7 @@ describe("a log with remote storage", () => {
     });
   });
 
-  it("serves new records while the store is away, and refuses old ones", async () => {
+  it("serves new records while the store is unreachable, and refuses old ones", async () => {
     const cluster = await RemoteCluster.with(5);
     await cluster.fill(60);
     await cluster.moved();
@@ -125,7 +125,7 @@ describe("a log with remote storage", () => {
     expect(await cluster.offsetsOf(node)).toEqual(upTo(120));
   });
 
-  it("gives a new disk the newest part only, and all can be read there", async () => {
+  it("sends a new disk only the newest part, and that node can read everything", async () => {
     const cluster = await RemoteCluster.with(6);
     await cluster.fill(100);
     await cluster.moved();
@@ -153,7 +153,7 @@ describe("a log with remote storage", () => {
     for (const node of whole) expect(await cluster.offsetsOf(node)).toEqual(upTo(100));
   });
 
-  it("gets back from the store what is corrupt on all nodes", async () => {
+  it("repairs from the store an entry that is corrupt on all nodes", async () => {
     const cluster = await RemoteCluster.with(9, { remoteStorageEnable: true });
     await cluster.fill(60);
     await cluster.until("most segments are in the store", () => cluster.store.objects.size > 3);
@@ -174,7 +174,7 @@ describe("a log with remote storage", () => {
   });
 
   // Found by reading: nodes could never delete their copies of what came after the lost object.
-  it("stores a segment again whose object is lost, while the leader has a copy", async () => {
+  it("uploads a segment again if its object is lost and the leader has a copy", async () => {
     const cluster = await RemoteCluster.with(13, { remoteStorageEnable: true });
     await cluster.fill(60);
     await cluster.until("most segments are in the store", () => cluster.store.objects.size > 3);
@@ -189,7 +189,7 @@ describe("a log with remote storage", () => {
   });
 
   // Found by reading: `balsa snapshot trigger` let nodes delete all that the store had.
-  it("keeps on the nodes what local retention keeps, also after a snapshot", async () => {
+  it("obeys local retention even after a snapshot", async () => {
     const cluster = await RemoteCluster.with(10, { remoteStorageEnable: true });
     await cluster.fill(60);
     const leader = await cluster.leader();
@@ -206,7 +206,7 @@ describe("a log with remote storage", () => {
       expect(node.defaultLog.status().segments[0]?.baseOffset).toBe(0);
   });
 
-  it("has no local retention while older nodes would drop that setting", () => {
+  it("refuses local retention while older nodes would drop that setting", () => {
     const state = { clusterVersion: 3, settings: DEFAULT_LOG_SETTINGS };
     const context = testReplicaContext({ state });
     const problem = (changes: Partial<LogSettings>) => remoteStorageProblem(context, changes);
@@ -216,7 +216,7 @@ describe("a log with remote storage", () => {
     expect(problem({ localRetentionMs: 1000 })).toBeUndefined();
   });
 
-  it("says so when the leader has no store", async () => {
+  it("reports a leader that has no store", async () => {
     const cluster = new RemoteCluster(11);
     cluster.others.clear();
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
@@ -230,7 +230,7 @@ describe("a log with remote storage", () => {
     ]);
   });
 
-  it("is refused where the log is compacted by key, and the other way round", async () => {
+  it("cannot be combined with compaction by key, whichever is set first", async () => {
     const cluster = await RemoteCluster.with(8);
     await cluster.fill(60);
     await cluster.moved();

@@ -16,7 +16,7 @@ function told(changes: Partial<RetentionStatusInput>): readonly string[] {
 const mark = (index: number) => ({ index: LogIndex(index), timestamp: NOW_MS });
 
 describe("the retention status of a segment", () => {
-  it("names the missing limits, without any", () => {
+  it("says so if no retention limit is set", () => {
     expect(told({ segments: segmentsOf(2) })).toEqual([
       "0.log retained: neither retention.ms nor retention.bytes is set",
       "1.log active: takes appends; 1000 B of 1000 B",
@@ -43,7 +43,7 @@ describe("the retention status of a segment", () => {
     expect(looks / 500).toBeLessThan(50);
   });
 
-  it("says that it is deleted next, for a limit, for a trim, or because it is compacted", () => {
+  it("says that it is deleted next because of a limit, a trim or a compaction", () => {
     const byBytes = told({ settings: settingsOf({ retentionBytes: 4000 }) });
     expect(byBytes[0]).toBe("0.log goes next: retention.bytes no longer keeps it");
     expect(told({ logStartOffset: Offset(10), snapshot: mark(10) })[0]).toBe(
@@ -78,7 +78,7 @@ describe("the retention status of a segment", () => {
     ]);
   });
 
-  it("comes from a closed list, compacted segments first", () => {
+  it("has a reason from a fixed list, and compacted segments come first", () => {
     const compacted = segmentsOf(3).slice(0, 1);
     const segments = segmentsOf(3).slice(1);
     const statuses = retentionStatusOf({

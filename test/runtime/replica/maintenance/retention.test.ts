@@ -104,7 +104,7 @@ describe("the segments that a leader lets expire", () => {
 describe("a follower that is behind", () => {
   const settings = settingsOf({ retentionBytes: 1000 });
 
-  it("keeps back segments that it lacks while it is live", () => {
+  it("holds back the segments that it lacks while it is live", () => {
     expect(proposals({ settings, followers: [follower(40), follower(15)] })).toEqual({
       snapshot: 10,
       trim: 10,
@@ -115,7 +115,7 @@ describe("a follower that is behind", () => {
     });
   });
 
-  it("keeps back segments up to the limit", () => {
+  it("holds back segments only up to the limit", () => {
     const segments = segmentsOf(MAX_HELD_BACK_SEGMENTS + 4);
     const { trim, expired, goes, heldFor } = decideRetention(
       inputOf({ settings, segments, followers: [follower(0)] }),

@@ -41,7 +41,7 @@ class Clocks extends SmallCluster {
 }
 
 describe("a log whose clocks were 30 days ahead", () => {
-  it("has right timestamps soon after their correction, and can be searched by them", async () => {
+  it("has correct, searchable timestamps soon after the clocks are corrected", async () => {
     const clocks = await Clocks.started(21, {});
     await clocks.append("ahead", "0");
     expect((await clocks.stampOf(0)) - clocks.today).toBeGreaterThan(29 * DAY_MS);
@@ -61,7 +61,7 @@ describe("a log whose clocks were 30 days ahead", () => {
     }
   });
 
-  it("deletes records by their age since then, also after a restart of all nodes", async () => {
+  it("counts the age of records from the correction, even after all nodes restart", async () => {
     const clocks = await Clocks.started(22, { retentionMs: 30_000, segmentMs: 5000 });
     await clocks.fill(12);
     for (const host of clocks.simulation.running) clocks.simulation.kill(host);

@@ -36,7 +36,7 @@ describe("the hash of keys", () => {
 describe("the newest records", () => {
   const needAll = () => true;
 
-  it("are those of a map, also beyond 32 bits", () => {
+  it("match those of a Map, even with offsets beyond 32 bits", () => {
     const random = seededRandom(7);
     const records = new NewestRecords(random, 1e6, needAll);
     const expected = new Map<string, object>();
@@ -64,7 +64,7 @@ describe("the newest records", () => {
     expect(records.size).toBeLessThanOrEqual(10_000);
   });
 
-  it("refuse a key beyond the limit, and still take newer records of the others", () => {
+  it("refuse a new key beyond the limit, but still update the existing keys", () => {
     const records = new NewestRecords(seededRandom(1), 2, needAll);
     expect([records.set(bytes("a"), 0, false), records.set(bytes("b"), 1, false)]).toEqual([
       "added",
@@ -174,7 +174,7 @@ describe("the key index", () => {
     expect([await log.newest("b"), await log.newest("d")]).toEqual([5, "absent"]);
   });
 
-  it("finds the keys of a prefix, until they take too much memory", async () => {
+  it("finds the keys of a prefix, unless the keys take too much memory", async () => {
     const log = new KeyedLog(keyBudgets(100, 8192));
     log.append("a0=1", "a1=1", "b=1", "a2=1", "a3=1", "a1=2", "a2");
     log.logStartOffset = Offset(1);
@@ -185,7 +185,7 @@ describe("the key index", () => {
     expect(log.index.offsetsOf(bytes("a"))).toBeUndefined();
   });
 
-  it("does not show what is trimmed", async () => {
+  it("does not return trimmed records", async () => {
     const log = new KeyedLog();
     log.append("a=1", "b=1");
     log.logStartOffset = Offset(1);
@@ -201,7 +201,7 @@ describe("the key index", () => {
     expect(await log.newest("a")).toBe(0);
   });
 
-  it("lets a compaction wait until it has read what that covers", async () => {
+  it("delays a compaction until it has read the records that it covers", async () => {
     const log = new KeyedLog();
     log.append("a=1", "b=1", "a");
     expect(log.index.covers(Offset(3))).toBe(false);
@@ -213,7 +213,7 @@ describe("the key index", () => {
   });
 
   // Otherwise key a would exist here for ever: its tombstone was in the files that are gone.
-  it("begins again when files of another node replace what it has not read", async () => {
+  it("is rebuilt when another node's files replace records that it has not read", async () => {
     const log = new KeyedLog();
     log.afterRead = () => {
       // The index has read a=1. Its tombstone is gone when the second read comes.
@@ -229,7 +229,7 @@ describe("the key index", () => {
   });
 
   // The corrupt half of the compacted log was replaced together with the intact one.
-  it("begins again when a repair brings files of the same entries with fewer records", async () => {
+  it("is rebuilt when a repair brings files of the same entries with fewer records", async () => {
     const log = new KeyedLog();
     log.compact(4, [], 0);
     log.afterRead = () => {
@@ -240,7 +240,7 @@ describe("the key index", () => {
     expect([await log.newest("a"), await log.newest("c")]).toEqual(["absent", 3]);
   });
 
-  it("refuses where the log is not compacted by key, also those who wait", async () => {
+  it("refuses readers, even waiting ones, if the log is not compacted by key", async () => {
     const log = new KeyedLog();
     log.fault = new LogError("UNAVAILABLE", "not yet");
     log.append("a=1");
@@ -253,7 +253,7 @@ describe("the key index", () => {
     expect(log.index.covers(Offset(1))).toBe(true);
   });
 
-  it("gives up where there are too many keys, until a compaction has dropped some", async () => {
+  it("gives up if there are too many keys, until a compaction has dropped some", async () => {
     const log = new KeyedLog(keyBudgets(2));
     log.append("a=1", "b=1", "c=1");
     await expect(log.newest("a")).rejects.toThrow("the log has more than 2 keys");
@@ -266,7 +266,7 @@ describe("the key index", () => {
 });
 
 describe("the key indexes of a node", () => {
-  it("have one limit: the largest gives up, until another log has gone", async () => {
+  it("share one limit, and the largest gives up until another index is released", async () => {
     const budgets = keyBudgets(4);
     const [large, small] = [new KeyedLog(budgets), new KeyedLog(budgets)];
     large.append("a=1", "b=1", "c=1");

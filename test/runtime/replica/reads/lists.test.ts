@@ -123,7 +123,7 @@ describe("lists by prefix and gets", () => {
     }
   });
 
-  it("read only where the keys are", async () => {
+  it("read only the parts of the log that hold the keys", async () => {
     const large = { snapshotMaxRecordBytes: 1 << 30 };
     const { cluster, view, change, expectedOf } = await keyedCluster({ nodes: 1 }, large);
     for (let at = 0; at < 200; at++)
@@ -134,7 +134,7 @@ describe("lists by prefix and gets", () => {
     expect(read.mock.calls.map(([from]) => from)).toEqual([7, 57, 107, 157, 200].map(Offset));
   });
 
-  it("take their turns when many come at once", async () => {
+  it("take turns when many arrive at once", async () => {
     const { cluster, view, change } = await keyedCluster({ nodes: 1 });
     const keys = Array.from({ length: 200 }, (_, at) => `${at}`);
     await cluster.result(change(keys.map((key) => [key, key])));

@@ -40,7 +40,7 @@ describe("ordered keys", () => {
     fc.assert(property, { seed: 1, numRuns: 25 });
   });
 
-  it("give up where a prefix has too many", () => {
+  it("give up if a prefix has too many keys", () => {
     const { add, withPrefix } = knownKeys();
     for (let at = 0; at < 2000; at++) add(`key ${at}`);
     expect(withPrefix("key 19", 111)).toHaveLength(111);
@@ -48,14 +48,14 @@ describe("ordered keys", () => {
     expect(withPrefix("", 111)).toBeUndefined();
   });
 
-  it("take at most about twice their length", () => {
+  it("take at most about twice their length in memory", () => {
     const { ordered, add } = knownKeys();
     for (let at = 0; at < 20_000; at++) add(`${(at * 7919) % 20_000}`.padStart(20, "0"));
     expect(ordered.bytes).toBeGreaterThan(20_000 * 20);
     expect(ordered.bytes).toBeLessThan(2.4 * 20_000 * 20);
   });
 
-  it("do not grow while keys come and go", () => {
+  it("take no more memory while keys are added and deleted", () => {
     const { known, ordered, add } = knownKeys();
     const session = (at: number) => `${at}`.padStart(40, "0");
     for (let at = 0; at < 30_000; at++) {

@@ -50,7 +50,7 @@ describe("a reader of the log", () => {
     await expect(answer).rejects.toMatchObject({ code: "OFFSET_TRIMMED", logStartOffset: 21 });
   });
 
-  it("tells the core that readers wait, until a commit finds none", async () => {
+  it("tells the core that readers wait, until a commit finds no waiting reader", async () => {
     const events: RaftEvent[] = [];
     const post = (event: RaftEvent) => void events.push(event);
     const state = { highWatermark: Offset(0), appliedIndex: LAST.index };
@@ -66,7 +66,7 @@ describe("a reader of the log", () => {
     expect(events.slice(1)).toEqual([{ type: "readersChanged", waiting: false }]);
   });
 
-  it("shows no entry whose records are all trimmed while its segment is there", async () => {
+  it("hides an entry whose records are all trimmed, even if its segment exists", async () => {
     const place = { file: "1.log", position: 0, recordCount: 2 };
     const log = {
       start: { last: { index: 0 } },
@@ -145,7 +145,7 @@ function encryptedBench() {
 describe("many readers of encrypted entries", () => {
   const sum = (counts: readonly number[]) => counts.reduce((all, count) => all + count, 0);
 
-  it("share what is decrypted, also when one comes a little later", async () => {
+  it("share the decrypted entries, even if one reader comes a little later", async () => {
     const { read } = encryptedBench();
     expect(sum(await read(Array.from({ length: 50 }, () => 0)))).toBe(100);
     expect(sum(await read([0]))).toBe(0);
@@ -162,7 +162,7 @@ describe("many readers of encrypted entries", () => {
 
 describe("a search by time", () => {
   // Found by reading: it skipped records that were remote, and answered with a later one.
-  it("is refused while the node does not know yet what became of older records", async () => {
+  it("is refused until the node knows where the older records are", async () => {
     const segment = { firstIndex: 31, lastIndex: 40, baseOffset: 30, nextOffset: 40 };
     const log = {
       start: { last: { index: 30 } },
@@ -263,7 +263,7 @@ describe("the minimum high watermark of a read", () => {
     await expect(done).rejects.toMatchObject({ code: "UNAVAILABLE", retryable: true });
   });
 
-  it("ends with the signal of its caller", async () => {
+  it("stops waiting when the caller's signal aborts", async () => {
     const stop = new AbortController();
     const { done } = reading(5, stop.signal);
     stop.abort(new LogError("TIMEOUT", "no time left"));

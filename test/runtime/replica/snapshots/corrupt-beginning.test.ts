@@ -66,7 +66,7 @@ describe("a node whose compacted log is corrupt", () => {
     expect(told(cluster, host, "snapshot.mended")).toHaveLength(1);
   });
 
-  it("repairs it also if it had no peers when it started", async () => {
+  it("repairs the file even if it had no peers when it started", async () => {
     const options = { ...SCRUBBED, nodes: 2, founders: 1 };
     const cluster = await SmallCluster.started(41, COMPACTING, options);
     const { members } = (await cluster.leader()).defaultLog.replica();
@@ -128,7 +128,7 @@ describe("a node whose compacted log is corrupt", () => {
     }
   });
 
-  it("takes over another node's compacted log when that reaches further", async () => {
+  it("adopts another node's compacted log if that reaches further", async () => {
     const cluster = await compacted(44);
     const host = await cluster.follower();
     const others = cluster.simulation.hosts.filter((one) => one !== host);
@@ -221,7 +221,7 @@ describe("a node without an intact checkpoint to start from", () => {
     return { cluster, host };
   }
 
-  it("fetches the one at its log's start, and keeps its vote", async () => {
+  it("fetches the checkpoint at its log's start, and keeps its vote", async () => {
     const { cluster, host } = await trimmed(47);
     const node = await cluster.restarted(host);
     await cluster.agreed();

@@ -104,7 +104,7 @@ describe("the file server", () => {
     expect(failures).toEqual([]);
   });
 
-  it("lacks a file that is deleted while it is opened, and the node goes on", async () => {
+  it("reports a file as missing if it is deleted while being opened", async () => {
     const { manifest, file, state, failures } = bench();
     await manifest();
     state.gone = true;

@@ -110,7 +110,7 @@ async function codeOf(failing: Promise<unknown>): Promise<string> {
 }
 
 describe("the snapshot receiver", () => {
-  it("resumes a transfer, and replaces the log in the order of durability", async () => {
+  it("resumes a transfer, and replaces the log in a crash-safe order", async () => {
     const { receiver, steps, posted, disk, installed } = bench();
     const source = sourceOf(someCheckpoint(9));
     const sink = await receiver.offered("n1", source.offer);
@@ -171,7 +171,7 @@ describe("the snapshot receiver", () => {
     expect(posted).toEqual([{ type: "received", from: "n2", message }]);
   });
 
-  it("continues a transfer when the core discards the snapshot before it", async () => {
+  it("continues a transfer when the core discards the previous snapshot", async () => {
     const { receiver } = bench();
     const source = sourceOf(someCheckpoint(9));
     const sink = await receiver.offered("n1", source.offer);
@@ -247,7 +247,7 @@ describe("the snapshot receiver", () => {
     expect(failed).toEqual([]);
   });
 
-  it("ends the node when its disk fails", async () => {
+  it("stops the node when its disk fails", async () => {
     const { receiver, disk, failed } = bench();
     const source = sourceOf(someCheckpoint(9));
     disk.fault({ operation: "write", effect: "fail" });
@@ -284,7 +284,7 @@ describe("the snapshot receiver", () => {
     expect(disk.files()).toEqual([]);
   });
 
-  it("continues what an earlier process staged, unless the log has it by now", async () => {
+  it("resumes a snapshot that an earlier process staged, unless the log has it", async () => {
     const first = bench();
     const source = sourceOf(someCheckpoint(9));
     await send(await first.receiver.offered("n1", source.offer), source);
@@ -303,7 +303,7 @@ describe("the snapshot receiver", () => {
     expect(first.disk.files()).toEqual([]);
   });
 
-  it("posts nothing after a stop, and closes when nothing is written any more", async () => {
+  it("posts nothing after a stop, and closes once all writes have ended", async () => {
     const { receiver, posted, holdInstall } = bench();
     const source = sourceOf(someCheckpoint(9));
     await send(await receiver.offered("n1", source.offer), source);

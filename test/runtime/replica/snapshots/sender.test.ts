@@ -155,7 +155,7 @@ describe("the snapshot sender", () => {
     ]);
   });
 
-  it("ends the node when its disk fails", async () => {
+  it("stops the node when its disk fails", async () => {
     const { sender, posted, failed } = bench(() => Promise.reject(new Error("EIO")));
     sender.send({ to: "n2", term: Term(4) });
     await until(() => failed.length === 1);
@@ -179,7 +179,7 @@ describe("a leader that requests an entry which this node no longer has", () => 
     expect(posted).toEqual([]);
   });
 
-  it("gets another one only when the transfer has ended", async () => {
+  it("gets a second snapshot only after the first transfer has ended", async () => {
     const { requested, transfers, sender } = bench();
     requested("n2", 5, 6);
     await until(() => transfers.length === 1);
@@ -189,7 +189,7 @@ describe("a leader that requests an entry which this node no longer has", () => 
     await until(() => transfers.length === 2);
   });
 
-  it("gets none before it has requested one and the same entry three times", () => {
+  it("gets no snapshot until it has requested the same entry three times", () => {
     const { requested, sender } = bench();
     for (const index of [4, 5, 6, 4, 5, 6]) requested("n2", index);
     expect(sender.transfers()).toEqual([]);
@@ -197,7 +197,7 @@ describe("a leader that requests an entry which this node no longer has", () => 
     expect(sender.transfers()).toHaveLength(1);
   });
 
-  it("gets none for an entry of this log, and a node that does not lead gets none at all", () => {
+  it("gets no snapshot for an entry that this log has, and a non-leader never does", () => {
     const { requested, sender, raft } = bench();
     requested("n2", 7, 9);
     requested("n3", 5, 9);
@@ -206,7 +206,7 @@ describe("a leader that requests an entry which this node no longer has", () => 
     expect(sender.transfers()).toEqual([]);
   });
 
-  it("does not profit from the requests of the leader before it", () => {
+  it("is not credited with the requests of the previous leader", () => {
     const { requested, sender, raft } = bench();
     requested("n2", 5, 2);
     raft.leaderId = "n3";
@@ -220,7 +220,7 @@ describe("a leader that requests an entry which this node no longer has", () => 
 describe("transfer pins", () => {
   const bytes = (upTo: number) => (from: LogIndex) => 10 * (upTo - from + 1);
 
-  it("hold the log back at the lowest of them, until they are released", () => {
+  it("keep the log from the lowest pin on, until they are released", () => {
     const pins = new TransferPins(() => 1000);
     expect(pins.pinnedFrom).toBeUndefined();
     const release = pins.pin(LogIndex(5));
@@ -236,7 +236,7 @@ describe("transfer pins", () => {
     expect(pins.allowed(LogIndex(20), bytes(20))).toBe(20);
   });
 
-  it("end for good when they keep more than the maximum", () => {
+  it("are dropped permanently when they keep more than the maximum", () => {
     const pins = new TransferPins(() => 100);
     pins.pin(LogIndex(5));
     expect(pins.allowed(LogIndex(15), bytes(15))).toBe(5);

@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { sleep } from "../common/scope.ts";
 import type {
   ChangeMemberRequest,
   ChangeSettingsRequest,
@@ -35,7 +36,6 @@ import {
 import { sourceContext, storedSource } from "./group-source.ts";
 import type { Names as NamesOf, Signatures } from "./mistakes.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "./read-options.ts";
-import { sleep } from "./scope.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
 export type SegmentOutlook = WireSegmentOutlook;
@@ -46,80 +46,100 @@ export type CheckpointInfo = WireCheckpoint;
 /** A snapshot that the member is sending or receiving. */
 export type SnapshotTransfer = WireTransfer;
 
-/** `role`: `voter`, `learner`, or what is changing. */
+/** A member of the cluster. `role` is `voter`, `learner`, or names a change in progress. */
 export type ClusterMember = WireMember;
 
 export interface NewMember {
   readonly nodeId: string;
-  /** Where the other nodes reach it. It says itself where clients do. */
+  /**
+   * The address at which the other nodes reach the node. It announces its client address itself.
+   */
   readonly peerAddress: string;
 }
 
-/** `failures`: how many voters may fail at the same time. */
+/**
+ * The voters and learners of a cluster. `failures` is how many voters may fail at the same time.
+ */
 export type ClusterVoters = WireVoters;
 
-/** What a change of the members does, or would do. */
+/** The result of a membership change, or of its dry run. */
 export interface MemberChange {
-  /** False: the members were so already. */
+  /** False if the members were already as requested. */
   readonly changes: boolean;
   readonly before: ClusterVoters;
-  /** When learners that the change promotes are voters. */
+  /** The members after the change, counting the learners that it will promote as voters. */
   readonly after: ClusterVoters;
   readonly warnings: readonly string[];
 }
 
 export interface MemberChangeOptions extends CallOptions {
-  /** Change nothing: only resolve with what would change. */
+  /** If true, the call changes nothing and only reports what would change. */
   readonly dryRun?: boolean | undefined;
 }
 
 export type MemberSegments = SegmentsResponse;
 
-/** `index`: last entry of the newest snapshot; 0: none. */
+/**
+ * The snapshots of one member. `index` is the last entry of the newest one, or 0 if there is none.
+ */
 export type MemberSnapshots = SnapshotsResponse;
 
 export interface MemberOptions extends CallOptions {
-  /** Id of the member to ask. Default: the leader. */
+  /** The id of the member to ask. By default, the leader is asked. */
   readonly member?: string | undefined;
 }
 
 export interface NamedProducer {
-  /** The producer id of its records. */
+  /** The producer id that the records of this producer carry. */
   readonly id: number;
-  /** Absent where it is encrypted with a key that the node does not have. */
+  /** The name, or undefined if it is encrypted with a key that the node does not have. */
   readonly name: string | undefined;
-  /** Of the last record that was appended under the name; undefined: none was. */
+  /** The sequence of the last record appended under this name, or undefined if there is none. */
   readonly lastSequence: number | undefined;
-  /** Milliseconds since 1970 of its latest entry in the log. */
+  /** The time of the producer's latest entry in the log, in milliseconds since 1970. */
   readonly usedTimestamp: number;
 }
 
 export interface ConsumerGroup {
-  /** The metric `balsa_group_lag` has it, and the producer id of what the group appends. */
+  /**
+   * The id that identifies the group in the metric `balsa_group_lag`. It is also the producer id of
+   * the records that the group appends.
+   */
   readonly id: number;
-  /** As {@link NamedProducer.name}. */
+  /** The name, or undefined if it is encrypted with a key that the node does not have. */
   readonly name: string | undefined;
-  /** All records below this offset are processed. */
+  /** The group has processed all records below this offset. */
   readonly nextOffset: number;
-  /** The records from there to the high watermark of the log that it reads, without lost ones. */
+  /**
+   * The number of records from `nextOffset` to the high watermark of the log that the group reads,
+   * not counting lost records.
+   */
   readonly lag: number;
-  /** Records that retention or a trim deleted before the group committed them; absent: none. */
+  /**
+   * The number of records that retention or a trim deleted before the group committed them.
+   * Undefined if there are none.
+   */
   readonly lost?: number;
   /**
-   * The name of the log that it reads, where that is another one. `null`: it was deleted. `""`: the
-   * caller has no right to it. In both cases `lag` is 0.
+   * The name of the log that the group reads, if that is another log. It is `null` if that log was
+   * deleted, and `""` if the caller has no right to it. In both cases `lag` is 0.
    */
   readonly source?: string | null;
-  /** A restore or a rescue has lost records of the source that it had passed: it needs a seek. */
+  /**
+   * True if a restore or a rescue lost records of the source that the group had already processed.
+   * The group then needs a seek.
+   */
   readonly stopped?: boolean;
-  /** The source has no majority that confirms its end, so the lag may be higher. */
+  /** True if no majority confirms the end of the source, so the real lag may be higher. */
   readonly unconfirmed?: true;
-  /** Milliseconds since 1970 of its latest entry in the log. */
+  /** The time of the group's latest entry in the log, in milliseconds since 1970. */
   readonly usedTimestamp: number;
 }
 
 export interface SeekGroupOptions extends CallOptions {
-  /** The log that a new group reads. Default: the source that the group has, or this log. */
+  /**
+   * The log that a new group reads. The default is the group's current source, or else this log.
+   */
   readonly source?: string | undefined;
 }
 
@@ -128,13 +148,13 @@ export interface Names {
   readonly groups: readonly ConsumerGroup[];
 }
 
-/** Of one log. `upgrade` and the changes of members concern the whole cluster. */
+/** Administers one log. `upgrade` and the membership changes affect the whole cluster. */
 export interface Admin {
-  /** The status of all members. One that does not answer is `down`. */
+  /** Returns the status of all members. A member that does not answer has the role `down`. */
   status(options?: CallOptions): Promise<ClusterStatus>;
   /**
-   * The replicated settings of the log, as the leader has them.
-   * @throws LogError UNAVAILABLE before the first leader fixed them
+   * Returns the replicated settings of the log, as the leader has them.
+   * @throws LogError UNAVAILABLE if no leader has stored the first settings yet
    */
   settings(options?: CallOptions): Promise<LogSettings>;
   /** Changes the given settings. Resolves with all settings when the change is in force. */
@@ -142,15 +162,15 @@ export interface Admin {
   /** Moves the log start forward, at most to the high watermark. Deletes whole segments only. */
   trim(beforeOffset: number, options?: CallOptions): Promise<{ readonly logStartOffset: number }>;
   /**
-   * Seals the active segment and takes a snapshot there. `index` is its last entry, `offset` the
-   * offset after its last record.
+   * Seals the active segment and takes a snapshot at its end. `index` is the snapshot's last entry,
+   * and `offset` is the offset after its last record.
    */
   triggerSnapshot(
     options?: CallOptions,
   ): Promise<{ readonly index: number; readonly offset: number }>;
   /**
-   * Starts a new segment, unless the active one has no records. With `withoutRecords`, other
-   * changes in it count, too. Resolves with the first index of the active segment.
+   * Starts a new segment, unless the active one has no records. With `withoutRecords`, entries
+   * without records also count as content. Resolves with the first index of the active segment.
    */
   roll(
     options?: CallOptions & { readonly withoutRecords?: boolean | undefined },
@@ -162,52 +182,57 @@ export interface Admin {
    *   them later
    */
   upgrade(options?: CallOptions): Promise<{ readonly clusterVersion: number }>;
-  /** The members as the leader knows them; `unconfirmed` if no majority has answered it. */
+  /**
+   * Returns the members as the leader knows them. They are marked `unconfirmed` if no majority has
+   * answered the leader.
+   */
   members(options?: CallOptions): Promise<readonly ClusterMember[]>;
-  /** Adds a learner: it gets the log and does not vote. */
+  /** Adds a learner, which receives the log but does not vote. */
   addMember(
     member: NewMember,
     options?: MemberChangeOptions & {
-      /** It becomes a voter as soon as it has nearly all of the log. */
+      /** If true, the learner becomes a voter as soon as it has nearly all of the log. */
       readonly autoPromote?: boolean | undefined;
     },
   ): Promise<MemberChange>;
-  /** A member has moved to another peer address. */
+  /** Changes the peer address of a member. */
   updateMember(member: NewMember, options?: MemberChangeOptions): Promise<MemberChange>;
   /**
-   * Makes a learner a voter. Resolves when the log says so. The leader does it as soon as the
-   * learner has nearly all of the log; `members` shows how far it is.
+   * Makes a learner a voter, and resolves when the log has recorded that. The leader promotes the
+   * learner as soon as it has nearly all of the log; `members` shows its progress.
    */
   promoteMember(nodeId: string, options?: MemberChangeOptions): Promise<MemberChange>;
   removeMember(nodeId: string, options?: MemberChangeOptions): Promise<MemberChange>;
   /**
-   * Gives a voter's place to `by`, a learner or a new node, as soon as that has nearly all of the
-   * log. Without `by` the same node votes again, on a new disk.
+   * Replaces a voter with `by`, a learner or a new node, as soon as `by` has nearly all of the log.
+   * If `by` is omitted, the same node becomes a voter again on a new disk.
    */
   replaceMember(
     nodeId: string,
     by?: string | NewMember,
     options?: MemberChangeOptions,
   ): Promise<MemberChange>;
-  /** Names the nodes that should lead, the best one first. The first that can will lead soon. */
+  /**
+   * Sets the preferred leaders, best first. The first of them that is able to lead soon takes over.
+   */
   preferLeaders(nodeIds: readonly string[], options?: CallOptions): Promise<void>;
   /**
-   * Hands the leadership to the member `to`, or to any that can take over. Appends wait for a
-   * moment, and do not fail. Resolves with the new leader.
-   * @throws LogError ABORTED when the old leader stays
+   * Transfers the leadership to the member `to`, or to any member that can take over. Appends wait
+   * for a moment, but do not fail. Resolves with the new leader.
+   * @throws LogError ABORTED if the old leader remains the leader
    */
   transferLeadership(
     to?: string,
     options?: CallOptions,
   ): Promise<{ readonly leaderId: string; readonly term: number }>;
-  /** The named producers and groups of the log. It fails unless a majority confirms them. */
+  /** Lists the named producers and groups of the log. Fails unless a majority confirms the list. */
   names(options?: CallOptions): Promise<Names>;
   /**
-   * Sets the position of a group, which is made if it is new. Its members begin again there.
-   * Resolves with the offset of the next record.
+   * Sets the position of a group, and creates the group if it is new. Its members restart at that
+   * position. Resolves with the offset of the next record.
    */
   seekGroup(group: string, from: From, options?: SeekGroupOptions): Promise<number>;
-  /** Deletes a named producer or a group, and what the log knows of it. */
+  /** Deletes a named producer or a group, together with its stored position. */
   forgetName(kind: "producer" | "group", name: string, options?: CallOptions): Promise<void>;
   segments(options?: MemberOptions): Promise<MemberSegments>;
   snapshots(options?: MemberOptions): Promise<MemberSnapshots>;
@@ -215,7 +240,7 @@ export interface Admin {
 
 const MEMBER_OPTIONS: NamesOf<MemberOptions> = { member: true, ...CALL_OPTIONS };
 const CHANGE_OPTIONS: NamesOf<MemberChangeOptions> = { dryRun: "boolean", ...CALL_OPTIONS };
-/** A dry run is followed also where it stands in the place of the member, or in it. */
+/** `dryRun` also takes effect if the caller puts it in the argument that describes the member. */
 const NEW_MEMBER: NamesOf<NewMember & Pick<MemberChangeOptions, "dryRun">> = {
   nodeId: true,
   peerAddress: true,
@@ -263,7 +288,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
     async settings(options = {}) {
       const { settings } = await callMember(context, "GetSettings", {}, options);
       if (settings !== null) return fromWireSettings(settings);
-      throw new LogError("UNAVAILABLE", "no leader has fixed the settings of the log yet");
+      throw new LogError("UNAVAILABLE", "no leader has stored the settings of the log yet");
     },
     async changeSettings(changes, options) {
       const request = toWireChanges(changes);
@@ -273,7 +298,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
     },
     async trim(beforeOffset, options) {
       if (!Number.isSafeInteger(beforeOffset) || beforeOffset < 0)
-        throw new LogError("INVALID_ARGUMENT", `${beforeOffset} is no offset`);
+        throw new LogError("INVALID_ARGUMENT", `${beforeOffset} is not a valid offset`);
       return callCluster(context, "change", "Trim", { beforeOffset }, options);
     },
     triggerSnapshot: (options) => callCluster(context, "change", "TriggerSnapshot", {}, options),
@@ -341,7 +366,10 @@ async function seekGroup(
   }
 }
 
-/** A leader that is new, or was replaced, may lack names. The first call waits for a majority. */
+/**
+ * Fetches the names from the leader. A new or replaced leader may lack some names, so a
+ * linearizable read first waits until a majority has confirmed the leader.
+ */
 function confirmedNames(context: ClientContext, options: CallOptions): Promise<NamesResponse> {
   return atMember(context, options, async (channel, signal) => {
     await channel.unary("Offsets", { consistency: "CONSISTENCY_LINEARIZABLE" }, signal);
@@ -378,7 +406,7 @@ async function changeMember(
 
 const NO_CHANGE = { peerAddress: "", by: "", autoPromote: false };
 
-/** The replicated settings of the log. `null`: unlimited. */
+/** The replicated settings of the log. A value of `null` means unlimited. */
 export interface LogSettings {
   readonly segmentBytes: number;
   readonly segmentMs: number | null;
@@ -386,15 +414,17 @@ export interface LogSettings {
   readonly retentionBytes: number | null;
   readonly cleanupPolicy: "delete" | "compact" | "compact,delete";
   readonly compactionStrategy: "key" | "merge" | "time-window" | "tiered";
-  /** 0 to 1. */
+  /** A ratio from 0 to 1. */
   readonly minCleanableDirtyRatio: number;
   readonly minCompactionLagMs: number;
   readonly deleteRetentionMs: number;
   readonly snapshotMaxRecordBytes: number;
   readonly snapshotMaxIntervalMs: number;
-  /** Sealed segments are copied to the remote store. */
+  /** Whether sealed segments are copied to the remote store. */
   readonly remoteStorageEnable: boolean;
-  /** Age and size from which on a node deletes its copy of what the remote store has. */
+  /**
+   * The age and size above which a node deletes its local copies of segments in the remote store.
+   */
   readonly localRetentionMs: number | null;
   readonly localRetentionBytes: number | null;
 }
@@ -432,7 +462,10 @@ function fromWireSettings(wire: WireLogSettings): LogSettings {
   } as LogSettings;
 }
 
-/** The members check the values. @throws LogError INVALID_ARGUMENT for what cannot be sent */
+/**
+ * Converts changes of settings to a request. The nodes check the ranges of the values.
+ * @throws LogError INVALID_ARGUMENT if a name or value cannot be encoded
+ */
 export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequest {
   const wire: Record<string, number | string | boolean> = {};
   const unlimited: string[] = [];
@@ -456,7 +489,7 @@ function checked(key: string, value: number): number {
   throw invalid(`${key} cannot be ${value}`);
 }
 
-/** Protobuf would read "1h" as 1, and "false" as true. */
+/** Rejects strings that Protobuf would misread: "1h" as 1, and "false" as true. */
 function checkedType(key: string, value: string | boolean): string | boolean {
   const refusal = (hint: string) => invalid(`${key} cannot be ${JSON.stringify(value)}`, hint);
   if (/(Ms|Bytes)$/.test(key) && !/^\d+$/.test(String(value)))
@@ -483,7 +516,7 @@ export type MemberRole =
 /** A segment file of one member. */
 export type SegmentInfo = WireSegment;
 
-/** How far a follower is, as the leader knows it. */
+/** The replication progress of a follower, as the leader knows it. */
 export type PeerProgress = WirePeerProgress;
 
 /** The status of one member. When `role` is `down`, numbers are 0 and `error` has the reason. */
@@ -496,7 +529,7 @@ export interface MemberStatus extends Omit<WireNodeStatus, "nodeId" | "role"> {
 
 export interface ClusterStatus {
   readonly clusterId: string | null;
-  /** Id of the leader, as members in the highest term see it. */
+  /** The id of the leader, according to the members with the highest term. */
   readonly leader: string | null;
   readonly term: number;
   readonly members: readonly MemberStatus[];
@@ -527,8 +560,8 @@ function callMember<Name extends UnaryName>(
 }
 
 /**
- * Asks one member, or the leader, about itself. The call is not tried again at another member.
- * @throws LogError INVALID_ARGUMENT when there is no such member, NO_QUORUM without a leader
+ * Calls one member, by default the leader. A failed call is not retried at another member.
+ * @throws LogError INVALID_ARGUMENT if there is no such member, NO_QUORUM if there is no leader
  */
 async function atMember<Answer>(
   context: ClientContext,
@@ -547,12 +580,15 @@ async function atMember<Answer>(
   }
 }
 
-/** A node that has just started lists its first members, among which the leader may not be. */
+/**
+ * Fetches the status, and tries other nodes until the leader is among the listed members. A node
+ * that has just started lists its initial members, which may not include the leader.
+ */
 async function statusWithLeader(
   context: ClientContext,
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
-  const { policy, random, scheduler, view } = context;
+  const { policy, random, scheduler, endpoints } = context;
   const backoff = new Backoff(policy, random);
   for (;;) {
     const request = { cluster: true, brief: true };
@@ -560,7 +596,7 @@ async function statusWithLeader(
     const status = clusterStatus(nodes);
     const isListed = status.members.some(({ id }) => id === status.leader);
     if (isListed || status.leader === null || !policy.enabled) return status;
-    view.avoid(view.anyMember());
+    endpoints.avoid(endpoints.anyMember());
     await sleep(scheduler, backoff.next(), signal);
   }
 }

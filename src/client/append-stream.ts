@@ -310,7 +310,7 @@ export class LeaderLivenessCheck {
 
   async #askOthers(): Promise<void> {
     this.#asking = true;
-    const { addresses } = this.#context.view;
+    const { addresses } = this.#context.endpoints;
     const others = addresses.filter((address) => address !== this.#stream.address);
     await Promise.all(others.map((address) => this.#ask(address)));
     this.#asking = false;

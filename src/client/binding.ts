@@ -14,7 +14,7 @@ const CHECK_TIMEOUT_MS = 3000;
 interface BindingOptions {
   readonly network: CallNetwork;
   readonly scheduler: Scheduler;
-  readonly view: Endpoints;
+  readonly endpoints: Endpoints;
   /** The expected cluster. If undefined, the first endpoint that reports a cluster decides. */
   readonly clusterId: string | undefined;
   /** Ends the client. It is called when every known address belongs to another cluster. */
@@ -74,13 +74,13 @@ export class ClusterBinding {
 
   /** Checks that the node at `address` belongs to the cluster. @throws LogError CLUSTER_MISMATCH */
   async check(address: string, signal: AbortSignal): Promise<void> {
-    const { network, view } = this.#options;
+    const { network, endpoints } = this.#options;
     const request = { cluster: false, brief: true };
     const { nodes } = await network.channel(address, undefined).unary("Status", request, signal);
     const found = nodes[0]?.clusterId || undefined;
     if (found === undefined) return;
     // An address learned from a node may lead somewhere else when used from this machine.
-    if (this.#clusterId === undefined && !view.endpoints.includes(address))
+    if (this.#clusterId === undefined && !endpoints.given.includes(address))
       throw new LogError("UNAVAILABLE", "no endpoint has named its cluster yet");
     this.#clusterId ??= found;
     const mismatch = clusterMismatch(found, this.#clusterId);
@@ -113,7 +113,7 @@ export class ClusterBinding {
    * to them, so the client would never notice that they are gone.
    */
   get #isAnswering(): boolean {
-    return this.#options.view.addresses.some((address) => this.#own.has(address));
+    return this.#options.endpoints.addresses.some((address) => this.#own.has(address));
   }
 
   /**
@@ -128,7 +128,7 @@ export class ClusterBinding {
     }
     if (code === "NOT_LEADER" || code === "NO_QUORUM") this.#namedLeader = leader;
     else if (code !== "UNAVAILABLE" && code !== "TIMEOUT") return undefined;
-    else if (this.#reached.has(address) || this.#options.view.endpoints.includes(address))
+    else if (this.#reached.has(address) || this.#options.endpoints.given.includes(address))
       return undefined;
     else this.#unreached.set(address, error);
     const named = this.#namedLeader;
@@ -145,14 +145,14 @@ export class ClusterBinding {
    * is true of every known address.
    */
   #replaced(cause: LogError): LogError {
-    const { view, end } = this.#options;
+    const { endpoints, end } = this.#options;
     const addresses = [...this.#foreign.keys()].toSorted().join(", ");
     const message = `cluster ${this.#clusterId} is gone: another cluster answers at ${addresses}`;
     const hint =
       "if it was restored or replaced, acknowledged records may be missing: " +
       "start the program again, and continue from what the log has";
     const error = new LogError("CLUSTER_MISMATCH", message, { hint, cause });
-    if (view.addresses.every((address) => this.#foreign.has(address))) end(error);
+    if (endpoints.addresses.every((address) => this.#foreign.has(address))) end(error);
     return changed(error, message, { outcome: cause.outcome });
   }
 

@@ -31,7 +31,7 @@ export interface ClientPorts {
 
 /** The state that is shared by all parts of a client that work on one log. */
 export interface ClientContext extends Omit<ClientPorts, "network"> {
-  readonly view: Endpoints;
+  readonly endpoints: Endpoints;
   /** All calls to nodes go through this binding. */
   readonly binding: LogBinding;
   /**
@@ -85,7 +85,7 @@ export async function callCluster<Name extends UnaryName>(
   request: RequestOf<Name>,
   options: CallOptions = {},
 ): Promise<ResponseOf<Name>> {
-  const { view, binding, clock, policy, scheduler } = context;
+  const { endpoints, binding, clock, policy, scheduler } = context;
   const isChange = kind === "change";
   if (isChange) refuseDryRun(options);
   const isLocal =
@@ -101,7 +101,7 @@ export async function callCluster<Name extends UnaryName>(
     const elapsedMs = clock.nowMs() - startedMs;
     if (scope.error !== undefined)
       throw withOutcome(errorAbout(binding.name, gaveUp(scope.error, last, elapsedMs)), maybeDone);
-    const address = isChange ? view.leaderOrNext() : view.anyMember();
+    const address = isChange ? endpoints.leaderOrNext() : endpoints.anyMember();
     let isSent = false;
     try {
       using attempt = new Scope().follow(scope.signal);
@@ -117,12 +117,12 @@ export async function callCluster<Name extends UnaryName>(
         isChange && isSent && (error.outcome === "unknown" || scope.error !== undefined);
       if (scope.error !== undefined) continue;
       last = binding.failed(address, error);
-      if (!isChange) view.avoid(address);
+      if (!isChange) endpoints.avoid(address);
       const passing = worthRetrying(error) || ["TIMEOUT", "NOT_LEADER"].includes(error.code);
       if (!policy.enabled || !passing) throw withOutcome(last, maybeDone);
       // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
       // each other.
-      hinted = isChange && view.leaderFailed(address, error) && !hinted;
+      hinted = isChange && endpoints.leaderFailed(address, error) && !hinted;
     }
     const pauseMs = Math.max(backoff.next(), last?.retryAfterMs ?? 0);
     if (!hinted) await sleep(scheduler, pauseMs, scope.signal).catch(() => undefined);

@@ -26,7 +26,7 @@ interface Members {
  */
 export class Endpoints {
   /** The addresses that the program passed to `connect`. */
-  readonly endpoints: readonly string[];
+  readonly given: readonly string[];
   /** The list of addresses, which all logs of a client share. */
   readonly #members: Members;
   /** The listeners for a new leader, each with the function that receives its errors. */
@@ -35,14 +35,14 @@ export class Endpoints {
   #leader: LeaderInfo | undefined;
 
   /** `first` selects the endpoint to use first, so that clients spread over the members. */
-  constructor(endpoints: readonly string[], first: number, members?: Members) {
-    this.endpoints = endpoints;
-    this.#members = members ?? { addresses: [...endpoints], next: first % endpoints.length };
+  constructor(given: readonly string[], first: number, members?: Members) {
+    this.given = given;
+    this.#members = members ?? { addresses: [...given], next: first % given.length };
   }
 
   /** Returns endpoints for another log, with the same members but a leader of its own. */
   forLog(): Endpoints {
-    return new Endpoints(this.endpoints, 0, this.#members);
+    return new Endpoints(this.given, 0, this.#members);
   }
 
   get addresses(): readonly string[] {
@@ -52,7 +52,7 @@ export class Endpoints {
   /** Replaces the addresses that were learned earlier. Addresses that remain keep their order. */
   learned(members: readonly string[]): void {
     const present = this.anyMember();
-    const known = new Set([...this.endpoints, ...members]);
+    const known = new Set([...this.given, ...members]);
     this.#members.addresses = [
       ...new Set([...this.#members.addresses.filter((one) => known.has(one)), ...known]),
     ];

@@ -50,13 +50,13 @@ export class LinearizableGets {
   }
 
   async #call(request: GetRequest, options: CallOptions): Promise<GetResponse> {
-    const { clock, view } = this.#context;
+    const { clock, endpoints } = this.#context;
     const followsClosely = clock.nowMs() - this.#answeredMs < PERIOD_MS;
     const answer = await callCluster(this.#context, "read", "Get", request, options);
     this.#answeredMs = clock.nowMs();
     // An older node does not report the leader, and does not support this stream.
     if (followsClosely && answer.leader !== undefined)
-      this.#open(answer.leader || view.anyMember());
+      this.#open(answer.leader || endpoints.anyMember());
     return answer;
   }
 

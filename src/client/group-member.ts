@@ -82,12 +82,12 @@ export class GroupMember {
 
   /** Opens streams until the member leaves or fails permanently. Never rejects. */
   async #run(left: AbortSignal): Promise<void> {
-    const { binding, clock, closing, policy, random, scheduler, view } = this.#context;
+    const { binding, clock, closing, policy, random, scheduler, endpoints } = this.#context;
     const backoff = new Backoff(policy, random);
     let lostMs: number | undefined;
     let hinted = false;
     while (!left.aborted) {
-      const address = view.leaderOrNext();
+      const address = endpoints.leaderOrNext();
       const startedMs = clock.nowMs();
       const served = await this.#serve(address, left).catch((thrown) => LogError.from(thrown));
       if (left.aborted) return;
@@ -112,7 +112,7 @@ export class GroupMember {
         return this.leave(reason);
       // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
       // each other.
-      hinted = view.leaderFailed(address, reason) && !hinted;
+      hinted = endpoints.leaderFailed(address, reason) && !hinted;
       if (!hinted) await sleep(scheduler, backoff.next(), left).catch(() => undefined);
     }
   }

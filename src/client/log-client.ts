@@ -70,13 +70,13 @@ export interface Client extends Log, AsyncDisposable {
 /** Implements `connect` on the given ports. Closing the client closes their network. */
 export async function openClient(
   { network, ...ports }: ClientPorts,
-  endpoints: readonly string[],
+  given: readonly string[],
   { clusterId, retry }: ClientSettings,
   call: CallOptions = {},
 ): Promise<Client> {
   const policy = retryPolicy(retry);
   const { random, scheduler } = ports;
-  const view = new Endpoints(endpoints, randomInteger(random, 0, endpoints.length - 1));
+  const endpoints = new Endpoints(given, randomInteger(random, 0, given.length - 1));
   const closing = new AbortController();
   // Every pending call adds a listener, so a large number of them is not a leak.
   setMaxListeners(0, closing.signal);
@@ -84,8 +84,8 @@ export async function openClient(
     closing.abort(error);
     network.close();
   };
-  const binding = new ClusterBinding({ network, scheduler, view, clusterId, end });
-  const context = firstContext({ ...ports, view, policy, closing: closing.signal }, binding);
+  const binding = new ClusterBinding({ network, scheduler, endpoints, clusterId, end });
+  const context = firstContext({ ...ports, endpoints, policy, closing: closing.signal }, binding);
   const news = new MemberNews();
   network.onMembersChanged?.((address) => news.announced(address));
   try {
@@ -103,12 +103,12 @@ function firstContext(
   shared: Omit<ClientContext, "binding" | "forLog" | "seenEnd">,
   cluster: ClusterBinding,
 ): ClientContext {
-  const { scheduler, view } = shared;
+  const { scheduler, endpoints } = shared;
   const forLog = (name: string, id?: string): ClientContext => {
     checkLog(name, id);
     if (name === DEFAULT_LOG_NAME) return first;
     const binding = new LogBinding(cluster, scheduler, name, id);
-    return { ...shared, view: view.forLog(), binding, forLog, seenEnd: 0 };
+    return { ...shared, endpoints: endpoints.forLog(), binding, forLog, seenEnd: 0 };
   };
   const binding = new LogBinding(cluster, scheduler, DEFAULT_LOG_NAME);
   const first = { ...shared, binding, forLog, seenEnd: 0 };
@@ -181,7 +181,7 @@ async function firstContact(
   options: CallOptions,
 ): Promise<void> {
   checkCallOptions(options);
-  const { view, clock, policy, scheduler } = context;
+  const { endpoints, clock, policy, scheduler } = context;
   const startedMs = clock.nowMs();
   using scope = new Scope()
     .follow(options.signal)
@@ -201,12 +201,12 @@ async function firstContact(
     }
   };
   try {
-    await Promise.any(view.addresses.map(ask));
+    await Promise.any(endpoints.addresses.map(ask));
   } catch (thrown) {
     const errors = (thrown as AggregateError).errors.map((each) => LogError.from(each));
     const ended = scope.error;
     if (ended?.code === "ABORTED") throw ended;
-    throw noAnswer(view.addresses, errors);
+    throw noAnswer(endpoints.addresses, errors);
   } finally {
     // Further attempts would outlive the client, and keep its process from ending.
     isOver = true;
@@ -227,23 +227,23 @@ const FIRST_MEMBERS_MS = 500;
  * removed or cut off repeats its old list forever. It asks a node that announces a change at once.
  */
 async function followMembers(context: ClientContext, news: MemberNews): Promise<void> {
-  const { closing, view } = context;
+  const { closing, endpoints } = context;
   let delayMs = FIRST_MEMBERS_MS;
   let asked: string | undefined;
   for (;;) {
     const announcer = await news.next(delayMs, context);
     if (closing.aborted) return;
     delayMs = MEMBERS_EVERY_MS;
-    const { addresses } = view;
+    const { addresses } = endpoints;
     const inTurn =
-      asked === undefined ? addresses.indexOf(view.anyMember()) : addresses.indexOf(asked) + 1;
+      asked === undefined ? addresses.indexOf(endpoints.anyMember()) : addresses.indexOf(asked) + 1;
     const first = announcer === undefined ? inTurn : Math.max(0, addresses.indexOf(announcer));
     for (asked of [...addresses.slice(first), ...addresses.slice(0, first)]) {
       // An older node does not support the call, and a node that is down may have been replaced.
       const members = await membersBy(context, asked).catch(() => undefined);
       if (closing.aborted) return;
       if (members === undefined) continue;
-      view.learned(members);
+      endpoints.learned(members);
       break;
     }
   }
@@ -254,7 +254,7 @@ async function followMembers(context: ClientContext, news: MemberNews): Promise<
  * answer may remove one.
  */
 async function membersBy(context: ClientContext, address: string): Promise<readonly string[]> {
-  const { binding, closing, scheduler, view } = context;
+  const { binding, closing, scheduler, endpoints } = context;
   using scope = new Scope()
     .follow(closing)
     .limit(scheduler, MEMBERS_TIMEOUT_MS, binding.congestion(address));
@@ -263,10 +263,10 @@ async function membersBy(context: ClientContext, address: string): Promise<reado
   const named = members
     .map(({ clientAddress }) => clientAddress)
     .filter((one) => one !== "" && !ANY_ADDRESS.test(one));
-  const isKept = (known: string) => named.includes(known) || view.endpoints.includes(known);
-  if (view.addresses.every(isKept)) return named;
+  const isKept = (known: string) => named.includes(known) || endpoints.given.includes(known);
+  if (endpoints.addresses.every(isKept)) return named;
   const { nodes } = await channel.unary("Status", { cluster: false, brief: true }, scope.signal);
-  return nodes[0]?.role === "leader" ? named : [...view.addresses, ...named];
+  return nodes[0]?.role === "leader" ? named : [...endpoints.addresses, ...named];
 }
 
 /** Tracks the nodes that have announced a membership change and have not been asked since. */

@@ -122,7 +122,7 @@ export class LogHandle implements Log {
         String(event),
         () => `knows only the event "leader", and takes ${JSON.stringify(event)} for it.`,
       );
-    this.#context.view.onLeader(listener, (thrown) => {
+    this.#context.endpoints.onLeader(listener, (thrown) => {
       const { message } = LogError.from(thrown);
       const text = () => `has a listener that failed: ${message}. Catch errors in the listener.`;
       this.#context.mistakes?.report("on()", message, text);

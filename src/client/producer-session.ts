@@ -129,13 +129,13 @@ export class ProducerSession {
 
   /** Opens one stream after another while there is work to do. Never rejects. */
   async #run(): Promise<void> {
-    const { binding, closing, policy, view } = this.#context;
+    const { binding, closing, policy, endpoints } = this.#context;
     let hinted = false;
     while (this.#isNeeded && !this.#closing.signal.aborted) {
-      const address = view.leaderOrNext();
+      const address = endpoints.leaderOrNext();
       const served = await this.#serve(address).catch((thrown: unknown) => LogError.from(thrown));
       const reason = binding.failed(address, served);
-      const named = view.leaderFailed(address, reason);
+      const named = endpoints.leaderFailed(address, reason);
       this.#buffer.dropAbandoned();
       if (!this.#isNeeded) break;
       if (this.#name !== undefined && reason.code === "SEQUENCE_CONFLICT") this.#end(reason);
@@ -190,7 +190,7 @@ export class ProducerSession {
       const opened = await this.#opened(stream);
       liveness.term = opened.term;
       this.#uploadsTo = address;
-      this.#context.view.leaderFound(address, { id: opened.leaderId, term: opened.term });
+      this.#context.endpoints.leaderFound(address, { id: opened.leaderId, term: opened.term });
       await this.#resolveUnknown(channel, opened.barrier, scope.signal);
       this.#barrier = opened.barrier;
       this.#term = opened.term;

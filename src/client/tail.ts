@@ -231,7 +231,7 @@ export class TailIterator<V> implements Tail<V> {
 
   /** Reads from one stream after another. Each begins where the previous one broke off. */
   async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord[], void, void> {
-    const { binding, clock, policy, random, scheduler, view } = this.#context;
+    const { binding, clock, policy, random, scheduler, endpoints } = this.#context;
     const backoff = new Backoff(policy, random);
     let lostMs: number | undefined;
     const served = (): void => {
@@ -240,7 +240,7 @@ export class TailIterator<V> implements Tail<V> {
     };
     await this.#lookUp({ signal });
     while (!this.#done) {
-      const address = view.anyMember();
+      const address = endpoints.anyMember();
       try {
         for await (const batch of this.#stream(address, signal, served)) {
           if (batch.length > 0) yield batch;
@@ -254,7 +254,7 @@ export class TailIterator<V> implements Tail<V> {
         const nowMs = clock.nowMs();
         lostMs ??= nowMs;
         this.#checkPatience(binding.failed(address, error), nowMs - lostMs);
-        view.avoid(address);
+        endpoints.avoid(address);
       }
       await sleep(scheduler, backoff.next(), signal);
     }

@@ -5,6 +5,8 @@
 export type ErrorReason =
   /** The client refused to encode a batch because it has too many bytes. */
   | "batchTooLarge"
+  /** The server closed the connection during the TLS handshake. */
+  | "closedInHandshake"
   /** The caller gave the id of a deleted log, whose name the node has forgotten. */
   | "deletedLogId"
   /** The node runs a release that has only the default log. */

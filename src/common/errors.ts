@@ -104,8 +104,11 @@ export class LogError extends Error {
   }
 }
 
-/** In the message of every connection that failed because of TLS, and was not just closed. */
+/** A part of the message for a failed TLS handshake, unless the connection was just closed. */
 export const NO_TLS = "no TLS connection";
+
+/** The end of the message for a connection that the server closed during the TLS handshake. */
+export const CLOSED_IN_HANDSHAKE = "closed the connection";
 
 /** The reasons why a node stops, each with the exit code of its process. */
 const FATAL_EXIT_CODES = {

@@ -49,9 +49,7 @@ export function logIdIn(metadata: unknown): LogId | LogError {
 export function knowsOneLog(unknownMethod: string): LogError | undefined {
   if (!/\.NamedLog(Admin)?\/|\/(Resolve|Create|Delete)Log\b|\/ListLogs\b/.test(unknownMethod))
     return undefined;
+  const message = "the node is of an earlier version, which has only the default log";
   const hint = "upgrade every node, then run `balsa upgrade`";
-  return withReason("nodeTooOld", new LogError("INVALID_ARGUMENT", ONE_LOG, { hint }));
+  return withReason("nodeTooOld", new LogError("INVALID_ARGUMENT", message, { hint }));
 }
-
-/** The message of the error from a node that does not support named logs. */
-export const ONE_LOG = "the node is of an earlier version, which has only the default log";

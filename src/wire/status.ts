@@ -1,6 +1,13 @@
 import { Metadata, status as grpcStatus } from "@grpc/grpc-js";
 import { type ErrorReason, withReason } from "../common/error-reasons.ts";
-import { type ErrorCode, isErrorCode, LogError, NO_TLS, type Outcome } from "../common/errors.ts";
+import {
+  CLOSED_IN_HANDSHAKE,
+  type ErrorCode,
+  isErrorCode,
+  LogError,
+  NO_TLS,
+  type Outcome,
+} from "../common/errors.ts";
 import { DELETED_LOG_ID } from "../common/log-errors.ts";
 import { isOwnError, noOffset, visibleError } from "./call-network.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";
@@ -240,6 +247,8 @@ function bareStatus(code: unknown, details: string): Bare {
       const why = STATUS_WORDING.lastError.exec(message)?.[1] ?? message;
       const reached = !STATUS_WORDING.neverSent.test(details);
       // grpc-js passes on only the text of the error with which a connection failed.
+      if (why.includes(CLOSED_IN_HANDSHAKE))
+        return { code: "UNAVAILABLE", message: why, reached, reason: "closedInHandshake" };
       if (!why.includes(NO_TLS)) return { code: "UNAVAILABLE", message: why, reached };
       const hint = "compare the certificates: `balsa certs list`";
       return { code: "UNAVAILABLE", message: why, reached, hint, reason: "noTls" };

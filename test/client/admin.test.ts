@@ -152,7 +152,7 @@ describe("a change that only the leader makes", () => {
     await using cluster = await startFakeCluster(1);
     await using client = await connect(cluster.addressOf("n1"));
     for (const offset of [-1, 1.5, Number.NaN, 2 ** 53])
-      await expect(client.admin.trim(offset)).rejects.toThrow(`${offset} is no offset`);
+      await expect(client.admin.trim(offset)).rejects.toThrow(`${offset} is not a valid offset`);
   });
 });
 

@@ -77,7 +77,7 @@ describe("LeaderLivenessCheck", () => {
     onTestFinished(() => void vi.useRealTimers());
     let asked = 0;
     const context = {
-      view: { addresses: ["here", "there"] },
+      endpoints: { addresses: ["here", "there"] },
       clock: systemClock,
       scheduler: systemScheduler,
       binding: {

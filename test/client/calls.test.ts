@@ -8,55 +8,58 @@ describe("Endpoints", () => {
   const error = (leader?: string) => new LogError("NOT_LEADER", "elsewhere", { leader });
 
   it("follows a named leader at once and remembers its address", () => {
-    const view = new Endpoints(["a:1"], 0);
-    expect(view.leaderFailed("a:1", error("b:1"))).toBe(true);
-    expect(view.leaderOrNext()).toBe("b:1");
-    expect(view.addresses).toEqual(["a:1", "b:1"]);
+    const endpoints = new Endpoints(["a:1"], 0);
+    expect(endpoints.leaderFailed("a:1", error("b:1"))).toBe(true);
+    expect(endpoints.leaderOrNext()).toBe("b:1");
+    expect(endpoints.addresses).toEqual(["a:1", "b:1"]);
   });
 
   it("knows the members that one of them named, and stays with the one that it reads from", () => {
-    const view = new Endpoints(["a:1", "b:1"], 1);
-    view.learned(["b:1", "c:1", "d:1"]);
-    expect([view.anyMember(), view.addresses]).toEqual(["b:1", ["a:1", "b:1", "c:1", "d:1"]]);
-    view.avoid("b:1");
+    const endpoints = new Endpoints(["a:1", "b:1"], 1);
+    endpoints.learned(["b:1", "c:1", "d:1"]);
+    expect([endpoints.anyMember(), endpoints.addresses]).toEqual([
+      "b:1",
+      ["a:1", "b:1", "c:1", "d:1"],
+    ]);
+    endpoints.avoid("b:1");
     // `c` is a member no more.
-    view.learned(["b:1", "d:1"]);
-    expect(view.addresses).toEqual(["a:1", "b:1", "d:1"]);
-    expect(view.addresses).toContain(view.anyMember());
+    endpoints.learned(["b:1", "d:1"]);
+    expect(endpoints.addresses).toEqual(["a:1", "b:1", "d:1"]);
+    expect(endpoints.addresses).toContain(endpoints.anyMember());
   });
 
   it("asks the members in turn when no leader is named", () => {
-    const view = new Endpoints(["a:1", "b:1", "c:1"], 1);
+    const endpoints = new Endpoints(["a:1", "b:1", "c:1"], 1);
     const asked = [1, 2, 3, 4].map(() => {
-      const address = view.leaderOrNext();
-      view.leaderFailed(address, error());
+      const address = endpoints.leaderOrNext();
+      endpoints.leaderFailed(address, error());
       return address;
     });
     expect(asked).toEqual(["b:1", "c:1", "a:1", "b:1"]);
   });
 
   it("ignores a hint of a node that names itself and refuses", () => {
-    const view = new Endpoints(["a:1", "b:1"], 0);
-    expect(view.leaderFailed("a:1", error("a:1"))).toBe(false);
+    const endpoints = new Endpoints(["a:1", "b:1"], 0);
+    expect(endpoints.leaderFailed("a:1", error("a:1"))).toBe(false);
   });
 
   it("stays with a leader that answers BACKPRESSURE", () => {
-    const view = new Endpoints(["a:1", "b:1"], 0);
-    view.leaderFound("b:1", { id: "n2", term: 4 });
-    view.leaderFailed("b:1", new LogError("BACKPRESSURE", "busy"));
-    expect(view.leaderOrNext()).toBe("b:1");
+    const endpoints = new Endpoints(["a:1", "b:1"], 0);
+    endpoints.leaderFound("b:1", { id: "n2", term: 4 });
+    endpoints.leaderFailed("b:1", new LogError("BACKPRESSURE", "busy"));
+    expect(endpoints.leaderOrNext()).toBe("b:1");
   });
 
   it("does not announce a leader of an older term", () => {
-    const view = new Endpoints(["a:1"], 0);
+    const endpoints = new Endpoints(["a:1"], 0);
     const seen: number[] = [];
-    view.onLeader(
+    endpoints.onLeader(
       ({ term }) => seen.push(term),
       () => {},
     );
-    view.leaderFound("a:1", { id: "n1", term: 5 });
-    view.leaderFound("b:1", { id: "n2", term: 4 });
-    view.leaderFound("a:1", { id: "n1", term: 5 });
+    endpoints.leaderFound("a:1", { id: "n1", term: 5 });
+    endpoints.leaderFound("b:1", { id: "n2", term: 4 });
+    endpoints.leaderFound("a:1", { id: "n1", term: 5 });
     expect(seen).toEqual([5]);
   });
 });

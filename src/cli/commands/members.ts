@@ -60,11 +60,9 @@ export function noteOn(member: ClusterMember): string {
   return [...(catchUp === null ? [] : [catchUpText(catchUp)]), ...next].join("; ");
 }
 
-const NO_ANSWER = "does not answer";
-
 function catchUpText(catchUp: NonNullable<ClusterMember["catchUp"]>): string {
   const { bytesPerSecond, close, connected, missingBytes, missingEntries, remainingMs } = catchUp;
-  if (!connected) return NO_ANSWER;
+  if (!connected) return "does not answer";
   if (close) return "up to date";
   const lacks = `lacks ${grouped(missingEntries)} entries`;
   const left = remainingMs === undefined ? "" : `, ${elapsedText(remainingMs)} left`;
@@ -152,6 +150,7 @@ async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Pr
   let progressMs = Date.now();
   let saidMs = Date.now();
   let last = "no leader answers";
+  let isSilent = false;
   let address = "its peer address";
   let logsLeft = Number.POSITIVE_INFINITY;
   while (Date.now() - progressMs < timeoutMs) {
@@ -164,6 +163,7 @@ async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Pr
     const catchUp = copying?.catchUp;
     const where = log === undefined ? "" : `${logsText([log, ...more])}: `;
     if (found !== undefined) last = `${where}${catchUp ? catchUpText(catchUp) : found.role}`;
+    if (found !== undefined) isSilent = catchUp ? !catchUp.connected : false;
     if (log !== undefined && more.length < logsLeft) progressMs = Date.now();
     if (log !== undefined) logsLeft = more.length;
     if (catchUp?.connected && catchUp.bytesPerSecond > 0) progressMs = Date.now();
@@ -180,7 +180,7 @@ async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Pr
     EXIT.timeout,
     "TIMEOUT",
     `${nodeId} does not vote yet: ${last}`,
-    last.endsWith(NO_ANSWER)
+    isSilent
       ? `start it at ${address}, or correct that: \`balsa members update ${nodeId} HOST:PORT\`; ` +
           "if it runs there, its log says why it refuses the leader"
       : "the leader makes it a voter when it has the log; " +

@@ -1,5 +1,6 @@
 import { createConnection } from "node:net";
 import { hostOf, portOf } from "../../common/address.ts";
+import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { localNodeNames } from "./endpoints.ts";
@@ -41,11 +42,11 @@ export function connectError(endpoint: string): Promise<string | undefined> {
     };
     socket.setTimeout(CONNECT_TIMEOUT_MS, () => settle("no answer"));
     socket.once("connect", () => settle(undefined));
-    socket.once("error", (error: NodeJS.ErrnoException) => settle(reasonOf(error)));
+    socket.once("error", (error: NodeJS.ErrnoException) => settle(describeSocketError(error)));
   });
 }
 
-function reasonOf({ code, message }: NodeJS.ErrnoException): string {
+function describeSocketError({ code, message }: NodeJS.ErrnoException): string {
   if (code === "ECONNREFUSED") return "connection refused";
   if (code === "ENOTFOUND") return "no such host";
   return code ?? message;
@@ -60,7 +61,8 @@ export async function inPlainWords(
   const { message, cause } = error;
   if (/ECONNREFUSED/.test(message))
     return new LogError("UNAVAILABLE", `${endpoint}: connection refused`, { cause });
-  const closed = /^(Failed to connect|read ECONNRESET)|closed the connection/.test(message);
+  const closed =
+    /^(Failed to connect|read ECONNRESET)/.test(message) || reasonOf(error) === "closedInHandshake";
   if (closed && !withTls && (await usesTls(endpoint)))
     return new LogError("UNAVAILABLE", `${endpoint} uses TLS`, {
       hint: "name the authority of the cluster with --tls-ca or BALSA_TLS_CA",

@@ -1,8 +1,8 @@
-import { Scope } from "../../client/scope.ts";
 import { LogError } from "../../common/errors.ts";
 import { type Membership, membersOf, withoutMember } from "../../common/membership.ts";
 import { seededRandom } from "../../common/ports.ts";
 import type { LookupRecord } from "../../common/scene.ts";
+import { Scope } from "../../common/scope.ts";
 import type { Channel } from "../../wire/call-network.ts";
 import { changeSize, findRecord } from "../../wire/answers/scene-calls.ts";
 import { ClientProcess } from "../calls/client-process.ts";

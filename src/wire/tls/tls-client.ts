@@ -2,7 +2,7 @@ import { isIP, type Socket } from "node:net";
 import { checkServerIdentity, connect, type TLSSocket } from "node:tls";
 import { hostOf } from "../../common/address.ts";
 import { withReason } from "../../common/error-reasons.ts";
-import { NO_TLS } from "../../common/errors.ts";
+import { CLOSED_IN_HANDSHAKE, NO_TLS } from "../../common/errors.ts";
 import { certificateName, nameOf, wordsOf } from "./certificates.ts";
 import type { TlsCredentials } from "./tls.ts";
 
@@ -20,7 +20,7 @@ export function secure(
   const { address } = expected;
   const host = hostOf(address);
   return new Promise((resolve, reject) => {
-    const closed = () => new Error(`${address} closed the connection`);
+    const closed = () => new Error(`${address} ${CLOSED_IN_HANDSHAKE}`);
     // A handshake on a socket that has ended would neither succeed nor fail.
     if (!socket.writable || !socket.readable) return reject(closed());
     const fail = (reason: string | undefined) => {

@@ -8,7 +8,7 @@ import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "../appen
  * A member, and the time at which the leader last heard from it, in milliseconds of the monotonic
  * clock.
  */
-interface Seat {
+interface MemberLease {
   readonly member: GroupMember;
   heardMs: number;
   /** The time at which the leader noticed that only the last part of the lease is left. */
@@ -41,10 +41,10 @@ export class GroupCoordinator {
   readonly #name: string;
   #inheritedMs: number | undefined;
   /** All members, in the order in which they joined. */
-  #seats: Seat[] = [];
-  #active: Seat | undefined;
+  #leases: MemberLease[] = [];
+  #active: MemberLease | undefined;
   /** The member that becomes active when the entry with its epoch is applied. */
-  #next: Seat | undefined;
+  #next: MemberLease | undefined;
   #cancel: Cancel | undefined;
   #renewedMs: number;
 
@@ -66,25 +66,25 @@ export class GroupCoordinator {
   }
 
   get empty(): boolean {
-    return this.#seats.length === 0;
+    return this.#leases.length === 0;
   }
 
   get firstMember(): GroupMember | undefined {
-    return this.#seats[0]?.member;
+    return this.#leases[0]?.member;
   }
 
   join(member: GroupMember): GroupPlace {
-    const seat: Seat = { member, heardMs: this.#context.clock.nowMs() };
-    this.#seats.push(seat);
+    const lease: MemberLease = { member, heardMs: this.#context.clock.nowMs() };
+    this.#leases.push(lease);
     this.#assignPlace();
     return {
       heard: () => {
-        seat.heardMs = this.#context.clock.nowMs();
-        seat.overdueMs = undefined;
-        if (seat === this.#active) this.#renew(seat.heardMs);
+        lease.heardMs = this.#context.clock.nowMs();
+        lease.overdueMs = undefined;
+        if (lease === this.#active) this.#renew(lease.heardMs);
       },
       leave: () => {
-        this.#remove(seat);
+        this.#remove(lease);
         this.#assignPlace();
       },
     };
@@ -104,16 +104,16 @@ export class GroupCoordinator {
   /** Ends all memberships. The members have to join again. */
   end(reason: LogError): void {
     this.#cancel?.();
-    const seats = this.#seats;
-    this.#seats = [];
+    const leases = this.#leases;
+    this.#leases = [];
     this.#active = undefined;
     this.#next = undefined;
-    for (const { member } of seats) member.ended(reason);
+    for (const { member } of leases) member.ended(reason);
   }
 
-  #remove(seat: Seat): void {
-    this.#seats = this.#seats.filter((one) => one !== seat);
-    if (this.#active === seat) this.#active = undefined;
+  #remove(lease: MemberLease): void {
+    this.#leases = this.#leases.filter((one) => one !== lease);
+    if (this.#active === lease) this.#active = undefined;
   }
 
   /**
@@ -123,7 +123,7 @@ export class GroupCoordinator {
     this.#cancel?.();
     if (this.#next !== undefined) return;
     const { epoch } = this.#cursors.find("group", this.#name) ?? {};
-    const waiting = this.#seats.filter((seat) => seat !== this.#active);
+    const waiting = this.#leases.filter((lease) => lease !== this.#active);
     // The member that was active under the previous leader continues, if it comes back in time.
     const shortestLease = waiting.toSorted((a, b) => a.member.leaseMs - b.member.leaseMs)[0];
     const next = waiting.find(({ member }) => member.epoch === epoch) ?? shortestLease;
@@ -135,12 +135,12 @@ export class GroupCoordinator {
     else this.#cancel = this.#context.scheduler.after(untilMs - nowMs, () => this.#assignPlace());
   }
 
-  #freeAtMs({ member }: Seat, epoch: number | undefined): number {
+  #freeAtMs({ member }: MemberLease, epoch: number | undefined): number {
     if (this.#inheritedMs === undefined || epoch === undefined || epoch === member.epoch) return 0;
     return this.#inheritedMs + member.leaseMs;
   }
 
-  #open(next: Seat): void {
+  #open(next: MemberLease): void {
     this.#next = next;
     const { first, source } = next.member;
     this.#cursors.open("group", this.#name, { first, source }).then(
@@ -151,15 +151,15 @@ export class GroupCoordinator {
     );
   }
 
-  #opened(next: Seat, opened: CursorOpened): void {
+  #opened(next: MemberLease, opened: CursorOpened): void {
     // The group was ended while the entry was being committed.
     if (this.#next !== next) return;
     this.#inheritedMs = undefined;
-    const replaced = this.#seats.filter((seat) => {
-      return seat === this.#active || (seat !== next && seat.member.epoch !== 0);
+    const replaced = this.#leases.filter((lease) => {
+      return lease === this.#active || (lease !== next && lease.member.epoch !== 0);
     });
-    for (const seat of replaced) this.#remove(seat);
-    if (this.#seats.includes(next)) {
+    for (const lease of replaced) this.#remove(lease);
+    if (this.#leases.includes(next)) {
       this.#active = next;
       // The member may have waited without sending heartbeats.
       next.heardMs = this.#context.clock.nowMs();
@@ -181,11 +181,11 @@ export class GroupCoordinator {
  * Returns the time at which the current part of the active member's lease ends. It is at most
  * `nowMs` if the whole lease is over.
  */
-function nextLookMs(seat: Seat, nowMs: number): number {
-  const { leaseMs } = seat.member;
+function nextLookMs(lease: MemberLease, nowMs: number): number {
+  const { leaseMs } = lease.member;
   const lastMs = Math.ceil(leaseMs * LAST_PART);
-  const dueMs = seat.heardMs + leaseMs - lastMs;
+  const dueMs = lease.heardMs + leaseMs - lastMs;
   if (nowMs < dueMs) return dueMs;
-  seat.overdueMs ??= nowMs;
-  return seat.overdueMs + lastMs;
+  lease.overdueMs ??= nowMs;
+  return lease.overdueMs + lastMs;
 }

@@ -1,1 +1,0 @@
-export { Scope, sleep } from "../common/scope.ts";

@@ -12,31 +12,34 @@ import { append, type PendingAppends } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 import { HttpError, ignoredHeaders, mediaTypeIn } from "./http-headers.ts";
 
-/** A request of at most so many lines and bytes is one batch: all of it is written, or nothing. */
+/** A request within these limits is one batch, so it is written completely or not at all. */
 const BATCH_RECORDS = 10_000;
 const BATCH_BYTES = 1 << 20;
-/** In JSON a byte may need several characters. */
+/**
+ * The limit on a JSON line. It exceeds that on a record, because a byte may need several
+ * characters.
+ */
 const MAX_JSON_LINE_BYTES = 2 * MAX_RECORD_BYTES;
 
-/** What `curl` calls a body that is given with `-d` or `--data-binary`. */
+/** The content type that `curl` sends with `-d` or `--data-binary`. */
 const FORM_TYPE = "application/x-www-form-urlencoded";
 const JOINED_LINES = "`curl -d @FILE` removes the line ends of a file: use --data-binary @FILE";
 
-/** What an upload shares with the appends by gRPC. */
+/** The state that an upload shares with appends over gRPC. */
 export interface AppendHandlers {
   readonly context: ServiceContext;
   readonly pending: PendingAppends;
 }
 
-/** What a request has appended so far. */
+/** The report of what a request has appended so far. */
 interface Written {
   readonly records: number;
-  /** Those of them that an earlier request had appended. */
+  /** The number of those records that an earlier request had already appended. */
   readonly duplicates?: number;
-  /** How many more lines the log knows under the name than the whole request has. */
+  /** How many more lines the log has under the producer name than the whole request contains. */
   readonly beyondInput?: number;
   readonly warning?: string;
-  /** Fields of the lines that are no part of a record. */
+  /** The JSON fields in the lines that are not part of a record. */
   readonly ignoredFields?: readonly string[];
   readonly firstOffset?: number;
   readonly lastOffset?: number;
@@ -45,7 +48,7 @@ interface Written {
 /** Appends the lines of a request, one batch after the other. */
 export class Upload {
   readonly #handlers: AppendHandlers;
-  /** Present: the lines are JSON. */
+  /** The parser for JSON lines. Undefined if the lines are plain text. */
   readonly #json: JsonRecords | undefined;
   readonly #splitter: LineSplitter;
   readonly #isForm: boolean;
@@ -54,7 +57,7 @@ export class Upload {
   readonly #marks = new TextMarks();
   readonly #warnings: Set<string>;
   #lines = 0;
-  /** The lines without the blank ones of JSON. */
+  /** The number of records so far. Blank lines in JSON input are not counted. */
   #records = 0;
   #batch: BatchRecord[] = [];
   #batchBytes = 0;
@@ -62,7 +65,7 @@ export class Upload {
   #producer: CursorOpened | undefined;
   #written: Written = { records: 0 };
 
-  /** @throws HttpError 415 */
+  /** @throws HttpError 415 if the body is multipart */
   constructor(handlers: AppendHandlers, headers: IncomingHttpHeaders) {
     const { "content-type": contentType = "" } = headers;
     const { type, parameters } = mediaTypeIn(contentType);
@@ -88,7 +91,8 @@ export class Upload {
 
   get written(): Written {
     const { ignoredFields = [], warning: ofFields } = this.#json ?? {};
-    // The warnings describe stored records, and would only distract from an error before those.
+    // The warnings describe stored records. If there are none, they would only distract from the
+    // error.
     if (this.#written.records === 0) return this.#written;
     const warnings = [this.#written.warning, ofFields, this.#marks.warning, ...this.#warnings];
     const warning = warnings.filter((text) => text !== undefined).join(". Also: ");
@@ -99,13 +103,13 @@ export class Upload {
     };
   }
 
-  /** Continues after the lines that earlier requests with this name have appended. */
+  /** Opens a named producer, so that the upload skips the lines that earlier requests appended. */
   async open(name: string): Promise<void> {
     this.#isNamed = true;
     this.#producer = await this.#handlers.context.log.replica().cursors.open("producer", name);
   }
 
-  /** Whether the same request can be sent again, and no record is written twice. */
+  /** Returns whether the client can repeat the request without writing any record twice. */
   mayRepeat(outcome: Outcome): boolean {
     return this.#isNamed || (outcome === "failed" && this.#written.records === 0);
   }
@@ -134,7 +138,7 @@ export class Upload {
     });
   }
 
-  /** Takes a body without a line end. The request does not show whether `curl -d` removed some. */
+  /** Adds a body that has no line end. The request does not show whether `curl -d` removed them. */
   #takeWhole(body: Buffer): void {
     if (this.#isForm)
       this.#warnings.add(
@@ -148,7 +152,7 @@ export class Upload {
     }
   }
 
-  /** Returns whether the batch is full. */
+  /** Adds a line to the batch, and returns whether the batch is full. */
   #take(line: Buffer): boolean {
     const record = this.#recordIn(line, `line ${++this.#lines}`);
     if (record === undefined) return false;
@@ -173,7 +177,7 @@ export class Upload {
     }
     this.#marks.note(line);
     const charset = this.#otherCharset;
-    // Some clients name Latin-1 for every text, which makes no difference to ASCII.
+    // Some clients declare Latin-1 for all text, which makes no difference if the text is ASCII.
     if (charset !== undefined && (!isAscii(line) || line.includes(0)))
       this.#warnings.add(
         `the body is stored byte for byte in ${charset}, and readers expect UTF-8: ` +

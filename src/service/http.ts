@@ -14,16 +14,16 @@ import { HttpRecords, type LogHandlers, logOfUrl } from "./http-records.ts";
 import { METRICS_CONTENT_TYPE, metricsText } from "./metrics-text.ts";
 
 interface HttpOptions {
-  /** Default: as many connections as a node takes at most. */
+  /** The connection limits. If omitted, the node's default limits apply. */
   readonly limits?: ConnectionLimits;
-  /** Default: the machine's. */
+  /** If omitted, the system scheduler is used. */
   readonly scheduler?: Scheduler;
-  /** With it the pages are served over HTTPS. Clients need no certificate. */
+  /** If set, the port serves HTTPS. Clients need no certificate. */
   readonly tls?: TlsCredentials | undefined;
 }
 
 export interface HttpService {
-  /** `host:port` that is listened on. */
+  /** The `host:port` on which the service listens. */
   readonly address: string;
   readonly connections: Connections;
   /** Ends the requests whose callers have lost their right. */
@@ -32,12 +32,13 @@ export interface HttpService {
 }
 
 /**
- * Serves metrics and health over HTTP, for scrapers and probes, and records. A connection carries
- * one request. It ends after a fixed time, however slow its client is, unless it carries records;
- * when the port is full, a new connection replaces the oldest one. So idle connections cannot keep
- * probes out, and neither can records: appends, reads and event streams get a fifth of the port
- * each, which together is less than one address may use.
- * @throws FatalError "io" when another program has the port, "config" when the address is no use
+ * Serves metrics, health probes and records over HTTP.
+ *
+ * A connection carries one request. Unless it carries records, it is closed after a fixed time,
+ * however slow its client is. When the port is full, a new connection replaces the oldest one. So
+ * idle connections cannot lock probes out. Requests for records cannot either: appends, reads and
+ * event streams each get a fifth of the port, which together is less than one address may use.
+ * @throws FatalError "io" if another program has the port, "config" if the address is unusable
  */
 export async function startHttp(
   log: LogHandlers,
@@ -56,7 +57,7 @@ export async function startHttp(
     keep: (connection) => connections.use(connection, true),
   });
   const serve = (request: IncomingMessage, response: ServerResponse) => {
-    // An error of one answer must end only that answer.
+    // An error in one response must end only that response.
     response.on("error", () => response.destroy());
     normalizeTarget(request);
     const connection = connectionOf.get(request.socket);
@@ -112,7 +113,7 @@ function send({ method }: IncomingMessage, response: ServerResponse, page: Page)
   response.end(method === "HEAD" ? undefined : body);
 }
 
-/** Never throws: an error while a page is made is answered with status 500. */
+/** Builds the requested page. It never throws: a failure becomes a page with status 500. */
 function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage): Page {
   const [path = "/"] = url.split("?", 1);
   const page = PAGES.get(method === "OPTIONS" && path === "*" ? "/" : path);
@@ -133,7 +134,7 @@ interface Page {
   readonly body: string;
 }
 
-/** Here are the records, with GET and POST. */
+/** The paths at which GET reads records and POST appends them. */
 const RECORDS = ["/records", "/logs/NAME/records"];
 
 /** OPTIONS gets the status of the page, because some load balancers probe with it. */
@@ -159,12 +160,14 @@ function metrics(node: NodeApi): Page {
   return { status: 200, contentType: METRICS_CONTENT_TYPE, body: metricsText(node.metrics()) };
 }
 
-/** Does not depend on the other nodes: else a partition would restart all of them. */
+/**
+ * The liveness probe. It ignores the other nodes, or a partition would get all of them restarted.
+ */
 function live(): Page {
   return text(200, "ok");
 }
 
-/** Whether the cluster can rely on this node in every log. */
+/** The readiness probe. It reports whether the cluster can rely on this node in every log. */
 function ready(node: NodeApi): Page {
   const reason = node.whyNotReady();
   return reason === undefined ? text(200, "ok") : text(503, reason);

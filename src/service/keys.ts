@@ -7,7 +7,7 @@ import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-
 import type { ServiceContext } from "./context.ts";
 import { frameBytes, offsetAfterFrames, readConsistency, type SelectedAnswer } from "./read.ts";
 
-/** `Get`: the newest record of a key. */
+/** Handles `Get`: returns the newest record of a key. */
 export async function getKey(
   { log, keyReads, metrics }: ServiceContext,
   { key, consistency, minHighWatermark: bound }: GetRequest,
@@ -29,7 +29,7 @@ export async function getKey(
   return { record, highWatermark, leader };
 }
 
-/** As `GetResponse.leader`. */
+/** Returns the leader's client address, "" if this node leads, or undefined if it is not known. */
 function leaderOf(log: ServiceContext["log"]): string | undefined {
   const { raft, clientAddresses } = log.status();
   if (raft?.role === "leader") return "";
@@ -37,20 +37,25 @@ function leaderOf(log: ServiceContext["log"]): string | undefined {
 }
 
 /**
- * What a tail selects by key. Its reader gets what it would get from a log where the other records
- * have been compacted away.
+ * Filters a tail by key. The reader receives what it would receive from a log in which compaction
+ * had removed the other records.
  */
 export class KeySelection {
   readonly #keyIndex: KeyIndexApi;
   readonly #prefix: Uint8Array;
   readonly #newestOnly: boolean;
-  /** The index is asked for the keys once, as soon as it knows everything below this offset. */
+  /**
+   * The keys are listed from the key index once, when it has indexed everything below this offset.
+   */
   #listsAt: number;
-  /** Below `#listedTo`, only these offsets can have a record that is selected. Highest first. */
+  /** The only offsets below `#listedTo` that can hold a selected record, highest first. */
   #listed: Offset[] = [];
   #listedTo = 0;
 
-  /** Absent: the tail wants all records. `highWatermark`: the end of the log when it began. */
+  /**
+   * Returns the selection of a tail, or undefined if the tail wants all records.
+   * @param highWatermark the end of the log when the tail began
+   */
   static of(
     keyIndex: KeyIndexApi,
     request: TailRequest,
@@ -68,7 +73,7 @@ export class KeySelection {
     this.#listsAt = newestOnly ? highWatermark : Number.POSITIVE_INFINITY;
   }
 
-  /** Where the tail reads on: no record between `position` and there is selected. */
+  /** Returns the offset at which to read next. No record from `position` up to it is selected. */
   skip(position: Offset): Offset {
     if (this.#keyIndex.position >= this.#listsAt) this.#list();
     while ((this.#listed.at(-1) ?? position) < position) this.#listed.pop();
@@ -83,20 +88,20 @@ export class KeySelection {
     this.#listedTo = this.#keyIndex.position;
   }
 
-  /** Leaves out the records of an answer that the tail does not want. */
+  /** Removes from an answer the records that the tail does not want. */
   async select(answer: ReadAnswer, signal: AbortSignal): Promise<SelectedAnswer> {
     const bytes = frameBytes(answer);
     const nextOffset = answer.nextOffset ?? offsetAfterFrames(bytes);
     const keyIndex = this.#keyIndex;
     const newestOnly = this.#newestOnly;
-    // The index must know the records that it judges.
+    // The key index must include these records before it can tell which are the newest.
     if (newestOnly) await keyIndex.reached(nextOffset, { signal });
     let supersededTo: number | undefined;
     const supersededBelow = (end: number) => (supersededTo = Math.max(supersededTo ?? 0, end));
-    // What compaction has dropped here has newer records below `compactedTo`.
+    // The records that compaction removed here have newer records below `compactedTo`.
     const { compactedTo = 0 } = answer;
     if (newestOnly && nextOffset <= compactedTo) supersededBelow(compactedTo);
-    // What was skipped may have older records of the keys that are listed.
+    // The skipped offsets may hold older records of the listed keys.
     const [lastListed] = this.#listed;
     if (lastListed !== undefined) supersededBelow(lastListed + 1);
     const selected = selectRecords(bytes, ({ key }, offset) => {

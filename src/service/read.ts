@@ -22,15 +22,19 @@ import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "./conte
 
 export const NO_FRAMES = new Uint8Array(0);
 
-/** With its other fields, an answer stays within the 4 MiB that a stock gRPC client accepts. */
+/**
+ * The content limit that keeps a whole answer within the 4 MiB that a stock gRPC client accepts.
+ */
 const MAX_CONTENT_BYTES = MAX_READ_BYTES - 128;
 
-/** Bytes of an answer: as many as the reader asks for, within the limits. */
+/**
+ * Returns the size limit of an answer: the requested bytes up to a maximum, or the default for 0.
+ */
 export function readBytes(asked: number): number {
   return asked === 0 ? DEFAULT_READ_BYTES : Math.min(asked, MAX_CONTENT_BYTES);
 }
 
-/** `Read`: committed records from an offset on; none at the high watermark. */
+/** Handles `Read`: returns committed records from an offset on, or none at the high watermark. */
 export async function read(
   { log, metrics }: ServiceContext,
   request: ReadRequest,
@@ -61,9 +65,9 @@ export async function read(
 }
 
 /**
- * `FindAppends`: which appends of a producer are committed. It waits for the first record, and ends
- * when this node loses the contact with the leader: an append that is missing below an offset is
- * known to be missing only when everything below it is committed.
+ * Handles `FindAppends`: reports which appends of a producer are committed. It waits for the first
+ * record, because an append is known to be missing below an offset only when everything below that
+ * offset is committed. The call ends if this node loses contact with the leader.
  */
 export async function findAppends(
   { log, calls }: ServiceContext,
@@ -87,7 +91,7 @@ export async function findAppends(
   return { appends, nextOffset: answer.nextOffset ?? offsetAfterFrames(frames), compactedTo };
 }
 
-/** `Offsets`: the start and the end of the log, and the offset at a time. */
+/** Handles `Offsets`: returns the start and end of the log, and optionally the offset at a time. */
 export async function offsets(
   { log }: ServiceContext,
   request: OffsetsRequest,
@@ -103,7 +107,7 @@ export async function offsets(
   return { ...answer, offsetAtTimestamp: await reader.offsetAtTime(request.atTimestamp) };
 }
 
-/** `Entry`: the bytes of a committed entry, and their place on this node. */
+/** Handles `Entry`: returns the bytes of a committed entry and their location on this node. */
 export async function entry(
   { log }: ServiceContext,
   { index }: EntryRequest,
@@ -111,7 +115,7 @@ export async function entry(
   return log.replica().reader.entry(index as LogIndex);
 }
 
-/** `Locate`: the file and the position of a committed record on this node. */
+/** Handles `Locate`: returns the file and position of a committed record on this node. */
 export async function locate(
   { log }: ServiceContext,
   { offset, explain, atTimestamp: timestamp }: LocateRequest,
@@ -132,22 +136,22 @@ export function readConsistency(wire: unknown): Consistency {
   });
 }
 
-/** The fields that every answer with records has. */
+/** Returns the fields that every answer with records has. */
 export function endsOf(answer: SelectedAnswer): Ends {
   const { highWatermark, logStartOffset, compactedTo = 0, supersededTo } = answer;
   const deletionsDroppedTo = answer.deletionsDroppedTo || undefined;
   return { highWatermark, logStartOffset, compactedTo, supersededTo, deletionsDroppedTo };
 }
 
-/** An answer, perhaps with some of its records only. */
+/** The answer to a read, from which a key selection may have removed records. */
 export interface SelectedAnswer extends ReadAnswer {
-  /** A record was left out because its key has a newer one, below this offset. */
+  /** If set, a record was left out because its key has a newer record below this offset. */
   readonly supersededTo?: number | undefined;
 }
 
 type Ends = Omit<TailResponse, "records" | "frames" | "nextOffset">;
 
-/** The frames of an answer in one piece of memory, copied only if necessary. */
+/** Returns the frames of an answer as one buffer. It copies them only if necessary. */
 export function frameBytes({ run }: ReadAnswer): Uint8Array {
   const [only] = run.chunks;
   return run.chunks.length === 1 && only !== undefined ? only : Buffer.concat(run.chunks);
@@ -156,9 +160,9 @@ export function frameBytes({ run }: ReadAnswer): Uint8Array {
 const PAYLOAD_LENGTH_AT = 4;
 
 /**
- * Offset after the last record of `bytes`, which holds whole frames. Only the last header is
- * checked: the frames were verified when they were read from the disk, and the reader verifies them
- * again.
+ * Returns the offset after the last record in `bytes`, which holds whole frames. It checks only the
+ * last header, because the frames were verified when they were read from disk and the reader
+ * verifies them again.
  */
 export function offsetAfterFrames(bytes: Uint8Array): Offset {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -180,8 +184,8 @@ interface FramePage {
 }
 
 /**
- * Frames that end before `nextOffset`, in pages that a stock gRPC client accepts. The frame of the
- * largest batch is too large for that, so it is cut in two.
+ * Splits the frames that end before `nextOffset` into pages that a stock gRPC client accepts. The
+ * frame of the largest batch is too large for such a client, so it is cut in two.
  */
 export function framePages(frames: Uint8Array, from: Offset, nextOffset: Offset): FramePage[] {
   if (frames.length <= MAX_CONTENT_BYTES) return [{ frames, nextOffset }];
@@ -201,7 +205,7 @@ interface RecordPage {
   readonly bytes: number;
 }
 
-/** Numbers, tags and lengths of one typed record; generous. */
+/** A generous estimate of the bytes for the numbers, tags and lengths of one typed record. */
 const RECORD_OVERHEAD_BYTES = 72;
 
 function typedSize({ key, value, headers }: LogRecord): number {
@@ -211,8 +215,9 @@ function typedSize({ key, value, headers }: LogRecord): number {
 }
 
 /**
- * The records of whole frames from `from` on, in pages of about `maxBytes` and at least one record.
- * Typed records are larger than their batch, so one batch may need two pages.
+ * Yields the records of whole frames from offset `from` on, in pages of about `maxBytes`. Each page
+ * has at least one record. Typed records are larger than their batch, so one batch may need two
+ * pages.
  */
 export function* recordPages(
   frames: Uint8Array,

@@ -22,34 +22,36 @@ import { serveHealth, serveReflection } from "./standard-services.ts";
 
 interface ServiceOptions {
   readonly node: NodeApi;
-  /** `host:port`; port 0 takes a free one. Without a host: loopback. */
+  /** The `host:port` to listen on. Port 0 takes a free port, and the default host is loopback. */
   readonly listen: string;
   readonly version: string;
-  /** The settings with which the node was started, for operators who ask; default: none. */
+  /**
+   * The settings with which the node was started, which operators can request. Empty by default.
+   */
   readonly configuration?: readonly ResolvedSetting[];
-  /** Gets the service's own metrics. */
+  /** The registry that receives the service's own metrics. */
   readonly metrics?: NodeMetrics;
-  /** Default: the machine's. */
+  /** If omitted, the system scheduler is used. */
   readonly scheduler?: Scheduler;
-  /** Default: as many connections as a node takes at most. */
+  /** The connection limits. If omitted, the node's default limits apply. */
   readonly limits?: GrpcPortLimits;
   readonly tls?: TlsCredentials | undefined;
-  /** Default: everybody may do everything. */
+  /** If omitted, every caller may do everything. */
   readonly access?: AccessControl | undefined;
 }
 
 export interface Service {
-  /** `host:port` that is listened on. */
+  /** The `host:port` on which the service listens. */
   readonly address: string;
   readonly port: GrpcPort;
-  /** What the HTTP port serves, too. */
+  /** The handlers that the HTTP port also uses. */
   readonly log: LogHandlers;
   /** Ends open calls with `CLOSED`, then closes the port. */
   close(): Promise<void>;
 }
 
 const SERVER_OPTIONS = {
-  // Channelz keeps a record of every call.
+  // Channelz is off because it keeps a record of every call.
   "grpc.enable_channelz": 0,
   "grpc.max_receive_message_length": MAX_MESSAGE_BYTES,
   "grpc.max_send_message_length": MAX_MESSAGE_BYTES,
@@ -57,9 +59,9 @@ const SERVER_OPTIONS = {
 };
 
 /**
- * Serves one node to clients: `balsa.log.v1.Log`, `balsa.admin.v1.Admin`, health and reflection, on
- * one port.
- * @throws FatalError "io" when another program has the port, "config" when the address is no use
+ * Serves one node to clients. One port carries `balsa.log.v1.Log`, `balsa.admin.v1.Admin`, health
+ * and reflection.
+ * @throws FatalError "io" if another program has the port, "config" if the address is unusable
  */
 export async function startService(options: ServiceOptions): Promise<Service> {
   const { node, version, configuration = [], scheduler = systemScheduler } = options;
@@ -116,7 +118,7 @@ export async function startService(options: ServiceOptions): Promise<Service> {
   };
 }
 
-/** Tells the clients of a new address at once: the node that they know may be about to leave. */
+/** Notifies clients at once when member addresses change, as the node they know may soon leave. */
 function announceMembers(node: NodeApi, port: GrpcPort): void {
   let announced: string | undefined;
   node.onMembersChange(() => {

@@ -11,7 +11,7 @@ import type * as healthLibrary from "grpc-health-check";
 import type { NodeApi } from "../runtime/node-api.ts";
 import { loadProto, publicPackages } from "../wire/protos.ts";
 
-/** The libraries of these services, which `import` would load with this module. */
+/** Loads the libraries of these services on demand. `import` would load them with this module. */
 const load = createRequire(import.meta.url) as {
   (name: "@grpc/reflection"): typeof reflectionLibrary;
   (name: "grpc-health-check"): typeof healthLibrary;
@@ -37,8 +37,8 @@ interface LoadedCall {
 }
 
 /**
- * Serves `calls` of a library that is loaded when the first of them arrives: it takes as long to
- * load as gRPC itself, and most nodes are never asked.
+ * Serves `calls` with a library that is loaded when the first call arrives. The library takes as
+ * long to load as gRPC itself, and most nodes never receive such a call.
  */
 function addWhenCalled(
   server: Server,
@@ -66,7 +66,7 @@ function addWhenCalled(
   }
 }
 
-/** What the library would add to a server, by path. */
+/** Returns the calls that the library would add to a server, by path. */
 function callsAddedBy(add: (server: Pick<Server, "addService">) => void): Map<string, LoadedCall> {
   const calls = new Map<string, LoadedCall>();
   add({
@@ -80,7 +80,7 @@ function callsAddedBy(add: (server: Pick<Server, "addService">) => void): Map<st
   return calls;
 }
 
-/** `grpc.reflection`: tools such as `grpcurl` ask for the services and their messages. */
+/** Serves `grpc.reflection`, from which tools such as `grpcurl` learn the services and messages. */
 export function serveReflection(server: Server): void {
   addWhenCalled(server, REFLECTION_CALLS, (host) => {
     const { protoPath } = load("grpc-health-check");
@@ -112,8 +112,9 @@ interface FileDescriptor {
 }
 
 /**
- * The entries of a map `statuses` must have the type `StatusesEntry`. protobufjs calls it
- * `Statuses`, and tools such as `grpcurl` then refuse the whole file.
+ * Corrects the type names of map entries. The entries of a map `statuses` must have the type
+ * `StatusesEntry`. protobufjs calls it `Statuses`, and tools such as `grpcurl` then refuse the
+ * whole file.
  */
 function withValidMaps(definitions: PackageDefinition): PackageDefinition {
   const codec = loadSync("google/protobuf/descriptor.proto")["google.protobuf.FileDescriptorProto"];
@@ -137,7 +138,9 @@ function withValidMaps(definitions: PackageDefinition): PackageDefinition {
   ) as PackageDefinition;
 }
 
-/** `""` means the whole server. All of these serve while the node does. */
+/**
+ * The services that report their health, all with the node's status. `""` means the whole server.
+ */
 const SERVICES = [
   "",
   "balsa.log.v1.Log",
@@ -147,8 +150,9 @@ const SERVICES = [
 ];
 
 /**
- * `grpc.health.v1.Health`: serving while the node is healthy.
- * @returns how to report "not serving" for good, which probes see before the port closes
+ * Serves `grpc.health.v1.Health`, which reports "serving" while the node is healthy.
+ * @returns a function that reports "not serving" permanently, which probes see before the port
+ *   closes
  */
 export function serveHealth(server: Server, node: NodeApi): () => void {
   let health: healthLibrary.HealthImplementation | undefined;

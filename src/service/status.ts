@@ -19,7 +19,7 @@ import type { Received } from "../wire/method.ts";
 import { pageOf } from "../wire/answers/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 
-/** `Status`: of this node, or of all members, in the order of their names. */
+/** Handles `Status`: returns the status of this node, or of all members sorted by name. */
 export async function status(
   context: ServiceContext,
   request: StatusRequest,
@@ -85,7 +85,7 @@ export function ownStatus(
   };
 }
 
-/** Where others reach an HTTP port that listens on `address`; empty: they cannot. */
+/** Returns where others can reach an HTTP port that listens on `address`, or "" if they cannot. */
 function reachable(address: string, clientAddress: string): string {
   if (isLoopback(address) && !isLoopback(clientAddress)) return "";
   const everywhere = ["0.0.0.0", "::"].includes(hostOf(address));
@@ -93,14 +93,18 @@ function reachable(address: string, clientAddress: string): string {
   return `${clientAddress.slice(0, clientAddress.lastIndexOf(":"))}:${portOf(address)}`;
 }
 
-/** A page that shows a node is about this far behind. */
+/** The shortest interval between the updates of a `Watch` stream. */
 const WATCH_EVERY_MS = 100;
-/** A picture with many segments costs the node more, so it sends fewer. */
+/**
+ * The extra interval for each segment, because an update with many segments costs the node more.
+ */
 const WATCH_MS_A_SEGMENT = 0.2;
-/** A page cannot draw more, and the node would do little else than send them. */
+/** The most segments in an update. The page cannot draw more, and they would overload the node. */
 const MAX_WATCHED_SEGMENTS = 1000;
 
-/** `Watch`: the status of this node again and again, with all that a picture of it needs. */
+/**
+ * Handles `Watch`: repeatedly sends this node's status, with all that the page needs to draw it.
+ */
 export function watch(
   context: ServiceContext,
   request: Received<WatchRequest>,
@@ -118,7 +122,7 @@ export function watch(
   const tell = () => {
     const delayMs = WATCH_EVERY_MS + Math.floor(toldSegments * WATCH_MS_A_SEGMENT);
     cancel = context.scheduler.after(delayMs, tell);
-    // A slow reader gets fewer pictures, and costs no memory.
+    // A slow reader receives fewer updates, so they do not pile up in memory.
     if (isWriting) return;
     isWriting = true;
     const status = context.log.status();
@@ -138,10 +142,10 @@ export function watch(
   else tell();
 }
 
-/** More runs of terms than a page can draw are not worth their bytes. */
+/** The most runs of terms in an update. The page cannot draw more. */
 const MAX_TERM_RUNS = 1000;
 
-/** What a page draws beside the rest of the status. */
+/** Returns the data that the page draws in addition to the ordinary status. */
 function viewOf(
   { log, calls, clock }: ServiceContext,
   { raft }: NodeStatus,
@@ -190,7 +194,7 @@ function eventsAfter(log: LogApi, seq: number): readonly WireTraceEvent[] {
   }));
 }
 
-/** `Trace`: the newest trace events of this node. */
+/** Handles `Trace`: returns the newest trace events of this node. */
 export function trace(
   { log, clock }: ServiceContext,
   request: TraceRequest,

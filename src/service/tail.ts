@@ -21,9 +21,9 @@ import {
 type TailCall = ServerStream<TailResponse>;
 
 /**
- * `Tail`: all records from an offset on, as they are committed. The first message has no records,
- * but the end of the log. With `linearizable` a majority has confirmed that end, and the tail ends
- * when this node loses the contact with the leader.
+ * Handles `Tail`: streams all records from an offset on, as they are committed. The first message
+ * has no records and reports the end of the log. With `linearizable`, a majority has confirmed that
+ * end, and the tail ends when this node loses contact with the leader.
  */
 export function tail(
   context: ServiceContext,
@@ -36,7 +36,7 @@ export function tail(
   });
 }
 
-/** So much is searched for keys at once: it takes a few milliseconds at most. */
+/** The bytes that are filtered by key in one step, which takes a few milliseconds at most. */
 const MAX_SELECTED_BYTES = 128 << 10;
 
 async function pump(
@@ -56,7 +56,7 @@ interface TailMessage {
   readonly bytes: number;
 }
 
-/** The messages of a tail, each read when the one before is taken. It ends only with an error. */
+/** Yields the messages of a tail, reading each on demand. The generator ends only with an error. */
 export async function* tailMessages(
   context: ServiceContext,
   request: TailRequest,
@@ -84,7 +84,7 @@ export async function* tailMessages(
   const reader = context.calls.reader(signal, position);
   for (;;) {
     reader.nextOffset = position;
-    // Past the end that this node knows, a tail waits.
+    // The tail waits while its position is at or past the end that this node knows.
     await replica.reader.waitBeyond(position, { signal });
     const from = selection?.skip(position) ?? position;
     const found = await replica.reader.read(from, maxBytes, "local", { signal });
@@ -103,7 +103,7 @@ function withoutRecords(ends: Omit<TailResponse, "records" | "frames">): TailMes
   return { message: { ...ends, records: [], frames: NO_FRAMES }, bytes: 0 };
 }
 
-/** The messages for what was read at once. */
+/** Yields the messages for the result of one read. */
 function* messagesOf(
   answer: ReadAnswer,
   from: Offset,
@@ -114,7 +114,7 @@ function* messagesOf(
   const frames = frameBytes(answer);
   let position = from;
   if (rawFrames && frames.length > 0) {
-    // Whole frames, from the one that holds the position on.
+    // A raw tail sends whole frames, beginning with the frame that contains the position.
     const end = answer.nextOffset ?? offsetAfterFrames(frames);
     for (const page of framePages(frames, from, end)) {
       yield { message: { ...ends, ...page, records: [] }, bytes: page.frames.length };
@@ -125,14 +125,14 @@ function* messagesOf(
       yield { message: { ...ends, nextOffset, records, frames: NO_FRAMES }, bytes };
       position = nextOffset;
     }
-  // The records after these are compacted away.
+  // If compaction removed the following records, an empty message moves the reader past them.
   const { nextOffset = position } = answer;
   if (nextOffset > position) yield withoutRecords({ ...ends, nextOffset });
 }
 
 /**
- * Writes to a stream at the reader's pace: `write` waits while the connection has not taken more
- * than `maxPendingBytes`. (The stream's own `drain` counts messages, not bytes.)
+ * Writes to a stream at the reader's pace: `write` waits while `maxPendingBytes` or more are
+ * unsent. The stream's own `drain` event does not help, because it counts messages and not bytes.
  */
 class BoundedWriter {
   readonly #call: TailCall;
@@ -145,7 +145,7 @@ class BoundedWriter {
     this.#call = call;
     this.#maxPendingBytes = maxPendingBytes;
     this.#signal = signal;
-    // A cancelled call does not call `written` any more.
+    // A cancelled call never runs the `written` callback, so the abort must end the wait.
     signal.addEventListener("abort", () => this.#room?.reject(signal.reason), { once: true });
   }
 

@@ -4,7 +4,7 @@ import type { Configuration } from "../raft/types.ts";
 import type { ClusterIdentity } from "../storage/types.ts";
 import type { MemberAddress } from "../transport/peer-transport.ts";
 
-/** What a node's options say of the cluster (`NodeOptions`). */
+/** The part of `NodeOptions` that describes the cluster. */
 interface MemberOptions {
   readonly nodeId: NodeId;
   readonly voters: readonly NodeId[];
@@ -14,26 +14,26 @@ interface MemberOptions {
 }
 
 /**
- * Who the members of the cluster are, and where: the voters in this node's options at its first
- * start, then those with which the cluster was founded, then those that the log names. Everything
- * in the runtime that concerns other nodes asks here, each time. A named log has members of its
- * own, and takes from the default log where they are and who else may be one.
+ * Tracks the members of the cluster and their addresses. At the first start they are the voters in
+ * the node's options, then the founders of the cluster, and then the members that the log names.
+ * The rest of the runtime asks this class each time instead of keeping a copy. A named log has its
+ * own members, but takes their addresses and any further candidates from the default log.
  */
 export class ClusterMembers {
   readonly #options: MemberOptions;
   readonly #cluster: ClusterMembers | undefined;
   readonly #listeners: (() => void)[] = [];
   #membership: Membership;
-  /** What the latest change did, in words. */
+  /** A description of the latest membership change. */
   #latestChange = "";
   #peers: readonly NodeId[] = [];
   #nodes: ReadonlyMap<NodeId, Member> = new Map();
-  /** Those whom other members name, by the member that does. */
+  /** The members that each other member has listed in its handshake. */
   readonly #introduced = new Map<NodeId, readonly MemberAddress[]>();
-  /** Where to call a member instead, as long as this log has the address `logged`. */
+  /** Alternative addresses of members. Each is used only while the log has the address `logged`. */
   readonly #alternatives = new Map<NodeId, { readonly logged: string; readonly address: string }>();
 
-  /** @param cluster the members of the default log, if these are a named log's */
+  /** @param cluster the members of the default log; given only for a named log */
   constructor(options: MemberOptions, cluster?: ClusterMembers) {
     this.#cluster = cluster;
     this.#options = options;
@@ -58,7 +58,10 @@ export class ClusterMembers {
     return this.#peers;
   }
 
-  /** Whom to ask about the cluster: also those that this log does not name yet, but others do. */
+  /**
+   * The nodes to ask about the cluster: the peers, and the nodes that other members name but this
+   * log does not name yet.
+   */
   get contacts(): readonly NodeId[] {
     const named = [...this.#introduced.values()].flat().map(({ nodeId }) => nodeId);
     const all = new Set([...this.#peers, ...named, ...(this.#cluster?.contacts ?? [])]);
@@ -66,19 +69,24 @@ export class ClusterMembers {
     return [...all];
   }
 
-  /** Disk and addresses, if the log names them. */
+  /** Returns the disk and addresses of a member, if the log records them. */
   node(nodeId: NodeId): Member | undefined {
     return this.#nodes.get(nodeId);
   }
 
-  /** Whether `nodeId` is another member by this log, or by the newer one of a member. */
+  /**
+   * Returns whether `nodeId` is another member, according to this log or to a member's newer log.
+   */
   isMember(nodeId: NodeId): boolean {
     if (nodeId === this.#options.nodeId) return false;
     if (this.#cluster?.isMember(nodeId) === true) return true;
     return this.#peers.includes(nodeId) || this.#introducedAt(nodeId).length > 0;
   }
 
-  /** Where the other members reach one: by the log, else by the options, else by a member. */
+  /**
+   * Returns a member's peer address from the log, or else from the options, or else from another
+   * member.
+   */
   peerAddress(nodeId: NodeId): string | undefined {
     const { nodeId: self, peerAddress, voterAddresses } = this.#options;
     const known = this.#cluster?.peerAddress(nodeId) ?? this.#nodes.get(nodeId)?.peerAddress;
@@ -88,15 +96,18 @@ export class ClusterMembers {
     return configured ?? this.#introducedAt(nodeId)[0];
   }
 
-  /** Where a node whose log may be out of date calls a member: see {@link missed}. */
+  /**
+   * Returns the address at which to call a member if the local log may be stale. See {@link
+   * missed}.
+   */
   likelyAddress(nodeId: NodeId): string | undefined {
     return this.#alternatives.get(nodeId)?.address ?? this.peerAddress(nodeId);
   }
 
   /**
-   * The member was not at its likely address: the next one is that which another member or the
-   * options give, in turn. It may have moved by an entry that this log lacks, and if it leads, it
-   * sends no entries before this node has called it.
+   * Records that a member did not answer at its likely address, and moves on to the next address
+   * that another member or the options give. The member may have moved in an entry that this log
+   * lacks. If it is the leader, it sends no entries until this node has called it.
    */
   missed(nodeId: NodeId): void {
     const logged = this.#nodes.get(nodeId)?.peerAddress;
@@ -107,7 +118,9 @@ export class ClusterMembers {
     this.#alternatives.set(nodeId, { logged, address });
   }
 
-  /** Of this node: by its options, which the log follows. */
+  /**
+   * Returns a member's client address. For this node the options decide, and the log follows them.
+   */
   clientAddress(nodeId: NodeId): string | undefined {
     if (this.#cluster !== undefined) return this.#cluster.clientAddress(nodeId);
     const configured = this.#options.clientAddresses.get(nodeId);
@@ -115,7 +128,7 @@ export class ClusterMembers {
     return this.#nodes.get(nodeId)?.clientAddress ?? configured;
   }
 
-  /** The addresses of all members, this node always among them. */
+  /** Returns the addresses of all members, always including this node. */
   addresses(
     addressOf: (nodeId: NodeId) => string | undefined,
   ): ReadonlyMap<NodeId, string | undefined> {
@@ -123,7 +136,7 @@ export class ClusterMembers {
     return new Map([...all].map((nodeId) => [nodeId, addressOf(nodeId)]));
   }
 
-  /** What the configuration says of the voters, where it contradicts the cluster; both as text. */
+  /** The configured voters and the actual voters, both as text. Undefined unless they differ. */
   get ignoredVoters(): { readonly configured: string; readonly members: string } | undefined {
     const { voterAddresses } = this.#options;
     if (voterAddresses === undefined) return undefined;
@@ -143,7 +156,7 @@ export class ClusterMembers {
     };
   }
 
-  /** The members that this node names in a handshake. Those of the default log are enough. */
+  /** Returns the members that this node lists in a handshake. Only the default log lists any. */
   toIntroduce(): readonly MemberAddress[] {
     if (this.#cluster !== undefined) return [];
     return [this.#options.nodeId, ...this.#peers].flatMap((nodeId) => {
@@ -152,12 +165,15 @@ export class ClusterMembers {
     });
   }
 
-  /** The members of the default log, or their addresses, have changed. */
+  /** Notifies the listeners that the default log's members or their addresses have changed. */
   clusterChanged(): void {
     this.#notify();
   }
 
-  /** `contact` answered at its address, which the log or the options name, and named these. */
+  /**
+   * Records the members that `contact` listed when it answered at its address from the log or the
+   * options.
+   */
   introduced(contact: NodeId, members: readonly MemberAddress[], isConfigured = false): void {
     if (!isConfigured && this.#peers.length > 0 && !this.#peers.includes(contact)) return;
     const before = this.contacts.join();
@@ -175,8 +191,8 @@ export class ClusterMembers {
   }
 
   /**
-   * This node belongs to `cluster`. If it did not found it, only the log can say who the members
-   * are.
+   * Records that this node belongs to the cluster. If it is not a founder, it knows no members
+   * until the log names them.
    */
   joined({ voters }: ClusterIdentity, preferred: readonly NodeId[] = []): void {
     const founders = voters.map(({ nodeId }) => nodeId);
@@ -184,9 +200,9 @@ export class ClusterMembers {
     this.#follow({ voters: founders, ...(preferred.length > 0 && { preferred }) });
   }
 
-  /** Another configuration of the log is in effect. */
+  /** Switches to a new configuration of the log. */
   changed({ membership }: Configuration): void {
-    // The entry that ends a change of voters does what the one before it says.
+    // The entry that ends a joint configuration keeps the description of the entry that began it.
     const before = { ...this.#membership, voters: membership.outgoing ?? this.#membership.voters };
     if (this.#membership.outgoing === undefined)
       this.#latestChange = changeText(before, membership);

@@ -6,11 +6,12 @@ import type { NodeContext } from "./context.ts";
 /** How often free space is checked while there is plenty. */
 const CHECK_EVERY_MS = 1000;
 /**
- * A follower that catches up may write everything above the limit within one second, so near the
- * limit the space is checked often: 50 ms at 2 GB/s are less than the limit leaves.
+ * How often free space is checked near the limit. A follower that catches up could use all the
+ * space above the limit within a second. In 50 ms at 2 GB/s, it writes less than the limit keeps
+ * free.
  */
 const CHECK_NEAR_EVERY_MS = 50;
-/** Near: less than so many times the limit is left. */
+/** Free space is near the limit when it is less than this multiple of the limit. */
 const NEAR = 8;
 
 /** Checks the free disk space, and reports when it falls below the limit or has recovered. */
@@ -33,7 +34,7 @@ export class DiskSpaceMonitor {
     this.#changed = changed;
   }
 
-  /** As of the last check; absent before the first. */
+  /** The free space at the last check, or undefined before the first check. */
   get freeBytes(): number | undefined {
     return this.#freeBytes;
   }

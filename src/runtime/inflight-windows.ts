@@ -2,26 +2,30 @@ import type { NodeId } from "../common/brand.ts";
 import { Allowance } from "../common/budget.ts";
 import type { Clock } from "../common/ports.ts";
 
-/** Each log may use this part of a window that others have filled: 64 KiB by default. */
+/**
+ * The share of a window that each log may use even if other logs have filled it (64 KiB by
+ * default).
+ */
 const FLOOR_SHARE = 1 / 256;
-/** While a window is full, all its senders are asked at most so often. */
+/** The minimum interval between recounts of all senders while a window is full. */
 const COUNT_EVERY_MS = 10;
 
 /** The leader of one log. */
 export interface Sender {
-  /** Bytes of frames that it reads for `peer`, or has sent without an acknowledgement. */
+  /** Returns the frame bytes that are being read for `peer`, or were sent and not acknowledged. */
   inflightBytes(peer: NodeId): number;
 }
 
 interface Window {
-  /** Never less than what each sender has in flight: acknowledgements are not reported. */
+  /** An upper bound of each sender's bytes in flight. Senders do not report acknowledgements. */
   readonly sent: Allowance<Sender>;
   countedMs: number;
 }
 
 /**
- * One window of bytes in flight to each follower, for all logs that this node leads. Otherwise a
- * follower that catches up in a hundred logs would cost the memory of a hundred windows.
+ * Limits the bytes in flight to each follower, with one window for all logs that this node leads.
+ * Otherwise a follower that catches up in a hundred logs would cost the memory of a hundred
+ * windows.
  */
 export class InflightWindows {
   readonly #clock: Pick<Clock, "nowMs">;
@@ -33,7 +37,10 @@ export class InflightWindows {
     this.#windowBytes = windowBytes;
   }
 
-  /** How many of the `wanted` bytes may be sent now. Some always may, if none are in flight. */
+  /**
+   * Returns how many of the `wanted` bytes may be sent now. A sender with nothing in flight may
+   * always send some.
+   */
   room(sender: Sender, peer: NodeId, wanted: number): number {
     const window = this.#windowOf(peer);
     const { sent } = window;

@@ -15,7 +15,7 @@ export function membersEntry(membership: Membership): StampInput {
   return { ...WITHOUT_RECORDS, type: "config", payload: encodeMembers(membership) };
 }
 
-/** Tells the operator of groups that such entries stop. */
+/** Returns the warning about consumer groups that a restore or a rescue stops. */
 export function stoppedText(logName: string | undefined, groups: number): string {
   const name = logName ?? DEFAULT_LOG_NAME;
   return (

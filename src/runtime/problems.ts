@@ -1,8 +1,8 @@
 import type { NodeMetrics } from "./metrics/metrics.ts";
 
 /**
- * The faults that last until a person acts, and that no other part of a status shows. Each kind is
- * in the status, on the page, in `balsa check` and in the metric `balsa_problem`.
+ * The faults that last until an operator acts, and that no other part of the status shows. Each
+ * kind appears in the status, on the page, in `balsa check` and in the metric `balsa_problem`.
  */
 export const PROBLEM_KINDS = {
   accessFile: {
@@ -43,17 +43,19 @@ export const PROBLEM_KINDS = {
 
 export type ProblemKind = keyof typeof PROBLEM_KINDS;
 
-/** A problem is computed from the present state, so it ends when its cause does. */
+/**
+ * A fault that needs an operator. It is computed from the current state, so it ends with its cause.
+ */
 export interface Problem {
   readonly kind: ProblemKind;
   readonly severity: "warning" | "critical";
-  /** The place and the cause, one line. */
+  /** The place and the cause, in one line. */
   readonly what: string;
-  /** What the operator can do, one line. */
+  /** What the operator can do, in one line. */
   readonly fix: string;
 }
 
-/** The problems that have a cause now. */
+/** Returns a problem for each kind whose cause is defined. */
 export function problemsOf(
   causes: Partial<Record<ProblemKind, string | undefined>>,
 ): readonly Problem[] {
@@ -63,7 +65,10 @@ export function problemsOf(
   });
 }
 
-/** The causes stay out of the metric, because everybody who reaches the port may read it. */
+/**
+ * Adds the metric `balsa_problem`. It omits the causes, because anybody who reaches the port can
+ * read it.
+ */
 export function addProblemGauge(metrics: NodeMetrics, problems: () => readonly Problem[]): void {
   metrics.gauge("balsa_problem", "1 for each kind of problem that needs a person.", () => {
     const severities = new Map(problems().map(({ kind, severity }) => [kind, severity]));

@@ -3,11 +3,11 @@ import type { CompactedLog } from "../storage/compaction/index.ts";
 import type { WriteAheadLog } from "../storage/log/write-ahead-log.ts";
 import type { Tracer } from "./tracer.ts";
 
-/** Bytes that are read at once: few enough that nobody notices. */
+/** The size of one read, which is small enough not to delay other work. */
 const READ_BYTES = 1 << 20;
-/** The shortest pause when every log has been read. */
+/** The shortest pause after all logs have been read. */
 const REST_MS = 1000;
-/** A log that has been read waits for the larger ones, but at most for so many of their reads. */
+/** A log that has been read completely waits for larger logs, but at most for this many reads. */
 const MAX_RESTED_READS = 4096;
 
 interface ScrubbedLog {
@@ -18,15 +18,15 @@ interface ScrubbedLog {
 }
 
 /**
- * Finds corruption before anybody needs the bytes: reads and verifies all logs of a node again and
- * again, in turns, and no faster than `bytesPerSecond` together. Each log and its compacted log
- * report what is corrupt.
+ * Finds corruption before the data is needed. It repeatedly reads and verifies all logs of a node
+ * in turns, at no more than `bytesPerSecond` in total. Each log and its compacted log report the
+ * corruption themselves.
  */
 export class Scrubber {
   readonly #scheduler: Scheduler;
   readonly #bytesPerSecond: number;
   readonly #rounds = new Map<ScrubbedLog, Round>();
-  /** Those whose round has not ended, in the order of their turns. */
+  /** The rounds that have not ended, in the order of their turns. */
   #due = new Set<Round>();
   #reads = 0;
   #cancel: Cancel | undefined;
@@ -71,7 +71,7 @@ export class Scrubber {
       const read = await round.read(Math.min(READ_BYTES, this.#bytesPerSecond));
       if (this.#due.delete(round) && !read.hasEnded) this.#due.add(round);
       bytes = read.bytes;
-      // Logs without sealed segments cost no timer.
+      // A log without sealed segments is skipped at once, without a timer.
       if (bytes > 0 || !read.hasEnded) break;
     }
     this.#isReading = false;
@@ -81,11 +81,11 @@ export class Scrubber {
   }
 }
 
-/** The way through one log: its sealed segments, then the compacted ones. */
+/** One pass through a log: first its sealed segments, then the compacted log. */
 class Round {
   readonly #context: ScrubbedLog;
   #bytes = 0;
-  /** All of the log was read in this round. */
+  /** True once this round has read the sealed segments and moved on to the compacted log. */
   #inCompacted = false;
   #isStopped = false;
 
@@ -97,7 +97,7 @@ class Round {
     this.#isStopped = true;
   }
 
-  /** Reads on; after the end it begins again. A failure is reported to the log. */
+  /** Reads the next part, and starts over after the end. Errors go to the log's `fail`. */
   async read(maxBytes: number): Promise<{ readonly bytes: number; readonly hasEnded: boolean }> {
     const { log, compacted, fail, tracer } = this.#context;
     try {

@@ -1,6 +1,6 @@
 import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 
-/** A timer of so many ticks and milliseconds may as well wait for the next tick. */
+/** A delay that reaches both of these limits is long enough to be rounded up to the next tick. */
 const LONG_TICKS = 4;
 const LONG_MS = 1000;
 
@@ -10,8 +10,8 @@ interface Waiter {
 }
 
 /**
- * One timer for all named logs of a node, which runs while something waits for it. Their heartbeats
- * then leave in one batch, and an idle node wakes up as rarely as with one log.
+ * One timer for all named logs of a node, which runs only while something waits for it. The logs'
+ * heartbeats are then sent in one batch, and an idle node wakes up no more often than with one log.
  */
 export class SharedTick {
   readonly #clock: Clock;
@@ -26,7 +26,7 @@ export class SharedTick {
     this.#everyMs = everyMs;
   }
 
-  /** As {@link Scheduler.after}; a long delay ends at a tick. */
+  /** Works like {@link Scheduler.after}, but rounds a long delay up to a tick. */
   after(delayMs: number, run: () => void): Cancel {
     const isLong = delayMs >= Math.max(LONG_MS, LONG_TICKS * this.#everyMs);
     if (!isLong) return this.#scheduler.after(delayMs, run);
@@ -50,8 +50,8 @@ export class SharedTick {
 
   #plan(): void {
     const atMs = this.#clock.nowMs() + this.#everyMs;
-    // Deferred: after a pause of the process, the heartbeats that have arrived meanwhile are read
-    // first. Otherwise all followers here would campaign at once.
+    // The tick is deferred so that, after a pause of the process, the heartbeats that arrived
+    // meanwhile are read first. Otherwise all followers on this node would campaign at once.
     const cancel = this.#scheduler.after(this.#everyMs, () =>
       this.#scheduler.defer(() => this.#next?.cancel === cancel && this.#tick()),
     );
@@ -59,7 +59,8 @@ export class SharedTick {
   }
 
   #tick(): void {
-    // First: what the waiters ask for, one interval from now, is then not before the next tick.
+    // Plan the next tick first, so that it is not later than a deadline that a waiter sets one
+    // interval from now.
     this.#plan();
     const nowMs = this.#clock.nowMs();
     for (const waiter of [...this.#waiters])

@@ -22,7 +22,7 @@ import { leaderInTurn } from "./log-founding.ts";
 /** Reads and changes the catalogue, through the default log. */
 export class CatalogueChanges implements CatalogueApi {
   readonly #defaultLog: LocalLog;
-  /** One change at a time, so that each is decided on a catalogue that has all earlier ones. */
+  /** Runs one change at a time, so that each change sees the result of all earlier ones. */
   readonly #turns = new Sequencer();
 
   constructor(defaultLog: LocalLog) {
@@ -46,7 +46,7 @@ export class CatalogueChanges implements CatalogueApi {
       const id = newLogId(catalogue.created + 1, this.#defaultLog.context.random, token);
       if (!isLogId(id)) throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits");
       const preferred = leaderInTurn(catalogue.created, voters);
-      // Entries of one log fit into no other.
+      // Each log starts its chain from a different value, so its entries fit no other log.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
       const log = { id, name, voters, preferred, settings, clusterVersion, firstChain };
       await replica.proposals.appendMaintenance([{ control: "createLog", log }]);
@@ -73,7 +73,10 @@ export class CatalogueChanges implements CatalogueApi {
     return state.catalogue.logs.map(namedOf);
   }
 
-  /** A refusal must be as true as a change: a leader that was replaced may not give one. */
+  /**
+   * Runs `decide` after confirming that this node still leads. A deposed leader must not even
+   * refuse a change, because its catalogue may be stale.
+   */
   #change<T>(decide: (replica: Replica) => Promise<T>): Promise<T> {
     return this.#turns.run(async () => {
       const replica = this.#defaultLog.replica();

@@ -8,7 +8,7 @@ import {
 } from "../../../../src/runtime/replica/maintenance/retention.ts";
 import { inputOf, MINUTE_MS, NOW_MS, segmentsOf, settingsOf } from "./segments.ts";
 
-/** What would be proposed, absent parts left out. */
+/** Returns the entries that would be proposed, without the undefined ones. */
 function proposals(changes: Partial<RetentionInput>) {
   const { roll, snapshot, trim } = decideRetention(inputOf(changes));
   return {
@@ -27,31 +27,31 @@ const mark = (index: number, timestamp = NOW_MS) => ({ index: LogIndex(index), t
 const compact = (changes: Partial<ReturnType<typeof settingsOf>> = {}) =>
   settingsOf({ cleanupPolicy: "compact", snapshotMaxRecordBytes: 1 << 20, ...changes });
 
-describe("the segments that a leader lets expire", () => {
+describe("a leader that applies retention", () => {
   it.each<[string, Partial<RetentionInput>, object]>([
-    ["nothing without a limit", {}, {}],
+    ["deletes nothing without a limit", {}, {}],
     [
-      "the oldest, while what is left holds retention.bytes",
+      "deletes the oldest segments while the rest still hold retention.bytes",
       { settings: settingsOf({ retentionBytes: 3000 }) },
       { snapshot: 20, trim: 20 },
     ],
     [
-      "nothing when one segment less would hold less than retention.bytes",
+      "deletes nothing if the rest would hold less than retention.bytes",
       { settings: settingsOf({ retentionBytes: 4500 }) },
       {},
     ],
     [
-      "segments whose newest record is as old as retention.ms",
+      "deletes segments whose newest record is as old as retention.ms",
       { settings: settingsOf({ retentionMs: 2 * MINUTE_MS }) },
       { snapshot: 20, trim: 20 },
     ],
     [
-      "nothing by age while the clock is not trusted",
+      "deletes nothing by age while the clock is not trusted",
       { settings: settingsOf({ retentionMs: 1, segmentMs: 1 }), nowMs: undefined },
       {},
     ],
     [
-      "no more than is sealed",
+      "deletes only sealed segments",
       {
         settings: settingsOf({ retentionBytes: 1000 }),
         segments: segmentsOf(5).map((one, at) => (at === 1 ? { ...one, state: "closed" } : one)),
@@ -59,7 +59,7 @@ describe("the segments that a leader lets expire", () => {
       { snapshot: 10, trim: 10 },
     ],
     [
-      "no more than is applied",
+      "deletes only applied segments",
       { settings: settingsOf({ retentionBytes: 1000 }), appliedIndex: LogIndex(25) },
       { snapshot: 20, trim: 20 },
     ],
@@ -73,17 +73,17 @@ describe("the segments that a leader lets expire", () => {
       {},
     ],
     [
-      "what an operator trimmed, whatever the policy, by a snapshot alone",
+      "deletes trimmed segments under any policy, with only a snapshot entry",
       { logStartOffset: Offset(25) },
       { snapshot: 20 },
     ],
     [
-      "a segment without records only with its neighbours",
+      "deletes a segment without records only together with its neighbours",
       { segments: segmentsOf(5).map((one) => ({ ...one, nextOffset: one.baseOffset })) },
       {},
     ],
     [
-      "counts a part only once that is compacted here, and remote as well",
+      "counts a part only once if it is both compacted here and remote",
       {
         settings: settingsOf({ retentionBytes: 4000 }),
         compacted: segmentsOf(5).slice(0, 2),
@@ -127,7 +127,7 @@ describe("a follower that is behind", () => {
 
 describe("a leader that compacts", () => {
   it.each<[string, Partial<RetentionInput>, object]>([
-    ["waits while little is new", { settings: compact(), snapshot: mark(10) }, {}],
+    ["takes no snapshot while little is new", { settings: compact(), snapshot: mark(10) }, {}],
     [
       "takes a snapshot at the newest seal once enough was written",
       { settings: compact({ snapshotMaxRecordBytes: 5000 }) },
@@ -139,7 +139,7 @@ describe("a leader that compacts", () => {
       {},
     ],
     [
-      "takes one after the interval anyway",
+      "takes a snapshot after the interval even if little is new",
       {
         settings: compact({ snapshotMaxIntervalMs: 2 * MINUTE_MS }),
         snapshot: mark(10, NOW_MS - 2 * MINUTE_MS),
@@ -147,7 +147,7 @@ describe("a leader that compacts", () => {
       { snapshot: 40 },
     ],
     [
-      "leaves the active segment for it when nothing else is new",
+      "rolls for a snapshot if only the active segment is new",
       {
         settings: compact({ snapshotMaxIntervalMs: MINUTE_MS }),
         snapshot: mark(40, NOW_MS - MINUTE_MS),
@@ -156,7 +156,7 @@ describe("a leader that compacts", () => {
       { roll: "snapshot" },
     ],
     [
-      "takes none of nothing",
+      "takes no snapshot if no record is new",
       {
         settings: compact({ snapshotMaxIntervalMs: MINUTE_MS }),
         snapshot: mark(40, 0),
@@ -165,17 +165,17 @@ describe("a leader that compacts", () => {
       {},
     ],
     [
-      "waits for a follower that lives",
+      "waits for a live follower",
       { settings: compact({ snapshotMaxRecordBytes: 5000 }), followers: [follower(25)] },
       { snapshot: 20 },
     ],
     [
-      "does not trim by retention under compact alone",
+      "ignores retention if the policy is only compact",
       { settings: compact({ retentionBytes: 1000 }) },
       {},
     ],
     [
-      "trims its compacted segments, too, under both",
+      "also trims compacted segments if the policy is compact,delete",
       {
         settings: compact({ cleanupPolicy: "compact,delete", retentionBytes: 3000 }),
         compacted: segmentsOf(5).slice(0, 2),
@@ -194,10 +194,18 @@ describe("an active segment", () => {
   const young = segmentsOf(1).map((one) => ({ ...one, firstTimestamp: NOW_MS - MINUTE_MS }));
 
   it.each<[string, Partial<RetentionInput>, object]>([
-    ["stays while it is young", { settings: settingsOf({ segmentMs: MINUTE_MS + 1 }) }, {}],
-    ["ends at its age", { settings: settingsOf({ segmentMs: MINUTE_MS }) }, { roll: "segment.ms" }],
     [
-      "does not end for its age when it holds no records",
+      "is not rolled before segment.ms has passed",
+      { settings: settingsOf({ segmentMs: MINUTE_MS + 1 }) },
+      {},
+    ],
+    [
+      "is rolled after segment.ms",
+      { settings: settingsOf({ segmentMs: MINUTE_MS }) },
+      { roll: "segment.ms" },
+    ],
+    [
+      "is not rolled by age if it holds no records",
       {
         settings: settingsOf({ segmentMs: MINUTE_MS }),
         segments: young.map((one) => ({ ...one, nextOffset: one.baseOffset })),
@@ -205,7 +213,7 @@ describe("an active segment", () => {
       {},
     ],
     [
-      "ends when all that is in it is past retention.ms",
+      "is rolled when all its records are older than retention.ms",
       { settings: settingsOf({ retentionMs: 5 }), nowMs: NOW_MS + 5 },
       { roll: "retention.ms" },
     ],

@@ -37,14 +37,14 @@ const NOW = 450;
 describe("a time", () => {
   it.each([
     ["that only the oldest period covers is looked for there", 1450, "1"],
-    ["between two of its segments is found in the later one", 205, "3"],
+    ["between two segments of a period is found in the later one", 205, "3"],
     ["that two periods cover is looked for in the newer one", 380, "5"],
-    ["that is over in every period is what comes behind the newest that ends before", 320, "5"],
-    ["that a period covers which began earlier than the one before", 25, "4"],
-    ["when a period had begun whose first records are gone is found there", 95, "2"],
-    ["before everything is the beginning", 5, "0"],
-    ["since which nothing was written is the end, whatever older periods say", 440, undefined],
-    ["that is still to come, and which nobody was ever shown, is the end", 5000, undefined],
+    ["that no period covers is found after the newest period that ended earlier", 320, "5"],
+    ["is found in a period that began at an earlier time than its predecessor", 25, "4"],
+    ["is found in the period that covers it, even if its first records are deleted", 95, "2"],
+    ["before all records gives the first segment", 5, "0"],
+    ["after the last write gives the end, even if an older period covers it", 440, undefined],
+    ["in the future that no period covers gives the end", 5000, undefined],
   ])("%s", (_what, timestamp, file) => {
     expect(segmentAtTime(SEGMENTS, PERIODS, timestamp, NOW)?.file).toBe(file);
   });

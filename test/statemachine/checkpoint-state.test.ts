@@ -37,10 +37,10 @@ describe("a checkpoint's state", () => {
     );
   });
 
-  it("of a later cluster version is unreadable to programs that know only the first", () => {
+  it("is unreadable to programs of the first cluster version if its version is later", () => {
     const image = { ...IMAGE, clusterVersion: 2 };
     expect(decodeStateImage(encodeStateImage(image))).toMatchObject({ clusterVersion: 2 });
-    // The first program looks for `logStartOffset` at the top, and stops when it is not there.
+    // A program of version 1 looks for `logStartOffset` at the top, and stops if it is missing.
     expect(Object.keys(JSON.parse(text(encodeStateImage(image))) as object)).toEqual([
       "clusterVersion",
       "state",
@@ -80,7 +80,7 @@ describe("a checkpoint's state", () => {
       "settings that cannot be proposed",
       '{"logStartOffset":0,"settings":{},"snapshot":{"index":0,"timestamp":0},"voters":[]}',
     ],
-  ])("with %s is refused as CORRUPT", (_what, json) => {
+  ])("is refused as CORRUPT if it has %s", (_what, json) => {
     expect(() => decodeStateImage(bytes(json))).toThrowError(
       expect.objectContaining({ code: "CORRUPT" }),
     );

@@ -34,7 +34,7 @@ describe("a control entry", () => {
     for (const control of controls) expect(decodeControl(encodeControl(control))).toEqual(control);
   });
 
-  it("of an older version, with the segments' fields alone, has the defaults for the rest", () => {
+  it("gets default settings if an older version wrote only the segment settings", () => {
     const control = decodeControl(bytes('{"control":"settings","segmentBytes":4096}'));
     const settings = { ...DEFAULT_LOG_SETTINGS, segmentBytes: 4096 };
     expect(control).toEqual({ control: "settings", settings });
@@ -70,7 +70,7 @@ describe("a control entry", () => {
     ["a trim to nowhere", '{"control":"trim"}'],
     ["a snapshot of a fraction", '{"control":"snapshot","index":1.5}'],
     ["a negative age", '{"control":"settings","segmentBytes":4096,"segmentMs":-1}'],
-  ])("with %s is refused as CORRUPT", (_what, text) => {
+  ])("is refused as CORRUPT if it has %s", (_what, text) => {
     expect(() => decodeControl(bytes(text))).toThrowError(
       expect.objectContaining({ code: "CORRUPT" }),
     );
@@ -86,7 +86,7 @@ describe("the log's state", () => {
     expect(state.settings).toEqual(settings);
   });
 
-  it("moves the log start by a trim, never back and never past the trim's own offset", () => {
+  it("applies a trim, but never backward and never past the trim's own offset", () => {
     const state = new LogState();
     const trim = (logStartOffset: number) => {
       const payload = encodeControl({ control: "trim", logStartOffset: Offset(logStartOffset) });
@@ -96,7 +96,7 @@ describe("the log's state", () => {
     expect([trim(10), trim(5), trim(31), trim(30)]).toEqual([10, 10, 30, 30]);
   });
 
-  it("marks a snapshot with the time of its entry, never back and never itself", () => {
+  it("marks a snapshot with its entry's time, never backward and never at that entry", () => {
     const state = new LogState();
     const mark = (index: number) => {
       const payload = encodeControl({ control: "snapshot", index: LogIndex(index) });
@@ -107,7 +107,7 @@ describe("the log's state", () => {
     expect(mark(9)).toEqual({ index: 8, timestamp: 1 });
   });
 
-  it("begins a time period with an entry, and marks later snapshots as its own", () => {
+  it("begins a time period at an entry, and assigns later snapshots to that period", () => {
     const state = new LogState();
     const apply = (control: Parameters<typeof encodeControl>[0], index: number) =>
       state.apply(frameOf("control", encodeControl(control), { index, offset: 30 }));

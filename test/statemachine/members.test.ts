@@ -41,7 +41,7 @@ describe("an entry with members", () => {
     expect(configuration).toEqual({ index: 5, membership: MEMBERS });
   });
 
-  it("is part of the state from then on, and of every checkpoint", () => {
+  it("becomes part of the state and of every later checkpoint", () => {
     const state = new LogState();
     expect(state.configuration).toBeUndefined();
     state.apply(frameOf(encodeMembers(MEMBERS)));

@@ -45,13 +45,13 @@ const after = (steps: readonly Step[], from = ON, logStart = 0) =>
 const objects = ({ segments }: RemoteSegments) => segments.map(({ object }) => object);
 
 describe("the segments in a remote store", () => {
-  it("are those that were named, and then confirmed", () => {
+  it("are those whose upload was announced and then confirmed", () => {
     const remote = after([begin(0), confirm(0), begin(1), confirm(1), begin(2)]);
     expect(objects(remote)).toEqual([nameOf(0), nameOf(1)]);
     expect(remote).toMatchObject({ since: 3, upload: { object: nameOf(2) }, leaving: [] });
   });
 
-  it("do not include an attempt that another one has replaced, though it is confirmed late", () => {
+  it("do not include a replaced upload, even if it is confirmed late", () => {
     const remote = after([begin(0), begin(0, 1), confirm(0), confirm(0, 1)]);
     expect(objects(remote)).toEqual([nameOf(0, 1)]);
     expect(remote.leaving).toEqual([nameOf(0)]);
@@ -69,7 +69,7 @@ describe("the segments in a remote store", () => {
     expect(remote.leaving).toEqual([nameOf(0)]);
   });
 
-  it("are given up by a trim, and forgotten when they are erased", () => {
+  it("are marked for deletion by a trim, and forgotten when they are erased", () => {
     const three = after([0, 1, 2].flatMap((number) => [begin(number), confirm(number)]));
     const remote = trimmed(three, Offset(25));
     expect(objects(remote)).toEqual([nameOf(2)]);
@@ -83,7 +83,7 @@ describe("the segments in a remote store", () => {
     expect(remote).toMatchObject({ segments: [], leaving: [nameOf(0)] });
   });
 
-  it("give up an upload when remote storage is switched off", () => {
+  it("do not include a running upload once remote storage is switched off", () => {
     const off = switched(after([begin(0)]), false, LogIndex(9));
     expect(off).toEqual({ since: 3, segments: [], leaving: [nameOf(0)] });
   });
@@ -94,7 +94,7 @@ describe("the segments in a remote store", () => {
     expect(remote.leaving).toEqual([]);
   });
 
-  it("are in checkpoints and entries as they were", () => {
+  it("are decoded from checkpoints and entries as they were encoded", () => {
     const remote = after([begin(0), confirm(0), begin(1), begin(1, 1)]);
     const fields = JSON.parse(JSON.stringify(remoteFields(remote))) as Record<string, unknown>;
     expect(remoteOfFields(fields)).toEqual(remote);
@@ -107,7 +107,7 @@ describe("the segments in a remote store", () => {
     { control: "erased", objects: ["c1/1"] },
     { control: "uploaded", segment: { ...segment(0), sha256: "b" } },
     { control: "uploaded", segment: { ...segment(0), lastIndex: 0 } },
-  ])("refuse what is no such entry: %o", (control) => {
+  ])("cannot come from a malformed entry such as %o", (control) => {
     const payload = Buffer.from(JSON.stringify(control));
     expect(() => decodeControl(payload)).toThrow("unknown control entry");
   });

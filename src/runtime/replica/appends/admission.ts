@@ -190,7 +190,7 @@ export class AppendChecks {
   }
 }
 
-const NO_KEY = new LogError("INVALID_ARGUMENT", "a condition on a key, and a record without one", {
+const NO_KEY = new LogError("INVALID_ARGUMENT", "a condition on a key needs a record with a key", {
   hint: "the first record of the batch must have the key",
 });
 

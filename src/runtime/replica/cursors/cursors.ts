@@ -176,7 +176,7 @@ export class Cursors implements CursorsApi {
     if (bytes === 0 || bytes > MAX_NAME_BYTES)
       throw new LogError(
         "INVALID_ARGUMENT",
-        `the name of a ${kind} has 1 to ${MAX_NAME_BYTES} bytes, not ${bytes}`,
+        `the name of a ${kind} must have 1 to ${MAX_NAME_BYTES} bytes, not ${bytes}`,
       );
     if (this.#context.state.clusterVersion < SINCE_VERSION.names)
       throw new LogError("INVALID_ARGUMENT", `this cluster does not know named ${kind}s yet`, {

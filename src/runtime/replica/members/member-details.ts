@@ -91,7 +91,7 @@ export function voterProblem(context: ReplicaContext, wanted: Membership): strin
     if (known === undefined && foundingDisk(context, nodeId) === diskId) continue;
     const learner = peers.find(({ peer }) => peer === nodeId);
     // After a restart, the leader does not know the disk of the learner until the learner answers.
-    if (learner?.state !== "replicate") return `${nodeId} cannot vote yet: it has not got the log`;
+    if (learner?.state !== "replicate") return `${nodeId} cannot vote yet: it lacks the log`;
     const isNamed = known?.diskId === diskId;
     if (!isNamed || learner.matchIndex < configuration.index)
       return `${nodeId} cannot vote yet: its log does not name its disk`;

@@ -40,7 +40,7 @@ function refused(actualOffset: number | null) {
   return { code: "EXPECTATION_FAILED", outcome: "failed", actualOffset };
 }
 
-/** The newest record of the key, which may be a deletion. */
+/** Returns the newest record of the key, which may be a tombstone. */
 async function frameOf(cluster: SmallCluster, key: string): Promise<Frame | undefined> {
   const leader = await cluster.leader();
   const reads = new KeyReads(cluster.host(leader.nodeId).process.scheduler);
@@ -87,7 +87,7 @@ describe("compare and set", () => {
     expect(await valueOf(cluster, "a")).toMatchObject({ value: "2" });
   });
 
-  it("takes a deleted key for none, also when the deletion is compacted away", async () => {
+  it("treats a deleted key as missing, also when its tombstone was compacted away", async () => {
     const cluster = await SmallCluster.started(3, KEYED);
     const leader = await cluster.leader();
     const write = (...change: [string, string | undefined, (number | null)?]) =>
@@ -108,7 +108,7 @@ describe("compare and set", () => {
 
   // The leader remembered the record as one of the latest, and refused every change of the key: it
   // named an offset that no read found any more.
-  it("takes a key for none when its record is trimmed", async () => {
+  it("treats a key as missing when its record is trimmed", async () => {
     const cluster = await SmallCluster.started(8, KEYED);
     const leader = await cluster.leader();
     const first = offsetOf(await cluster.result(put(leader, "a", "1", null)));

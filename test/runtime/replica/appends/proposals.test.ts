@@ -21,7 +21,7 @@ function stamp(queue: AppendQueue, { settle }: ProposedEntry, index: number): vo
 }
 
 describe("the append queue", () => {
-  it("acknowledges what is committed, in order, and nothing above", () => {
+  it("acknowledges committed appends in order, and no later ones", () => {
     const results: unknown[] = [];
     const queue = new AppendQueue(1000);
     for (const index of [1, 2, 3]) stamp(queue, entry(1, results), index);
@@ -33,7 +33,7 @@ describe("the append queue", () => {
     expect(queue.waiting).toBe(1);
   });
 
-  it("ends stamped appends as `unknown`, gathered ones as `failed` after a leadership", () => {
+  it("abandons stamped appends as `unknown`, and gathered ones as `failed`", () => {
     const results: unknown[] = [];
     const queue = new AppendQueue(1000);
     stamp(queue, entry(1, results), 1);
@@ -54,7 +54,7 @@ describe("the append queue", () => {
     expect(queue.gather(entry(1, []))).toBe(true);
   });
 
-  it("gives small groups, in order, where each entry takes long", () => {
+  it("hands out small groups in order when it is given a limit", () => {
     const queue = new AppendQueue(1000);
     for (const bytes of [1, 2, 3, 4, 50, 6]) queue.gather(entry(bytes, []));
     const groups = Array.from({ length: 4 }, () =>
@@ -77,7 +77,7 @@ describe("the append queue", () => {
   });
 });
 
-/** What the answer of an append refers to, as the batch that it was read from. */
+/** The batch that an append was read from, to which its answer refers. */
 function stampWithBatch(queue: AppendQueue, index: number): WeakRef<Uint8Array> {
   const batch = new Uint8Array(1000);
   queue.stamped(() => expect(batch).toHaveLength(1000), LogIndex(index), Offset(index));
@@ -85,7 +85,7 @@ function stampWithBatch(queue: AppendQueue, index: number): WeakRef<Uint8Array> 
 }
 
 describe("the memory of the append queue", () => {
-  it("is free of a batch as soon as its append is acknowledged", async () => {
+  it("does not keep a batch once its append is acknowledged", async () => {
     setFlagsFromString("--expose-gc");
     const collectGarbage = runInNewContext("gc") as () => void;
     const queue = new AppendQueue(1000);

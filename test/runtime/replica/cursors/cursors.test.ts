@@ -34,7 +34,7 @@ class Program {
     return this.#opened;
   }
 
-  /** Hands an append to a node, without waiting for its outcome. */
+  /** Sends an append to a node, without waiting for its outcome. */
   send(node: LogNode, sequence: number, count = 1, expected?: Expectation): Promise<Outcome> {
     const { id = 0, epoch = 0 } = this.#opened ?? {};
     return send(node, { id, epoch, sequence }, count, expected);
@@ -83,7 +83,7 @@ describe("a named producer", () => {
     expect((await new Program(cluster).open()).next).toBe(4);
   });
 
-  it("gets the first offset for an append that it repeats, and writes nothing", async () => {
+  it("gets the original offset for a repeated append, which is not written again", async () => {
     const cluster = await SmallCluster.started(2, {});
     const program = new Program(cluster);
     await program.open();
@@ -95,7 +95,7 @@ describe("a named producer", () => {
     expect(await cluster.records(await cluster.leader())).toHaveLength(4);
   });
 
-  it("is recognised while its first copy is still on its way to a majority", async () => {
+  it("has its duplicate detected while the first copy is not committed yet", async () => {
     const cluster = await SmallCluster.started(3, {});
     const program = new Program(cluster);
     await program.open();
@@ -127,7 +127,7 @@ describe("a named producer", () => {
     expect(await program.append(8)).toEqual({ ...appended, duplicate: true });
   });
 
-  it("knows the place of its last five appends only", async () => {
+  it("learns the original place of its last five appends only", async () => {
     const cluster = await SmallCluster.started(5, {});
     const program = new Program(cluster);
     await program.open();
@@ -149,7 +149,7 @@ describe("a named producer", () => {
     });
   });
 
-  it("may open its name again after a lost connection, but not take it back", async () => {
+  it("may reopen its name after a lost connection, unless another program has it", async () => {
     const cluster = await SmallCluster.started(9, {});
     const leader = await cluster.leader();
     const open = (holder: number, resumes: boolean) =>
@@ -164,7 +164,7 @@ describe("a named producer", () => {
     await expect(open(1, true)).rejects.toMatchObject({ code: "PRODUCER_FENCED" });
   });
 
-  it("that was deleted gets a conflict, also under a name that is new again", async () => {
+  it("gets a conflict after it was deleted, even if its name was created again", async () => {
     const cluster = await SmallCluster.started(7, {});
     const old = new Program(cluster);
     await old.open();
@@ -177,7 +177,7 @@ describe("a named producer", () => {
     await expect(old.append(1)).rejects.toMatchObject(conflict);
   });
 
-  it("is not overtaken by its own later append after one that was refused", async () => {
+  it("writes no later append after one of its appends was refused", async () => {
     const cluster = await SmallCluster.started(8, {}, { maxUncommittedBytes: 2000 });
     const program = new Program(cluster);
     await program.open();
@@ -191,10 +191,10 @@ describe("a named producer", () => {
 });
 
 describe("a refused append", () => {
-  /** The leader has room for about twenty. */
+  /** The leader has room for about twenty appends. */
   const crowded = () => SmallCluster.started(8, {}, { maxUncommittedBytes: 2000 });
 
-  it("is not overtaken by a smaller one of a producer without a name", async () => {
+  it("is not overtaken by a smaller append of the same unnamed producer", async () => {
     const cluster = await SmallCluster.started(8, {}, { maxUncommittedBytes: 1 << 20 });
     const leader = await cluster.leader();
     leader.defaultLog.replica().proposals.openProducer(7, 1);
@@ -214,7 +214,7 @@ describe("a refused append", () => {
     ]);
   });
 
-  it("is no first copy: its repetition is refused, too", async () => {
+  it("does not count as a first copy, so its repetition is refused too", async () => {
     const cluster = await crowded();
     const program = new Program(cluster);
     await program.open();
@@ -224,7 +224,7 @@ describe("a refused append", () => {
     expect(copies.slice(39)).toMatchObject([{ code: "BACKPRESSURE" }, { code: "BACKPRESSURE" }]);
   });
 
-  it("is none after a later one was written, which would be a hole", async () => {
+  it("gets a conflict when it is repeated after a later append was written", async () => {
     const cluster = await crowded();
     const program = new Program(cluster);
     await program.open();
@@ -239,7 +239,7 @@ describe("a refused append", () => {
     });
   });
 
-  it("does not count for the condition of another one", async () => {
+  it("does not count for the condition of another append", async () => {
     const cluster = await crowded();
     const leader = await cluster.leader();
     const sent = Array.from({ length: 40 }, () => send(leader, undefined, 1));
@@ -249,9 +249,9 @@ describe("a refused append", () => {
   });
 });
 
-/** Once this node took all appends of the name for none, and accepted them again as a leader. */
+/** Such a node once ignored all appends of the name, and accepted them again as a leader. */
 describe("a node whose copy of the first opening was corrupt", () => {
-  it("knows after the repair how far the producer is", async () => {
+  it("knows the producer's last sequence after the repair", async () => {
     const large = { segmentBytes: 1 << 20 };
     const cluster = await SmallCluster.started(4, large, large);
     const program = new Program(cluster);
@@ -274,7 +274,7 @@ describe("a node whose copy of the first opening was corrupt", () => {
 });
 
 describe("an append with a condition", () => {
-  it("is refused with the next offset when somebody else was faster", async () => {
+  it("is refused with the actual next offset when another append came first", async () => {
     const cluster = await SmallCluster.started(1, {});
     const leader = await cluster.leader();
     const next = { nextOffset: Offset(0) };
@@ -294,7 +294,7 @@ describe("an append with a condition", () => {
     expect(await program.append(0, 1, next)).toMatchObject({ offset: 0, duplicate: true });
   });
 
-  it("is never refused by a leader that was replaced and does not know it", async () => {
+  it("is never refused by a leader that was replaced without noticing it", async () => {
     const cluster = await SmallCluster.started(3, {});
     const old = await cluster.leader();
     const others = cluster.nodes.filter((node) => node !== old);
@@ -312,7 +312,7 @@ describe("an append with a condition", () => {
   });
 });
 
-/** A member that notes what it hears. */
+/** A member that records the calls it receives. */
 class Member implements GroupMember {
   readonly leaseMs = 1000;
   readonly first = Offset(0);
@@ -365,7 +365,7 @@ describe("a group", () => {
     await cluster.simulation.runFor(200);
     expect(next.opened).toBeDefined();
     expect(silent.reason?.code).toBe("PRODUCER_FENCED");
-    // The silent one left when it heard that, and the group once took the new one for another.
+    // The silent member leaves when it is told. The group once confused it with the new member.
     await cluster.simulation.runFor(200);
     expect(next.reason).toBeUndefined();
     const { id = 0, epoch = 0 } = silent.opened ?? {};
@@ -415,7 +415,7 @@ describe("a group", () => {
     expect(epoch).toBe(1);
   });
 
-  it("does not go back when a commit is late", async () => {
+  it("does not move its position backward when a commit arrives late", async () => {
     const cluster = await SmallCluster.started(5, {});
     const leader = await cluster.leader();
     await cluster.fill(12);
@@ -428,7 +428,7 @@ describe("a group", () => {
     expect(leader.defaultLog.replica().cursors.find("group", "billing")?.next).toBe(10);
   });
 
-  it("gives a member that waited silently its whole lease", async () => {
+  it("gives the whole lease to a member that waited without heartbeats", async () => {
     const cluster = await SmallCluster.started(6, {});
     const leader = await cluster.leader();
     const first = new Member().join(leader);
@@ -443,7 +443,7 @@ describe("a group", () => {
     expect(waiting.map(({ reason }) => reason)).toEqual([undefined, undefined]);
   });
 
-  it("keeps its member under a new leader if that one comes back in time", async () => {
+  it("keeps its active member under a new leader if the member comes back in time", async () => {
     const cluster = await SmallCluster.started(3, {});
     const old = await cluster.leader();
     const first = new Member().join(old);
@@ -481,7 +481,7 @@ describe("a group", () => {
     expect(next.opened).toBeDefined();
   });
 
-  it("commits a position with the records that came of it, or neither", async () => {
+  it("commits a position together with the resulting records, or neither", async () => {
     const cluster = await SmallCluster.started(4, {});
     const leader = await cluster.leader();
     await cluster.fill(5);
@@ -523,7 +523,7 @@ describe("a position beyond the end of the log", () => {
     return { cluster, leader, move, append, position };
   }
 
-  it("is refused as a commit", async () => {
+  it("is refused in a commit", async () => {
     const { move, position } = await groupOnTenRecords();
     await expect(move(11)).rejects.toMatchObject(refusal);
     expect(position()).toBe(0);
@@ -531,7 +531,7 @@ describe("a position beyond the end of the log", () => {
     expect(position()).toBe(10);
   });
 
-  it("is refused with the records that carry it", async () => {
+  it("is refused together with the records that carry it", async () => {
     const { append, position } = await groupOnTenRecords();
     expect(await append(11)).toMatchObject(refusal);
     expect(position()).toBe(0);
@@ -546,7 +546,7 @@ describe("a position beyond the end of the log", () => {
     expect(position()).toBe(20);
   });
 
-  it("is not refused for good by a leader that was replaced and does not know it", async () => {
+  it("is not refused permanently by a leader that was replaced without noticing it", async () => {
     const { cluster, leader, move } = await groupOnTenRecords();
     for (const { nodeId } of cluster.nodes.filter((node) => node !== leader)) {
       cluster.simulation.network.cut(nodeId, leader.nodeId);

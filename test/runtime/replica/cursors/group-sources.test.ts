@@ -27,7 +27,7 @@ function tableOf(...groups: readonly (readonly [source: string | undefined, next
 }
 
 describe("a group with a source", () => {
-  it("is stopped and fenced, once, only where it is beyond the end of the source", () => {
+  it("is stopped and fenced once, and only if it is beyond the end of the source", () => {
     const table = tableOf([ORDERS, 5], [ORDERS, 6], ["", 3], [undefined, 9], [GONE, 9]);
     const endOf = (source: string) => ({ [ORDERS]: 5, "": 2 })[source];
     for (const stop of stopsOfGroups(table, endOf)) table.apply(stored(stop), 0);

@@ -45,7 +45,7 @@ async function withFullTable(kind: CursorKind): Promise<SmallCluster> {
   return cluster;
 }
 
-describe("a name that rests for eight days", () => {
+describe("a name that is unused for eight days", () => {
   it("is kept, also after a restart of all nodes", async () => {
     const cluster = await SmallCluster.started(1, {});
     await cluster.fill(5);
@@ -79,8 +79,8 @@ describe("a name that rests for eight days", () => {
   });
 });
 
-describe("a full table", () => {
-  it("refuses a new group until one is deleted, however long the others have rested", async () => {
+describe("a full table of names", () => {
+  it("refuses a new group until one is deleted, however long the others were unused", async () => {
     const cluster = await withFullTable("group");
     await rest(cluster);
     await expect(open(cluster, "group", "new")).rejects.toMatchObject({
@@ -93,7 +93,7 @@ describe("a full table", () => {
     expect(cursors.all()).toHaveLength(MAX_NAMES);
   });
 
-  it("forgets only the producer that has rested longest, and only after seven days", async () => {
+  it("forgets only the producer that was unused longest, and only after seven days", async () => {
     const cluster = await withFullTable("producer");
     await expect(open(cluster, "producer", "new")).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",

@@ -30,14 +30,14 @@ async function untilVoters(cluster: SmallCluster, ...voters: readonly string[]):
   );
 }
 
-describe("how far a learner is", () => {
+describe("the progress of a learner", () => {
   const none = () => 0;
 
-  it("is close when the last round took less than an election timeout", () => {
+  it("counts as close when the last round took less than an election timeout", () => {
     const catchUp = new CatchUp(0, LogIndex(1000));
     catchUp.observe(400, LogIndex(500), LogIndex(1500), none);
     expect(catchUp.isClose(400, 1000)).toBe(false);
-    // The first round ends: all that the leader had at its beginning has arrived.
+    // The first round ends, because the learner has all that the leader had when it began.
     catchUp.observe(3000, LogIndex(1000), LogIndex(2000), none);
     expect(catchUp.isClose(3000, 1000)).toBe(false);
     catchUp.observe(3900, LogIndex(2000), LogIndex(2100), none);
@@ -83,7 +83,7 @@ describe("a learner that should vote", () => {
     expect(membersOf(await cluster.leader()).promotions).toEqual([]);
   });
 
-  it("takes the place of a voter in one change, and of the leader, too", async () => {
+  it("replaces a voter in one change, even if that voter is the leader", async () => {
     const cluster = await SmallCluster.started(2, {}, { nodes: 4, founders: 3 });
     const { nodeId: replaces } = await cluster.leader();
     const majorities = new Set<number>();
@@ -139,14 +139,14 @@ describe("a leader that another node's log does not name yet", () => {
     await cluster.result((await cluster.leader()).defaultLog.replica().transfer.request("n4"));
     await cluster.restarted(away);
     await cluster.agreed();
-    // Three of four are needed.
+    // A majority needs three of the four voters.
     cluster.simulation.kill(await cluster.follower(away.nodeId));
     await cluster.append("k", "with its help");
   });
 });
 
-describe("a change of the members", () => {
-  it("has ended when it resolves, and refuses another one until then", async () => {
+describe("a change of members", () => {
+  it("resolves when it has ended, and blocks another change until then", async () => {
     const cluster = await SmallCluster.started(3, {}, { nodes: 4 });
     const leader = await cluster.leader();
     const removed = (await cluster.follower()).nodeId;
@@ -176,7 +176,7 @@ describe("a change of the members", () => {
 });
 
 describe("a new node whose leader fails before the others know of it", () => {
-  // The next leader called it removed, and it ended with exit code 0.
+  // The next leader once reported the node as removed, and the node ended with exit code 0.
   it("waits until it is added again", async () => {
     const cluster = await SmallCluster.started(3, {}, { nodes: 4, founders: 3 });
     await change(cluster, (present) => ({ ...present, preferred: ["n1"] }));
@@ -210,7 +210,7 @@ describe("a node that hears from a leader that it was removed", () => {
   it.each([
     ["ends", "leads now", undefined],
     ["goes on", "was replaced: the next one may have added the node again", Term(0)],
-  ])("%s if that one %s", async (what, _which, term) => {
+  ])("%s if that leader %s", async (what, _which, term) => {
     const cluster = await SmallCluster.started(
       9,
       {},
@@ -230,7 +230,7 @@ describe("a node that hears from a leader that it was removed", () => {
   });
 });
 
-describe("a voter that should lead", () => {
+describe("a preferred voter", () => {
   it("takes over when it has been healthy for a while, and again after it failed", async () => {
     const cluster = await SmallCluster.started(5, {});
     const { nodeId: preferred } = await cluster.follower();

@@ -94,7 +94,7 @@ async function turbulence(seed: number): Promise<void> {
       const others = voters.splice(3 + draw(3));
       const learners = others.filter(() => draw(2) === 0);
       const leader = await cluster.leader();
-      // Refused while another change is under way.
+      // The leader refuses the change while another one is under way.
       leader.defaultLog
         .replica()
         .members.change({ voters, learners })
@@ -127,7 +127,7 @@ describe("a cluster whose members change", () => {
     for (let seed = SEED; seed < SEED + rounds(6); seed++) await turbulence(seed);
   });
 
-  it("goes on without a leader that it removed, which ends, and takes it back later", async () => {
+  it("continues after it removed its leader, which ends and can be added again", async () => {
     const cluster = await SmallCluster.started(5, {}, { nodes: 4 });
     await cluster.append("k", "before");
     const { nodeId: removed } = await cluster.leader();
@@ -149,7 +149,7 @@ describe("a cluster whose members change", () => {
     expect(records.map(({ value }) => value)).toEqual(["before", "without it"]);
   });
 
-  it("takes a new node: first it gets the log, then it votes", async () => {
+  it("adds a new node, which first receives the log and then votes", async () => {
     const cluster = await SmallCluster.started(7, {}, { nodes: 4, founders: 3 });
     await cluster.fill(30);
     const n4 = cluster.host("n4");
@@ -157,7 +157,7 @@ describe("a cluster whose members change", () => {
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
     await cluster.agreed();
     expect(await cluster.records(n4.node as LogNode)).toHaveLength(30);
-    // Before it votes it may get another disk: the log names the one on which it answers.
+    // A node may get another disk before it votes. The log names the disk with which it answers.
     await cluster.until(
       "the log names its disk",
       () => n4.node?.defaultLog.status().voter === true,
@@ -168,14 +168,14 @@ describe("a cluster whose members change", () => {
     await change(cluster, ALL);
     expect(n4.node?.defaultLog.status().voter).toBe(true);
     const { nodeId, term } = leaderOf(await cluster.leader());
-    // A majority of four needs it, and the leader counts it at once.
+    // A majority of four needs the new node, and the leader counts it at once.
     cluster.simulation.kill(await cluster.follower("n4"));
     await cluster.append("k", "with its vote");
     await cluster.simulation.runFor(5000);
     expect(leaderOf(await cluster.leader())).toEqual({ nodeId, term });
   });
 
-  it("takes a new node that was stopped after it joined, before it had any entry", async () => {
+  it("adds a new node that was stopped after it joined and before it had any entry", async () => {
     const cluster = await SmallCluster.started(11, {}, { nodes: 4, founders: 3 });
     const n4 = cluster.host("n4");
     let stops = 0;
@@ -199,7 +199,7 @@ describe("a cluster whose members change", () => {
     expect(stops).toBe(1);
   });
 
-  it("refuses a voter whose disk it has not seen: it would never count", async () => {
+  it("refuses a voter whose disk it has not seen, because its vote would never count", async () => {
     const cluster = await SmallCluster.started(10, {}, { nodes: 4, founders: 3 });
     cluster.simulation.kill(cluster.host("n4"));
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
@@ -238,7 +238,7 @@ describe("a cluster whose members change", () => {
   it.each([
     ["cannot read who they are now", false],
     ["knows the present ones only from a checkpoint", true],
-  ])("elects nobody by its former members if a node %s", async (_, hasCheckpoint) => {
+  ])("does not let its former members elect a leader if a node %s", async (_, hasCheckpoint) => {
     const cluster = await SmallCluster.started(9, {}, { nodes: 4, founders: 3 });
     const now = ["n1", "n2", "n4"];
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
@@ -267,8 +267,9 @@ describe("a cluster whose members change", () => {
     );
   });
 
-  // Any corrupt control entry kept the node from leading, and its log was too long for the other.
-  it("elects a node with a corrupt entry that names no members", async () => {
+  // Any corrupt control entry once kept the node from leading, and its log was too long for it to
+  // vote for the other node.
+  it("elects a node whose corrupt entry is not a configuration", async () => {
     const cluster = await SmallCluster.started(3, {}, { nodes: 2 });
     await cluster.append("k", "before");
     const leader = await cluster.leader();

@@ -14,7 +14,7 @@ import { SmallCluster } from "../maintenance/small-cluster.ts";
 const RECORD = { key: undefined, value: Buffer.from("value"), headers: [] };
 
 describe("a leadership transfer", () => {
-  it("leaves no append with an unknown outcome, and the new leader takes more", async () => {
+  it("leaves no append with an unknown outcome, and the new leader accepts more", async () => {
     const cluster = await SmallCluster.started(1, {});
     const old = await cluster.leader();
     const payload = encodeRecordBatch([RECORD]);
@@ -37,7 +37,7 @@ describe("a leadership transfer", () => {
     expect(await cluster.append("k", "v")).toMatchObject({ term: 2 });
   });
 
-  it("to a node that is down fails, and appends that waited are acknowledged", async () => {
+  it("fails if the target is down, and the waiting appends are acknowledged", async () => {
     const cluster = await SmallCluster.started(1, {});
     const leader = await cluster.leader();
     const { nodeId } = await cluster.follower();
@@ -63,8 +63,8 @@ describe("a leadership transfer", () => {
   });
 });
 
-describe("the watch over a leader's disk", () => {
-  /** Entries that reach this disk `lateMs` after a majority has them, one every 100 ms. */
+describe("the monitor of a leader's disk", () => {
+  /** Feeds one entry every 100 ms, which reaches this disk `lateMs` after a majority has it. */
   function watched(watch: SlowDiskWatch, entries: number, lateMs: number, from = 0): boolean {
     let isSlow = false;
     for (let i = from + 1; i <= from + entries; i++) {
@@ -74,7 +74,7 @@ describe("the watch over a leader's disk", () => {
     return isSlow;
   }
 
-  it("reports a disk that is late every time for ten seconds, and no other", () => {
+  it("reports a disk only if it is late every time for ten seconds", () => {
     expect(watched(new SlowDiskWatch(), 110, 80)).toBe(true);
     expect(watched(new SlowDiskWatch(), 90, 80)).toBe(false);
     expect(watched(new SlowDiskWatch(), 1000, 10)).toBe(false);
@@ -85,7 +85,7 @@ describe("the watch over a leader's disk", () => {
   });
 });
 
-/** `n1`, which leads term 3 and hands over. */
+/** Returns `n1`, which leads term 3 and transfers the leadership. */
 function bench() {
   const context = testReplicaContext();
   const { leader } = context;
@@ -100,7 +100,7 @@ function bench() {
   return { leader, appends, done: transfer.request("n2") };
 }
 
-describe("a leadership transfer that another node could not take", () => {
+describe("a leadership transfer whose target loses the election", () => {
   it("ends when this node wins the next election instead, and appends go on", async () => {
     const { leader, appends, done } = bench();
     leader.update("follower", Term(4), undefined);
